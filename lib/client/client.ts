@@ -312,7 +312,8 @@ export class Client {
       return;
     }
     if (message.kind === MessageKind.RingUpdate) {
-      this.updateRing(decodeRing(message.ring));
+      const ring = decodeRing(message.ring);
+      if (ring.epoch > this.ring.epoch) this.updateRing(ring);
       return;
     }
     if (message.kind === MessageKind.RequestStalled) {
@@ -330,7 +331,10 @@ export class Client {
     this.requests.receive(source, message);
   }
 
-  /** Uses this ring from now on, unless it is older than the present one. */
+  /**
+   * Uses the host's ring from now on, unless it is older than the present one. It replaces one of the same
+   * epoch: the few nodes that knew that one may have lost their disk, and all agreed on another.
+   */
   updateRing(ring: Ring): void {
     this.nodes.updateRing(ring);
   }

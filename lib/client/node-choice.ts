@@ -72,7 +72,7 @@ export class NodeChoice {
 
   /** Uses this ring from now on, unless it is older than the present one. */
   updateRing(ring: Ring): void {
-    if (ring.epoch <= this.lists.ring.epoch) return;
+    if (ring.epoch < this.lists.ring.epoch || ring === this.lists.ring) return;
     this.lists = new PreferenceLists(ring);
     this.disks = RingDisks.of(ring.members);
     this.learnWeights();

@@ -8,12 +8,10 @@
  * checks.
  */
 import type { ActorAddress } from '../../base/address.ts';
-import { equalBytes } from '../../base/bytes.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { RingletError } from '../../errors.ts';
 import { describeAddress, describeKey } from '../../protocol/describe.ts';
-import { encodeRing } from '../../ring/membership-codec.ts';
 import { CORRUPT } from '../../store/contract.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
@@ -60,20 +58,11 @@ export function checkLiveness(options: LivenessOptions): void {
   // that ring without them.
   if (world.clients.some(({ ring }) => ring.epoch > world.ring.epoch)) return;
   world.tellClients();
-  // If power took a ring from all nodes, they may have agreed on another one of the same epoch.
-  // Outside the simulator the power takes the clients too, so none would still have the lost ring.
-  if (!haveClientsTheRing(world)) return;
   const servedKeys = served([...core]);
   sometimes('liveness: a core served keys while others were dead', dead.length > 0);
   for (const located of servedKeys) {
     if (!isOver()) checkServed(options, located);
   }
-}
-
-/** False if a client goes by another ring than the nodes, be it one of the same epoch. */
-export function haveClientsTheRing(world: World): boolean {
-  const ring = encodeRing(world.ring);
-  return world.clients.every((client) => equalBytes(encodeRing(client.ring), ring));
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import { waitFor } from '../judge/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
-import { checkServed, haveClientsTheRing, isServable, type LivenessOptions } from './liveness.ts';
+import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
 import type { MapSessions } from './map-sessions.ts';
 
 /** All that was owed is compared within this time. */
@@ -27,9 +27,6 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
     return;
   }
   world.tellClients();
-  // Nodes that lose their disk amid a change forget its plan, and may agree on another ring of the same
-  // epoch. A client that has heard of the first one keeps it, and is promised nothing here.
-  if (!haveClientsTheRing(world)) return;
   const lost = random.pick(disks);
   note(`liveness: ${lost} is gone for good`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));

@@ -50,6 +50,9 @@ test('a node of more weight gets more requests, also when a later ring gives it 
   t.true(isLarger(sharesOf(choice)));
   choice.updateRing(ring);
   t.is(choice.lists.ring, later, 'an older ring changes nothing');
+  const other = reviseRing(ring, weightedMembers([1, 4, 1]));
+  choice.updateRing(other);
+  t.is(choice.lists.ring, other, 'nodes that lost a ring may agree on another of its epoch');
 });
 
 test('nodes that are down, silent or cut off are left out while there are others', (t) => {
