@@ -71,7 +71,7 @@ export type ClusterEvent =
   | {
       /** Acknowledged writes may be on one disk only, or all are on two again. */
       readonly type: 'disks';
-      /** The id of a node on the disk that has, or had, the only copies. */
+      /** The id of a node on the disk that has, or had, the only copies; of three disks, one that catches up. */
       readonly node: string;
       /** That node's folder. */
       readonly folder: string;

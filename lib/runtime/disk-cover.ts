@@ -49,6 +49,8 @@ export class DiskCover {
   private nodes: readonly NodeCondition[] = [];
   /** Since when all nodes take writes, lack nothing and hear each other; `null` if they do not. */
   private wholeSinceMs: number | null = null;
+  /** Nodes that were behind when they were last seen up, each with the wall time since when. */
+  private readonly behind = new Map<ActorAddress, number>();
 
   constructor(saved: CoverState) {
     this.present = saved;
@@ -69,6 +71,7 @@ export class DiskCover {
   look(nodes: readonly NodeCondition[], wallMs: number): void {
     const before = this.nodes;
     this.nodes = nodes;
+    this.noteBehind(wallMs);
     const added = disksOf(nodes)
       .filter((disk) => this.canLose(disk) && isLeftAlone(disk, nodes, before))
       .map((disk) => ({ disk, sinceMs: wallMs }));
@@ -82,6 +85,27 @@ export class DiskCover {
     this.wholeSinceMs = Math.min(this.wholeSinceMs ?? wallMs, wallMs);
     const isEven = wallMs - this.wholeSinceMs >= WHOLE_MS_MIN && nodes.every(owesNothing);
     if (isEven && this.present.alone.length > 0) this.present = { alone: [] };
+  }
+
+  private noteBehind(wallMs: number): void {
+    const earlier = new Map(this.behind);
+    this.behind.clear();
+    for (const node of this.nodes) {
+      const sinceMs = earlier.get(node.address);
+      const isStill = node.stats === null && sinceMs !== undefined;
+      if (isStill || isBehind(node)) this.behind.set(node.address, sinceMs ?? wallMs);
+    }
+  }
+
+  /**
+   * On three disks or more, the node that has been catching up for the longest time. No disk is `alone`
+   * then, and yet a write that the node has lost may be on one other disk only. If that one goes too,
+   * the node cannot finish its comparisons, and maps wait.
+   */
+  get catchingUp(): { readonly address: ActorAddress; readonly sinceMs: number } | null {
+    const [first] = [...this.behind].sort(([, a], [, b]) => a - b);
+    if (first === undefined || disksOf(this.nodes).length < 3) return null;
+    return { address: first[0], sinceMs: first[1] };
   }
 
   /**

@@ -13,7 +13,7 @@ import type { ClusterConfig } from '../../lib/config.ts';
 import { quote } from '../../lib/errors.ts';
 import { diskOf } from '../../lib/ring/disks.ts';
 import type { Ring } from '../../lib/ring/ring.ts';
-import type { CoverState, DiskCover, NodeCondition } from '../../lib/runtime/disk-cover.ts';
+import type { DiskCover, NodeCondition } from '../../lib/runtime/disk-cover.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/runtime/host.ts';
 import type { DataDirectory } from '../folder/data-directory.ts';
 import { FIRST_DISK } from '../folder/folder-layout.ts';
@@ -56,8 +56,8 @@ export class HostDisks {
   /** The threads that have been asked about their nodes, and have not answered yet. */
   private readonly asked = new Set<Thread>();
   private notedMs = hostTime.nowMs;
-  /** The state that the last event was about. */
-  private told: CoverState = { alone: [] };
+  /** The node of the last event about one disk; `null` once all was on two again. */
+  private told: ActorAddress | null = null;
 
   constructor(options: HostDisksOptions) {
     this.options = options;
@@ -244,7 +244,8 @@ export class HostDisks {
     const used = new Set(folders.filter(({ nodes }) => nodes.length > 0).map(({ disk }) => disk));
     const ringDisks = new Set(this.members().map(([, , disk]) => disk));
     const isSingle = Math.min(used.size, ringDisks.size, this.options.config.replication.n) < 2;
-    const times = isSingle ? [] : cover.state.alone.map(({ sinceMs }) => sinceMs);
+    const risks = [...cover.state.alone, ...(cover.catchingUp === null ? [] : [cover.catchingUp])];
+    const times = isSingle ? [] : risks.map(({ sinceMs }) => sinceMs);
     const sinceMs = times.length === 0 ? null : Math.min(...times);
     const isShared = directory.folders.neighbours.size > 0;
     return { folders, isOnOneDisk: isSingle || isShared || sinceMs !== null, sinceMs };
@@ -252,17 +253,24 @@ export class HostDisks {
 
   private tellOfCover(): void {
     const { cover, directory, onEvent } = this.options;
-    const [was, is] = [this.told.alone[0], cover.state.alone[0]];
-    this.told = cover.state;
-    if ((was === undefined) === (is === undefined) || !directory.folders.areSeveral) return;
-    const [member, node] = this.members().find(([, , disk]) => disk === (is ?? was)!.disk) ?? [];
+    const [alone] = cover.state.alone;
+    const isOnOne = alone !== undefined || cover.catchingUp !== null;
+    if (isOnOne === (this.told !== null) || !directory.folders.areSeveral) return;
+    const members = this.members();
+    const isMeant = ([address, , disk]: (typeof members)[number]) =>
+      alone === undefined
+        ? address === (this.told ?? cover.catchingUp?.address)
+        : disk === alone.disk;
+    const [member, node] = members.find(isMeant) ?? members[0] ?? [];
     if (member === undefined || node === undefined) return;
+    this.told = isOnOne ? member : null;
     const folder = directory.folders.pathOf(node.id);
-    const detail =
-      is === undefined
-        ? 'all writes are on two disks again'
+    const risk =
+      alone === undefined
+        ? `writes may be on one disk only until ${quote(folder)} has caught up`
         : `writes may be on the disk of ${quote(folder)} only`;
-    onEvent({ type: 'disks', member, folder, status: is === undefined ? 'two' : 'one', detail });
+    const detail = isOnOne ? risk : 'all writes are on two disks again';
+    onEvent({ type: 'disks', member, folder, status: isOnOne ? 'one' : 'two', detail });
   }
 
   // -------------------------------------------------------------------------------- folders

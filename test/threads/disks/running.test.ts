@@ -45,6 +45,23 @@ test('of two disks one goes and comes back, and then the other goes', async (t) 
   await setInTheEnd(cluster, 3);
 });
 
+test('of three disks none can be spared until a new one has caught up', async (t) => {
+  const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
+  await using cluster = await Cluster.open(options);
+  const events = eventsOf(cluster);
+  await cluster.network.partition([['a', 'c'], ['b']]);
+  await cluster.node('b').wipe();
+  await cluster.node('b').restart();
+  t.true((await cluster.disks()).isOnOneDisk);
+  t.like(await events.next(isNews('disks', 'one')), { node: 'b', folder: folders[1] });
+  await cluster.network.heal();
+  t.like(await events.next(isNews('disks', 'two')), { node: 'b' });
+  t.like(await cluster.disks(), { isOnOneDisk: false, sinceMs: null });
+  fs.rmSync(folders[2]!, { recursive: true });
+  await setInTheEnd(cluster, 2);
+  t.deepEqual(await valuesOf(cluster), [2]);
+});
+
 test('nodes that were excused come back as behind, until they have compared', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const mount = unmount(folders[0]!);

@@ -54,6 +54,18 @@ test('a disk that may alone have writes is not excused', (t) => {
   t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excusable, null);
 });
 
+test('of three disks, a node catches up until it is seen up and whole', (t) => {
+  const cover = new DiskCover({ alone: [] });
+  const after = (change: Change, wallMs: number, disks = 'xyz') => {
+    cover.look(nodesOf([{}, change, {}], disks), wallMs);
+    return cover.catchingUp;
+  };
+  const since2 = { address: nodeAddress(1), sinceMs: 2 };
+  t.deepEqual([after(null, 1), after(BEHIND, 2), after(null, 3)], [null, since2, since2]);
+  t.deepEqual([after(BEHIND, 4), after({}, 5), aloneOf(cover)], [since2, null, '']);
+  t.is(after(BEHIND, 6, 'xyx'), null, 'of two disks the other one is alone');
+});
+
 test('nodes that stop together leave no disk alone', (t) => {
   t.is(aloneOf(coverAfter([null, null, null])), '');
   t.is(coverAfter([null, null, null], [null, {}, null]).excusable, 'x');
