@@ -98,6 +98,7 @@ export type { ClusterMap } from './map/cluster-map.ts';
 export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './map/expiry.ts';
 export type { IndexOptions } from './map/index/map-index.ts';
 export type { IndexedValue } from './map/index/ordered-value.ts';
+export type { MapStore } from './map/map-access.ts';
 export type {
   ChangeOptions,
   ClearOptions,

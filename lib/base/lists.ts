@@ -25,7 +25,7 @@ const ITEM_COUNT_MAX = 100_000;
 export function checkEach<Item, Checked>(
   name: string,
   items: readonly Item[],
-  check: (item: Item) => Checked,
+  check: (item: Item, index: number) => Checked,
 ): Checked[] {
   if (!Array.isArray(items)) {
     throw new RingletError(
@@ -39,7 +39,7 @@ export function checkEach<Item, Checked>(
   }
   return Array.from(items as readonly Item[], (item, index) => {
     try {
-      return check(item);
+      return check(item, index);
     } catch (error) {
       throw withIndex(error, name, index);
     }

@@ -17,12 +17,12 @@ import type { Codec } from '../base/codec.ts';
 import { inspect } from '../base/console.ts';
 import { json } from '../base/json.ts';
 import type { GroupedKey, ItemKey } from '../base/key.ts';
-import { checkEach, requestEach, withIndex } from '../base/lists.ts';
+import { checkEach, withIndex } from '../base/lists.ts';
 import { inParallel, partsOf } from '../base/parallel.ts';
 import { refusePromise } from '../bucket/entry.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { decodeVersionSet, NO_EXPIRY, siblingCount } from '../clock/version-set.ts';
+import { NO_EXPIRY } from '../clock/version-set.ts';
 import { checkTtl } from '../config.ts';
 import { indefinite, isRingletError, RingletError, withCaller } from '../errors.ts';
 import {
@@ -32,17 +32,17 @@ import {
   splitExpiry,
   type ValueWithExpiry,
 } from './expiry.ts';
-import type { ListedRecord } from './index/index-scan.ts';
 import type { Indexer } from './index/item-indexes.ts';
 import { checkIndexes, type WantedIndex } from './index/map-index.ts';
 import { MapIndexes } from './index/map-indexes.ts';
 import { hasFields, indexerOf } from './index/value-indexer.ts';
-import { findItem, type Item, itemAt } from './item.ts';
+import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
 import { type NewValue, REMOVAL } from './item-keeper.ts';
+import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import type { PlannedWrite } from './many-writes.ts';
-import type { MapEnvironment } from './map-environment.ts';
+import type { MapParts, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 import { MapReads } from './map-reads.ts';
 import {
@@ -92,7 +92,7 @@ const CLEARED_COUNT = 64;
 
 /** These read private members, for transactions and `instruments.ts`. */
 export let partOf: <T>(map: ClusterMap<T>, key: ItemKey) => Part<T>;
-export let environmentOfMap: <T>(map: ClusterMap<T>) => MapEnvironment;
+export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
 
 /**
  * Items that are changed in one step. `cluster.map` returns one.
@@ -103,7 +103,7 @@ export let environmentOfMap: <T>(map: ClusterMap<T>) => MapEnvironment;
  */
 export class ClusterMap<T> {
   readonly name: string;
-  private readonly environment: MapEnvironment;
+  private readonly environment: MapParts;
   private readonly format: MapFormat;
   private readonly valueFormat: ValueFormat<T>;
   /** When values expire that are written without an end of their own. */
@@ -126,7 +126,7 @@ export class ClusterMap<T> {
   }
 
   /** Use `cluster.map(name, options)`. */
-  constructor(name: string, options: MapOptions<T>, environment: MapEnvironment) {
+  constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
     const given = readOptions('map option', options, mapOptionNames);
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
     this.name = name;
@@ -168,8 +168,9 @@ export class ClusterMap<T> {
     keys: readonly ItemKey[],
     options: ReadOptions = noOptions,
   ): Promise<(T | undefined)[]> {
-    checkEach('keys', keys, (key) => this.format.locate(key));
-    return requestEach('keys', keys, (key) => this.get(key, options));
+    const locations = checkEach('keys', keys, (key) => this.format.locate(key));
+    const items = await this.reads.readMany(locations, options);
+    return checkEach('keys', items, (item, index) => this.decode(keys[index]!, item));
   }
 
   /**
@@ -427,11 +428,9 @@ export class ClusterMap<T> {
       for await (const [key] of this.entries(options)) yield key;
       return;
     }
-    for await (const { key, record } of this.reads.scan(options, true)) {
+    for await (const { key, isSure } of this.reads.scan(options, listKeys)) {
       const itemKey = this.format.keyOf(key);
-      // Without their values nobody knows which of several writes is the newest.
-      const isSingle = siblingCount(decodeVersionSet(record)) === 1;
-      if (isSingle || (await this.has(itemKey))) yield itemKey;
+      if (isSure || (await this.has(itemKey))) yield itemKey;
     }
   }
 
@@ -506,7 +505,7 @@ export class ClusterMap<T> {
     let begunCount = 0;
     try {
       // The list has to be whole: an item that it lacks would be there again later.
-      for await (const found of partsOf(this.reads.scan(given, true, true), CLEARED_COUNT)) {
+      for await (const found of partsOf(this.reads.scan(given, listKeys, true), CLEARED_COUNT)) {
         begunCount += found.length;
         await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
           if (await this.remove({ recordKey, partition }, settings)) count++;
@@ -560,15 +559,12 @@ export class ClusterMap<T> {
     return `ClusterMap(${this.name}, codec ${this.valueFormat.codec.name})`;
   }
 
-  private async *listed(
-    options: ItemListOptions | IndexQuery,
-  ): AsyncGenerator<ListedRecord, void, void> {
-    if (!isQuery(options)) {
-      for await (const { key, record } of this.reads.scan(options, false)) {
-        yield { key, item: itemAt(findItem(record, true), this.environment.time.wallMs) };
-      }
-      return;
-    }
+  private listed(options: ItemListOptions | IndexQuery): AsyncIterable<ListedRecord> {
+    if (isQuery(options)) return this.queried(options);
+    return this.reads.scan(options, (reader, scan) => reader.list(scan));
+  }
+
+  private async *queried(options: IndexQuery): AsyncGenerator<ListedRecord, void, void> {
     const given = readOptions('query option', options, queryOptionNames);
     const { timeoutMs, signal, copy, ...query } = given;
     const settings = this.reads.settingsOf({ timeoutMs, signal });
@@ -586,17 +582,9 @@ export class ClusterMap<T> {
   }
 
   private get indexes(): MapIndexes {
-    const { environment, format, indexer, wantedIndexes } = this;
+    const { environment, format, indexer, wantedIndexes, reads } = this;
     const codec = this.valueFormat.codec as Codec<never>;
-    const ownSettings = () => this.reads.settingsOf(noOptions);
-    this.ownIndexes ??= new MapIndexes(
-      environment,
-      format,
-      codec,
-      indexer,
-      wantedIndexes,
-      ownSettings,
-    );
+    this.ownIndexes ??= new MapIndexes(environment, format, codec, indexer, wantedIndexes, reads);
     return this.ownIndexes;
   }
 
@@ -626,6 +614,10 @@ export class ClusterMap<T> {
       given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
     return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer: this.indexer };
   }
+}
+
+function listKeys(reader: ItemReader, scan: ItemScan) {
+  return reader.keys(scan);
 }
 
 /** True for a question to an index. A text in place of options counts as a list, whose check refuses it. */

@@ -3,9 +3,9 @@ import { noOptions } from '../base/check.ts';
 import type { ItemKey } from '../base/key.ts';
 import { type ClusterMap, environmentOfMap, partOf } from './cluster-map.ts';
 import type { KeeperTerm } from './item-access.ts';
-import type { MapEnvironment } from './map-environment.ts';
+import type { MapParts } from './map-environment.ts';
 
-export type Surroundings = Pick<MapEnvironment, 'time' | 'random' | 'limits'>;
+export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits'>;
 
 /** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
 export function surroundingsOf<T>(map: ClusterMap<T>): Surroundings {

@@ -3,11 +3,9 @@
  * is taken before there is room for it.
  */
 import { withIndex } from '../base/lists.ts';
-import type { RequestSettings } from '../client/client.ts';
 import { indefinite, isRingletError } from '../errors.ts';
-import type { ItemKeeper, NewValue } from './item-keeper.ts';
+import type { NewValue } from './item-keeper.ts';
 import type { ItemLocation } from './item-requests.ts';
-import { type Resume, run } from './steps.ts';
 
 /** A write whatever the item was. */
 export interface PlannedWrite {
@@ -15,8 +13,15 @@ export interface PlannedWrite {
   readonly next: NewValue;
 }
 
-/** Writes that are under way at the same time, and the bytes of their values. */
-const COUNT_MAX = 1024;
+/** Carries out the writes. */
+export interface ItemWriter {
+  /** Writes that are under way at the same time. */
+  readonly countMax: number;
+  /** Calls one of the two functions, perhaps at once. */
+  begin(write: PlannedWrite, onStored: () => void, onFailed: (error: unknown) => void): void;
+}
+
+/** Bytes of the values that are under way at the same time. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
 /**
@@ -26,11 +31,9 @@ const BYTES_MAX = 8 * 1024 * 1024;
  * indefinite if another write may have been stored.
  */
 export function writeMany(
-  keeper: ItemKeeper,
+  writer: ItemWriter,
   writes: Iterable<PlannedWrite>,
-  settings: RequestSettings,
   firstIndex: number,
-  resume: Resume | null,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const rest = writes[Symbol.iterator]();
@@ -50,9 +53,9 @@ export function writeMany(
       // The application's generator may have something to close.
       rest.return?.();
     };
-    const begin = ({ location, next }: PlannedWrite) => {
+    const begin = (write: PlannedWrite) => {
       const index = nextIndex++;
-      const size = next.value?.length ?? 0;
+      const size = write.next.value?.length ?? 0;
       underWayCount++;
       bytes += size;
       const end = () => {
@@ -70,12 +73,12 @@ export function writeMany(
         fail(withIndex(error, 'entries', index));
         end();
       };
-      run(keeper.set('setMany', location, next, settings, false), onStored, onFailed, resume);
+      writer.begin(write, onStored, onFailed);
     };
     const goOn = () => {
       isBeginning = true;
       try {
-        while (!isOver && underWayCount < COUNT_MAX && bytes < BYTES_MAX) {
+        while (!isOver && underWayCount < writer.countMax && bytes < BYTES_MAX) {
           const write = rest.next();
           if (write.done === true) isOver = true;
           else begin(write.value);

@@ -1,7 +1,12 @@
-/** Maps as an application reaches them: through a cluster, through a client, or in the simulator. */
+/** Maps as an application reaches them: through a cluster, a client or a table, or in the simulator. */
 import { ClusterMap } from './cluster-map.ts';
-import type { MapEnvironment } from './map-environment.ts';
-import type { EntryTransactionOptions, MapOptions, TransactionOptions } from './options.ts';
+import type { StoreEnvironment } from './map-environment.ts';
+import type {
+  EntryTransactionOptions,
+  ItemOptions,
+  MapOptions,
+  TransactionOptions,
+} from './options.ts';
 import {
   type ChangeEntries,
   type ChangeItems,
@@ -10,9 +15,20 @@ import {
   type ValuesOf,
 } from './transact.ts';
 
+/**
+ * Anything with maps: a cluster, a client of one in another thread, or a table of `ringlet/dynamodb`. Code that takes
+ * this runs on all of them.
+ */
+export interface MapStore extends Pick<MapAccess, 'map' | 'transaction'> {
+  /** Lists the names of the maps that have an item, in the order of their characters. */
+  maps(options?: Pick<ItemOptions, 'timeoutMs' | 'signal'>): Promise<string[]>;
+  /** Ends requests and watches. */
+  close(): Promise<void> | void;
+}
+
 export abstract class MapAccess {
   /** The parts that all maps of this cluster or client share. */
-  protected abstract readonly mapEnvironment: MapEnvironment;
+  protected abstract readonly mapEnvironment: StoreEnvironment;
 
   /**
    * Opens a map: items that are changed in one step, so that of two changes at the same time none

@@ -1,17 +1,28 @@
-/** The parts of a cluster that its maps use. */
+/** The parts of a store that its maps use. */
 import type { Prng } from '../base/prng.ts';
 import type { HostTime } from '../base/time.ts';
-import type { ScanEnvironment } from '../bucket/scan.ts';
 import type { Client } from '../client/client.ts';
 import type { Limits, Replication } from '../config.ts';
+import type { Ring } from '../ring/ring.ts';
 import type { ItemAccess } from './item-access.ts';
+import type { ItemReads } from './item-reads.ts';
 
-export interface MapEnvironment extends ScanEnvironment {
-  readonly client: ScanEnvironment['client'] & Pick<Client, 'ring'>;
+/** The parts that maps use of any store. */
+export interface MapParts {
+  /** Tells the partition of a key. */
+  readonly ring: Ring;
   readonly items: ItemAccess;
   readonly limits: Limits;
   readonly random: Prng;
-  readonly replication: Replication;
-  readonly requestTimeoutMs: number;
   readonly time: HostTime;
 }
+
+/** Those of a cluster. */
+export interface MapEnvironment extends MapParts {
+  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly replication: Replication;
+  readonly requestTimeoutMs: number;
+}
+
+/** Those of a cluster, or of a store that lists its items by itself. */
+export type StoreEnvironment = MapEnvironment | (MapParts & { readonly reads: ItemReads });

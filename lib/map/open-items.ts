@@ -6,7 +6,7 @@ import type { Limits } from '../config.ts';
 import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
 import { ItemKeeper, type KeeperEnvironment, REMOVAL } from './item-keeper.ts';
-import { writeMany } from './many-writes.ts';
+import { type ItemWriter, writeMany } from './many-writes.ts';
 import { type Resume, run, runAside, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
@@ -25,6 +25,9 @@ interface Scope<Store> {
 
 const ABANDON_TIMEOUT_MS = 5000;
 
+/** Writes of one `setMany` that are under way at the same time. */
+const MANY_COUNT_MAX = 1024;
+
 export function openItems(environment: AccessEnvironment): OwnItems {
   const { client, time, ring, replication, limits, traceScope } = environment;
   const after = afterOf(time);
@@ -37,8 +40,12 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   const items: ItemAccess = {
     read: (...request) => promised(keeper.read(...request)),
     set: (...request) => promised(keeper.set(...request)),
-    setMany: (writes, settings, firstIndex = 0) =>
-      writeMany(keeper, writes, settings, firstIndex, resumeIn(traceScope)),
+    setMany: (writes, settings, firstIndex = 0) => {
+      const resume = resumeIn(traceScope);
+      const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
+        run(keeper.set('setMany', location, next, settings, false), onStored, onFailed, resume);
+      return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
+    },
     change: (...request) => promised(keeper.change(...request)),
     ready: (settings) => promised(keeper.ready(settings)),
     indexes: openIndexes(keeper, promised),

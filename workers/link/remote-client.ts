@@ -7,6 +7,7 @@ import { show } from '../../lib/base/check.ts';
 import { inspect } from '../../lib/base/console.ts';
 import { Prng } from '../../lib/base/prng.ts';
 import { Bucket, type BucketEnvironment } from '../../lib/bucket/bucket.ts';
+import { type BucketsOptions, listNames } from '../../lib/bucket/names.ts';
 import type { BucketOptions } from '../../lib/bucket/options.ts';
 import { Session } from '../../lib/client/session.ts';
 import { WriteQueue } from '../../lib/client/write-queue.ts';
@@ -121,6 +122,12 @@ export class RemoteClient extends MapAccess {
   /** As `cluster.bucket`. */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     return new Bucket<T>(name, options, this.environment);
+  }
+
+  /** As `cluster.maps`. */
+  maps(options: BucketsOptions = {}): Promise<string[]> {
+    const memberCount = this.endpoint.client.ring.members.length;
+    return listNames('maps', { ...this.environment, memberCount }, options);
   }
 
   /** As `cluster.session`: with its token a session goes on in another thread. */

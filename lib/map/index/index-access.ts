@@ -11,6 +11,7 @@ export interface IndexAccess {
   /**
    * Adds indexes to a map, unless it has them.
    *
+   * @param asked The caller wants only this index. If that is whole, the answer may be a few seconds old.
    * @returns all that it has
    * @throws {RingletError} RINGLET_OPTION_INVALID if one has other fields
    */
@@ -18,6 +19,7 @@ export interface IndexAccess {
     map: string,
     wanted: readonly WantedIndex[],
     settings: RequestSettings,
+    asked?: string,
   ): Promise<readonly MapIndex[]>;
   /** Removes an index. @returns those of this name, also earlier ones, whose entries are left */
   drop(map: string, name: string, settings: RequestSettings): Promise<readonly MapIndex[]>;

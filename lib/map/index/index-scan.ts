@@ -8,25 +8,15 @@ import {
   recordKey,
 } from '../../base/address.ts';
 import { inParallel, partsOf } from '../../base/parallel.ts';
-import {
-  keyAfterPrefix,
-  type Scan,
-  type ScanEnvironment,
-  type ScannedRecord,
-} from '../../bucket/scan.ts';
-import type { Client, RequestSettings } from '../../client/client.ts';
+import { keyAfterPrefix } from '../../bucket/scan.ts';
+import type { RequestSettings } from '../../client/client.ts';
 import type { Item } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
 import { REMOVAL } from '../item-keeper.ts';
+import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
-import { scanItems } from '../item-scan.ts';
 import type { Indexer } from './item-indexes.ts';
 import { type MapIndex, splitEntry } from './map-index.ts';
-
-interface IndexScanEnvironment extends ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
-  readonly items: ItemAccess;
-}
 
 /** A map as its indexes see it. */
 export interface ScannedMap {
@@ -37,18 +27,11 @@ export interface ScannedMap {
   readonly partitionOf: (key: RecordKey) => PartitionId;
 }
 
-/** How entries and items are read. */
-export interface ItemReader {
-  list(scan: Scan): AsyncIterable<ScannedRecord>;
-  read(location: ItemLocation): Promise<Item>;
-  /** It reads single copies, which may be old. */
-  readonly isOfCopies: boolean;
-}
-
-/** An item that an index has found. */
-export interface ListedRecord {
-  readonly key: RecordKey;
-  readonly item: Item;
+/** An entry of an index, and the item that it names. */
+interface Entry {
+  readonly place: ItemLocation;
+  readonly values: string;
+  readonly location: ItemLocation;
 }
 
 /** Items that are read or written at the same time. */
@@ -61,34 +44,37 @@ const PARALLEL_COUNT = 64;
  * @returns `true` if there are no more than it has listed
  */
 export async function* scanIndex(
-  environment: IndexScanEnvironment,
+  { indexes }: ItemAccess,
   map: ScannedMap,
   index: MapIndex,
-  scan: Scan,
+  scan: ItemScan,
   reader: ItemReader,
   settings: RequestSettings,
 ): AsyncGenerator<ListedRecord, boolean, void> {
-  const { indexes } = environment.items;
-  const read = async (place: ItemLocation): Promise<ListedRecord | null> => {
-    const { values, itemKey } = splitEntry(map.name, index, place.recordKey);
+  const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
+    const { values, itemKey } = splitEntry(map.name, index, entryKey);
     const key = recordKey(mapPrefix(map.name), itemKey);
     const location = { partition: map.partitionOf(key), recordKey: key };
-    const item = await reader.read(location);
+    return { place: { partition, recordKey: entryKey }, values, location };
+  };
+  const isRight = async ({ place, values, location }: Entry, item: Item): Promise<boolean> => {
     const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
-    if (entries.includes(values)) return { key, item };
+    if (entries.includes(values)) return true;
     // Perhaps the item is just being written. That is known once nobody writes it.
     if (!reader.isOfCopies) indexes.check(location, place, map.indexer, settings).catch(() => {});
-    return null;
+    return false;
   };
   let { from, to, limit } = scan;
   while (limit > 0) {
-    const entries = reader.list({ ...scan, from, to, limit, keysOnly: true });
     let [foundCount, entryCount] = [0, 0];
-    for await (const part of partsOf(entries, PARALLEL_COUNT)) {
-      const places = part.map(({ key, partition }) => ({ partition, recordKey: key }));
-      for (const found of await Promise.all(places.map(read))) {
-        if (found === null) continue;
-        yield found;
+    for await (const part of partsOf(reader.keys({ ...scan, from, to, limit }), PARALLEL_COUNT)) {
+      const entries = part.map(entryOf);
+      const locations = entries.map(({ location }) => location);
+      const items = await reader.readMany(locations, null);
+      const areRight = await Promise.all(entries.map((entry, at) => isRight(entry, items[at]!)));
+      for (const [at, item] of items.entries()) {
+        if (!areRight[at]) continue;
+        yield { key: locations[at]!.recordKey, item };
         foundCount++;
       }
       entryCount += part.length;
@@ -105,15 +91,15 @@ export async function* scanIndex(
 
 /** Makes the entries that items lack, until all indexes of the map are whole. */
 export async function fillIndexes(
-  environment: IndexScanEnvironment,
+  { indexes }: ItemAccess,
   map: ScannedMap,
+  reader: ItemReader,
   settings: RequestSettings,
 ): Promise<void> {
-  const { indexes } = environment.items;
   for (;;) {
     const fill = await indexes.beginFill(map.name, settings);
     if (fill === null) return;
-    await eachRecord(environment, mapPrefix(map.name), settings, (location) =>
+    await eachRecord(reader, mapPrefix(map.name), (location) =>
       indexes.fill(location, map.indexer, settings),
     );
     await indexes.endFill(map.name, fill, settings);
@@ -122,27 +108,26 @@ export async function fillIndexes(
 
 /** Deletes the entries of an index that was dropped. */
 export function clearIndex(
-  environment: IndexScanEnvironment,
+  items: ItemAccess,
   map: string,
   { id }: MapIndex,
+  reader: ItemReader,
   settings: RequestSettings,
 ): Promise<void> {
-  const { items } = environment;
-  return eachRecord(environment, indexPrefix(map, id), settings, async (location) => {
+  return eachRecord(reader, indexPrefix(map, id), async (location) => {
     await items.set('removeIndex', location, REMOVAL, settings);
   });
 }
 
 async function eachRecord(
-  environment: IndexScanEnvironment,
+  reader: ItemReader,
   prefix: string,
-  settings: RequestSettings,
   work: (location: ItemLocation) => Promise<void>,
 ): Promise<void> {
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   const limit = Number.POSITIVE_INFINITY;
-  const scan: Scan = { ...range, order: 'ascending', limit, keysOnly: true };
-  for await (const part of partsOf(scanItems(environment, scan, settings), PARALLEL_COUNT)) {
+  const keys = reader.keys({ ...range, order: 'ascending', limit });
+  for await (const part of partsOf(keys, PARALLEL_COUNT)) {
     await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
       work({ partition, recordKey: key }),
     );

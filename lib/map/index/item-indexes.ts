@@ -16,7 +16,6 @@ import {
 } from '../../base/address.ts';
 import { NO_BYTES } from '../../base/bytes.ts';
 import { NO_EXPIRY } from '../../clock/version-set.ts';
-import { RingletError } from '../../errors.ts';
 import type { Ring } from '../../ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import {
@@ -28,11 +27,14 @@ import {
 import type { LatestWrites } from '../latest-writes.ts';
 import { all, runAside, type Steps, wait } from '../steps.ts';
 import {
-  entryLocation,
-  INDEX_COUNT_MAX,
+  type DeclaredIndexes,
+  entryPlaces,
   type MapIndex,
   nextId,
   type WantedIndex,
+  withIndexes,
+  withoutIndex,
+  withWholeIndexes,
 } from './map-index.ts';
 
 /** For each index the values by which an item is found in it: see `entriesOf`. */
@@ -45,13 +47,8 @@ export type Indexer = (
 ) => ItemEntries | null | Promise<ItemEntries | null>;
 
 /** The indexes of a map. */
-interface IndexedMap {
+interface IndexedMap extends DeclaredIndexes {
   readonly name: string;
-  /** The number of the index that was added last. */
-  readonly lastId: number;
-  readonly indexes: readonly MapIndex[];
-  /** Indexes that were removed, and may still have entries. */
-  readonly dropped: readonly MapIndex[];
   /** Counts the writes without entries. */
   readonly unknownCount: number;
 }
@@ -139,7 +136,7 @@ export class ItemIndexes {
 
   /** The places of an item's entries; `null` if nobody can read its value. */
   private *locate(
-    { name, indexes }: IndexedMap,
+    { indexes }: IndexedMap,
     { recordKey }: ItemLocation,
     value: Uint8Array | null,
     indexer: Indexer,
@@ -150,14 +147,7 @@ export class ItemIndexes {
       read instanceof Promise
         ? yield* wait<ItemEntries | null>((onDone, onFailed) => read.then(onDone, onFailed))
         : read;
-    if (found === null) return null;
-    const itemKey = splitRecordKey(recordKey).key;
-    const places = found.flatMap((entries, index) =>
-      entries.map((values) =>
-        entryLocation(this.options.ring, name, indexes[index]!, values, itemKey),
-      ),
-    );
-    return new Map(places.map((place) => [place.recordKey, place]));
+    return found && entryPlaces(this.options.ring, recordKey, indexes, found);
   }
 
   private *locateOld(
@@ -273,30 +263,8 @@ export class ItemIndexes {
       dropped: [],
       unknownCount: 0,
     };
-    const added = wanted.filter(({ name, fields }) => {
-      const same = present.indexes.find((index) => index.name === name);
-      const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
-      if (same === undefined || has === wants) return same === undefined;
-      const problem = `indexes.${name}: the map has it with the fields ${has}, not ${wants}; \`removeIndex\` takes it away`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
-    });
-    const [other] = present.indexes;
-    if (other !== undefined && wanted.some(({ codec }) => codec !== other.codec)) {
-      const problem = `indexes: the map has some for values of the codec ${other.codec}, not ${wanted[0]!.codec}`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
-    }
-    if (added.length === 0) return;
-    if (present.indexes.length + added.length > INDEX_COUNT_MAX) {
-      const problem = `indexes: the map has ${present.indexes.length}, max ${INDEX_COUNT_MAX}`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
-    }
-    let { lastId } = present;
-    const indexes = added.map((index) => {
-      lastId = nextId(lastId);
-      return { ...index, id: lastId, isWhole: false };
-    });
-    const next = { ...present, lastId, indexes: [...present.indexes, ...indexes] };
-    yield* this.save(next, settings);
+    const next = withIndexes(present, wanted);
+    if (next !== present) yield* this.save(next, settings);
   }
 
   /** @returns the indexes of this name that were removed, now or before, and may still have entries */
@@ -311,13 +279,9 @@ export class ItemIndexes {
   ): Steps<readonly MapIndex[]> {
     const present = this.maps.get(map);
     if (present === undefined) return [];
-    const isNamed = (index: MapIndex) => index.name === name;
-    const dropped = [...present.dropped, ...present.indexes.filter(isNamed)];
-    const indexes = present.indexes.filter((index) => !isNamed(index));
-    if (indexes.length < present.indexes.length) {
-      yield* this.save({ ...present, indexes, dropped }, settings);
-    }
-    return dropped.filter(isNamed);
+    const next = withoutIndex(present, name);
+    if (next !== present) yield* this.save(next, settings);
+    return next.dropped.filter((index) => index.name === name);
   }
 
   /** Call this when a dropped index has no entries any more. */
@@ -353,10 +317,7 @@ export class ItemIndexes {
   ): Steps<void> {
     const present = this.maps.get(map);
     if (present === undefined || present.unknownCount !== unknownCount) return;
-    const indexes = present.indexes.map((index) =>
-      ids.includes(index.id) ? { ...index, isWhole: true } : index,
-    );
-    yield* this.save({ ...present, indexes }, settings);
+    yield* this.save(withWholeIndexes(present, ids), settings);
   }
 
   private noteUnknown(map: string, settings: TimedSettings): Steps<void> {

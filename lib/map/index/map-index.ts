@@ -11,7 +11,13 @@
  * The first value decides the partition. So entries with the same first value are on the same nodes, in
  * order.
  */
-import { indexPrefix, type PartitionId, type RecordKey, recordKey } from '../../base/address.ts';
+import {
+  indexPrefix,
+  type PartitionId,
+  type RecordKey,
+  recordKey,
+  splitRecordKey,
+} from '../../base/address.ts';
 import { isBytes } from '../../base/bytes.ts';
 import { invalidOption, show } from '../../base/check.ts';
 import type { Codec } from '../../base/codec.ts';
@@ -37,7 +43,7 @@ export interface MapIndex {
 
 /** Entries of one item in one index. More are refused. */
 const ENTRY_COUNT_MAX = 100;
-export const INDEX_COUNT_MAX = 32;
+const INDEX_COUNT_MAX = 32;
 /** Numbers of indexes: see `indexPrefix`. */
 const ID_MAX = 0xffff;
 const FIELD_COUNT_MAX = 8;
@@ -110,19 +116,23 @@ function encodedStart(value: unknown, what: string, bytesMax: number): string {
   return ordered.replaceAll('\0', '\0\xff');
 }
 
-/** Where the entry of an item is. @param itemKey As the map stores it. */
-export function entryLocation(
+/** Where the entries of an item are, by their keys. @param entries For each index the item's values. */
+export function entryPlaces(
   ring: Ring,
-  map: string,
-  { id }: MapIndex,
-  values: EntryValues,
-  itemKey: string,
-): ItemLocation {
-  const start = indexPrefix(map, id);
-  return {
-    partition: partitionOfValues(ring, start, values),
-    recordKey: recordKey(start, values + itemKey),
-  };
+  item: RecordKey,
+  indexes: readonly MapIndex[],
+  entries: readonly (readonly EntryValues[])[],
+): Map<RecordKey, ItemLocation> {
+  const { name, key: itemKey } = splitRecordKey(item);
+  const places = new Map<RecordKey, ItemLocation>();
+  for (const [at, { id }] of indexes.entries()) {
+    const start = indexPrefix(name, id);
+    for (const values of entries[at]!) {
+      const key = recordKey(start, values + itemKey);
+      places.set(key, { partition: partitionOfValues(ring, start, values), recordKey: key });
+    }
+  }
+  return places;
 }
 
 /** The partition of the entries with a first value. */
@@ -232,4 +242,69 @@ export function checkIndexes(indexes: IndexOptions, codec: string): readonly Wan
     const expected = `the path of a field, such as 'owner.id', or a list of up to ${FIELD_COUNT_MAX}`;
     throw invalidOption(`indexes.${name}`, paths, expected);
   });
+}
+
+/** The indexes of a map, as its store keeps them. */
+export interface DeclaredIndexes {
+  /** The number of the index that was added last. */
+  readonly lastId: number;
+  readonly indexes: readonly MapIndex[];
+  /** Indexes that were removed, and may still have entries. */
+  readonly dropped: readonly MapIndex[];
+}
+
+/**
+ * Adds indexes that are not whole yet.
+ *
+ * @returns the same object if it has them all
+ * @throws {RingletError} RINGLET_OPTION_INVALID if it has one of the name with other fields
+ */
+export function withIndexes<Declared extends DeclaredIndexes>(
+  present: Declared,
+  wanted: readonly WantedIndex[],
+): Declared {
+  const added = wanted.filter(({ name, fields }) => {
+    const same = present.indexes.find((index) => index.name === name);
+    const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
+    if (same === undefined || has === wants) return same === undefined;
+    const problem = `indexes.${name}: the map has it with the fields ${has}, not ${wants}; \`removeIndex\` takes it away`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  });
+  const [other] = present.indexes;
+  if (other !== undefined && wanted.some(({ codec }) => codec !== other.codec)) {
+    const problem = `indexes: the map has some for values of the codec ${other.codec}, not ${wanted[0]!.codec}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  }
+  if (added.length === 0) return present;
+  if (present.indexes.length + added.length > INDEX_COUNT_MAX) {
+    const problem = `indexes: the map has ${present.indexes.length}, max ${INDEX_COUNT_MAX}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  }
+  let { lastId } = present;
+  const indexes = added.map((index) => {
+    lastId = nextId(lastId);
+    return { ...index, id: lastId, isWhole: false };
+  });
+  return { ...present, lastId, indexes: [...present.indexes, ...indexes] };
+}
+
+/** @returns the same object if it has no such index */
+export function withoutIndex<Declared extends DeclaredIndexes>(
+  present: Declared,
+  name: string,
+): Declared {
+  const gone = present.indexes.find((index) => index.name === name);
+  if (gone === undefined) return present;
+  const indexes = present.indexes.filter((index) => index !== gone);
+  return { ...present, indexes, dropped: [...present.dropped, gone] };
+}
+
+export function withWholeIndexes<Declared extends DeclaredIndexes>(
+  present: Declared,
+  ids: readonly number[],
+): Declared {
+  const indexes = present.indexes.map((index) =>
+    ids.includes(index.id) ? { ...index, isWhole: true } : index,
+  );
+  return { ...present, indexes };
 }

@@ -1,21 +1,16 @@
 /** The indexes of a map that an application has opened: it declares them, asks them, and removes them. */
-import { checkBoolean, checkWhole, show, suggestion } from '../../base/check.ts';
+import { checkBoolean, checkWhole, noOptions, show, suggestion } from '../../base/check.ts';
 import type { Codec } from '../../base/codec.ts';
 import { untilAborted } from '../../base/until-aborted.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { checkAborted, indefinite, RingletError } from '../../errors.ts';
-import type { MapEnvironment } from '../map-environment.ts';
+import type { ItemReader, ListedRecord } from '../item-reads.ts';
+import type { MapParts } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
+import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
 import type { IndexAccess } from './index-access.ts';
-import {
-  clearIndex,
-  fillIndexes,
-  type ItemReader,
-  type ListedRecord,
-  type ScannedMap,
-  scanIndex,
-} from './index-scan.ts';
+import { clearIndex, fillIndexes, type ScannedMap, scanIndex } from './index-scan.ts';
 import type { Indexer } from './item-indexes.ts';
 import { entryRange, type MapIndex, type WantedIndex } from './map-index.ts';
 import { checkReadable } from './value-indexer.ts';
@@ -24,24 +19,23 @@ import { checkReadable } from './value-indexer.ts';
 const fills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
 export class MapIndexes {
-  private readonly environment: MapEnvironment;
+  private readonly environment: MapParts;
   private readonly map: ScannedMap;
   private readonly codec: Codec<never>;
   private readonly wanted: readonly WantedIndex[];
-  /** The settings of requests that no caller waits for. */
-  private readonly ownSettings: () => RequestSettings;
+  private readonly reads: MapReads;
   /** The first call that gives the map its indexes, unless it has failed. */
   private defining: Promise<void> | null = null;
 
   constructor(
-    environment: MapEnvironment,
+    environment: MapParts,
     format: MapFormat,
     codec: Codec<never>,
     indexer: Indexer,
     wanted: readonly WantedIndex[],
-    ownSettings: () => RequestSettings,
+    reads: MapReads,
   ) {
-    this.ownSettings = ownSettings;
+    this.reads = reads;
     this.environment = environment;
     this.codec = codec;
     this.wanted = wanted;
@@ -74,9 +68,9 @@ export class MapIndexes {
   }
 
   /** Adds an index once only, since somebody may remove it later. */
-  private define(settings: RequestSettings): Promise<readonly MapIndex[]> {
+  private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing ? this.wanted : [];
-    return this.environment.items.indexes.define(this.map.name, wanted, settings);
+    return this.environment.items.indexes.define(this.map.name, wanted, settings, asked);
   }
 
   private fill(): Promise<void> {
@@ -84,9 +78,12 @@ export class MapIndexes {
     const { indexes } = environment.items;
     const others = fills.get(indexes) ?? new Map<string, Promise<void>>();
     fills.set(indexes, others);
+    // No caller has to wait for it.
+    const settings = this.reads.settingsOf(noOptions);
+    const reader = this.reads.readerOf(undefined, settings);
     const filling =
       others.get(map.name) ??
-      fillIndexes(environment, map, this.ownSettings()).finally(() => others.delete(map.name));
+      fillIndexes(environment.items, map, reader, settings).finally(() => others.delete(map.name));
     others.set(map.name, filling);
     return filling;
   }
@@ -132,16 +129,16 @@ export class MapIndexes {
     const { from, to, partition } = range;
     const home = partition === null ? {} : { home: partition, isHomeOnly: true };
     const order = isReverse ? 'descending' : 'ascending';
-    const scan = { from, to, order, limit, keysOnly: true, ...home } as const;
-    const isAll = yield* scanIndex(this.environment, this.map, index, scan, reader, settings);
+    const scan = { from, to, order, limit, ...home } as const;
+    const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
     // Somebody may have removed it meanwhile, with the rest of the list.
-    if (isAll) find(await this.define(settings), name, index.id);
+    if (isAll) find(await this.define(settings, name), name, index.id);
   }
 
   /** Waits until an index has entries for all items. @throws {RingletError} RINGLET_OPTION_INVALID */
   private async whole(name: string, waitMs: number, settings: RequestSettings): Promise<MapIndex> {
     for (;;) {
-      const index = find(await this.define(settings), name);
+      const index = find(await this.define(settings, name), name);
       checkReadable(this.codec, index);
       if (index.isWhole) return index;
       await this.awaitFill(waitMs, settings.signal);
@@ -150,11 +147,13 @@ export class MapIndexes {
 
   /** @returns `false` if there was no such index */
   async remove(name: string, settings: RequestSettings): Promise<boolean> {
-    const { indexes } = this.environment.items;
+    const { items } = this.environment;
+    const { indexes } = items;
+    const reader = this.reads.readerOf(undefined, settings);
     const dropped = await indexes.drop(this.map.name, name, settings);
     try {
       for (const index of dropped) {
-        await clearIndex(this.environment, this.map.name, index, settings);
+        await clearIndex(items, this.map.name, index, reader, settings);
         await indexes.forget(this.map.name, index.id, settings);
       }
     } catch (error) {

@@ -5,7 +5,7 @@
 import { splitRecordKey } from '../../base/address.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { Indexer } from '../../map/index/item-indexes.ts';
-import { entryLocation, type WantedIndex } from '../../map/index/map-index.ts';
+import { entryPlaces, type WantedIndex } from '../../map/index/map-index.ts';
 import type { ItemKeeper } from '../../map/item-keeper.ts';
 import type { ItemLocation } from '../../map/item-requests.ts';
 import type { Steps } from '../../map/steps.ts';
@@ -55,13 +55,14 @@ export function missingEntry(
   location: ItemLocation,
   settings: RequestSettings,
 ): Steps<string | null> {
-  const { name, key } = splitRecordKey(location.recordKey);
+  const { name } = splitRecordKey(location.recordKey);
   return keeper.whileHeld(location, settings, function* ({ value }, timed) {
     const whole = keeper.indexes.indexesOf(name).filter(({ isWhole }) => isWhole);
     if (value === null) return null;
     for (const index of whole) {
-      const [[entry]] = sessionIndexer(value, [index]) as [[string]];
-      const found = yield* keeper.read(entryLocation(ring, name, index, entry, key), timed);
+      const entries = sessionIndexer(value, [index]) as [[string]];
+      const [place] = entryPlaces(ring, location.recordKey, [index], entries).values();
+      const found = yield* keeper.read(place!, timed);
       if (found.value !== null) continue;
       return `the index ${index.name} has no entry for ${describeKey(location.recordKey)}`;
     }

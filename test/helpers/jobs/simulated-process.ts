@@ -29,7 +29,7 @@ export class SimulatedProcess extends MapAccess {
 
   constructor(cluster: SimulatedCluster) {
     super();
-    const environment = environmentOfMap(cluster.map('any'));
+    const environment = environmentOfMap(cluster.map('any')) as MapEnvironment;
     const keeper = environment.items as OwnItems;
     const wallMs = () => cluster.wallMs + this.aheadMs;
     this.keeper = keeper;

@@ -100,7 +100,13 @@ export const mapMutants: readonly Mutant[] = [
     id: 'later-index-counts-as-whole',
     bug: 'an index that was declared while another one was filled counts as whole with it',
     checkers: ['I23'],
-    changes: [{ file: indexes, replace: 'ids.includes(index.id) ?', by: 'ids.length > 0 ?' }],
+    changes: [
+      {
+        file: 'lib/map/index/map-index.ts',
+        replace: 'ids.includes(index.id) ?',
+        by: 'ids.length > 0 ?',
+      },
+    ],
     plan: items,
     seedCountMax: 300,
   },

@@ -8,9 +8,10 @@ import {
 } from '../../../lib/base/address.ts';
 import { json } from '../../../lib/base/json.ts';
 import { keyAfterPrefix } from '../../../lib/bucket/scan.ts';
-import { type ItemReader, scanIndex } from '../../../lib/map/index/index-scan.ts';
+import { scanIndex } from '../../../lib/map/index/index-scan.ts';
 import { entriesOf } from '../../../lib/map/index/map-index.ts';
 import { indexerOf } from '../../../lib/map/index/value-indexer.ts';
+import type { ItemReader } from '../../../lib/map/item-reads.ts';
 
 const codec = json<{ readonly age: number }>();
 const index = { name: 'age', id: 1, fields: ['age'], codec: codec.name, isWhole: true };
@@ -25,33 +26,41 @@ test('a limit counts the items that are found, in both directions', async (t) =>
     .map(({ key, age }) => `${prefix}${entriesOf(index, { age }, 100)[0]}${key}` as RecordKey)
     .sort();
   const checked = new Set<RecordKey>();
-  const reader: ItemReader = {
-    async *list({ from, to, order, limit }) {
+  const reader: Omit<ItemReader, 'list' | 'read'> = {
+    async *keys({ from, to, order, limit }) {
       const found = entries.filter((key) => key >= from && key < to);
       if (order === 'descending') found.reverse();
       for (const key of found.slice(0, limit)) {
-        yield { key, partition, record: new Uint8Array(), coordinator: 0 as never };
+        yield { key, partition, isSure: true };
       }
     },
-    read: async ({ recordKey }) => {
-      const age = Number(splitRecordKey(recordKey).key.slice(1)) - 10;
-      return { value: codec.encode({ age }), ticket: 1, expiresMs: Number.POSITIVE_INFINITY };
-    },
+    readMany: async (locations) =>
+      locations.map(({ recordKey }) => {
+        const age = Number(splitRecordKey(recordKey).key.slice(1)) - 10;
+        return { value: codec.encode({ age }), ticket: 1, expiresMs: Number.POSITIVE_INFINITY };
+      }),
     isOfCopies: false,
   };
   const indexes = {
     check: async (_: unknown, { recordKey }: { recordKey: RecordKey }) => checked.add(recordKey),
   };
-  const environment = { items: { indexes } } as never;
+  const environment = { indexes } as never;
   const map = { name: 'people', indexer: indexerOf(codec, 100), partitionOf: () => partition };
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   for (const order of ['ascending', 'descending'] as const) {
     const wanted = items.map(({ key }) => key);
     if (order === 'descending') wanted.reverse();
     for (const limit of [0, 1, 7, 39, 40, 41, Number.POSITIVE_INFINITY]) {
-      const scan = { ...range, order, limit, keysOnly: true };
+      const scan = { ...range, order, limit };
       const found: string[] = [];
-      for await (const { key } of scanIndex(environment, map, index, scan, reader, {} as never)) {
+      for await (const { key } of scanIndex(
+        environment,
+        map,
+        index,
+        scan,
+        reader as ItemReader,
+        {} as never,
+      )) {
         found.push(splitRecordKey(key).key);
       }
       t.deepEqual(found, wanted.slice(0, limit), `${order}, ${limit}`);
