@@ -195,6 +195,13 @@ export const errorCodes = {
   /** A newer Ringlet wrote the folder. Nothing was changed in it. */
   RINGLET_FORMAT_NEWER: { definite: true, advice: 'use the newer Ringlet that wrote this folder' },
 
+  // Tables
+
+  /** The [table](tables.md) is missing, is another program's, or refuses this client or its clock. */
+  RINGLET_TABLE: { definite: true, advice: 'correct what the message names' },
+  /** The server of the table has no transactions or no stream, or a package for it is missing. */
+  RINGLET_UNSUPPORTED: { definite: true, advice: 'use a server that has it' },
+
   // The installation
 
   /**
@@ -339,7 +346,12 @@ interface RingletErrorOptions {
   /** @default true if {@link errorCodes} says `true`, else false */
   readonly definite?: boolean;
   readonly cause?: unknown;
+  /** Ends the message. @default that of the code */
+  readonly advice?: string | undefined;
 }
+
+/** The advice of errors that have their own. */
+const ownAdvice = new WeakMap<RingletError, string>();
 
 /**
  * The only error that Ringlet's public API throws or rejects with. A bug in Ringlet may throw
@@ -358,11 +370,12 @@ export class RingletError extends Error {
   constructor(code: ErrorCode, message: string, options: RingletErrorOptions = {}) {
     const definite = options.definite ?? errorCodes[code].definite === true;
     super(
-      `${message} (${adviceFor(code, definite)})`,
+      `${message} (${adviceFor(code, definite, options.advice)})`,
       options.cause === undefined ? undefined : { cause: options.cause },
     );
     this.code = code;
     this.definite = definite;
+    if (options.advice !== undefined) ownAdvice.set(this, options.advice);
     if (code === 'RINGLET_ABORTED') this.name = 'AbortError';
   }
 
@@ -372,7 +385,8 @@ export class RingletError extends Error {
   }
 }
 
-function adviceFor(code: ErrorCode, definite: boolean): string {
+function adviceFor(code: ErrorCode, definite: boolean, own: string | undefined): string {
+  if (own !== undefined) return definite ? own : `${own}; read again before you write again`;
   const { advice, adviceIfDefinite = advice }: CodeEntry = errorCodes[code];
   return definite ? adviceIfDefinite : advice;
 }
@@ -487,7 +501,15 @@ export function quote(file: string): string {
 export function indefinite(error: unknown): unknown {
   if (!isRingletError(error) || !error.definite) return error;
   const problem = `${problemOf(error)}, and other writes may be done`;
-  return new RingletError(error.code, problem, { definite: false, cause: error });
+  const advice = ownAdvice.get(error);
+  return new RingletError(error.code, problem, { definite: false, cause: error, advice });
+}
+
+/** For failures of what a change had to do before its own writes. */
+export function asDefinite(error: unknown): unknown {
+  if (!isRingletError(error) || error.definite) return error;
+  const advice = ownAdvice.get(error);
+  return new RingletError(error.code, problemOf(error), { definite: true, cause: error, advice });
 }
 
 /**
@@ -496,8 +518,9 @@ export function indefinite(error: unknown): unknown {
  */
 export function problemOf(error: unknown): string {
   const message = messageOf(error);
-  const advice = error instanceof RingletError ? ` (${adviceFor(error.code, error.definite)})` : '';
-  return advice !== '' && message.endsWith(advice) ? message.slice(0, -advice.length) : message;
+  if (!(error instanceof RingletError)) return message;
+  const advice = ` (${adviceFor(error.code, error.definite, ownAdvice.get(error))})`;
+  return message.endsWith(advice) ? message.slice(0, -advice.length) : message;
 }
 
 /** Names the type of a value, for messages that must not show the value itself. Never throws. */

@@ -22,19 +22,14 @@ import type { Client, RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { NOTHING } from '../clock/version-vector.ts';
 import type { Limits, Replication } from '../config.ts';
-import { type ErrorCode, isRingletError, RingletError } from '../errors.ts';
+import { asDefinite, type ErrorCode, isRingletError, RingletError } from '../errors.ts';
 import { partitionOf, type Ring } from '../ring/ring.ts';
 import type { Expiry } from './expiry.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
 import { type FoundItem, type Item, type ItemWrite, itemAt, removalWith } from './item.ts';
-import {
-  asDefinite,
-  type ItemLocation,
-  ItemRequests,
-  type TimedSettings,
-} from './item-requests.ts';
+import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { Leftovers } from './leftovers.ts';
 import { majorityOf } from './quorum.ts';

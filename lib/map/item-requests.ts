@@ -17,7 +17,7 @@ import type {
 } from '../client/client.ts';
 import { isTransient } from '../client/retry.ts';
 import { NOTHING } from '../clock/version-vector.ts';
-import { isRingletError, problemOf, RingletError } from '../errors.ts';
+import { isRingletError, type RingletError } from '../errors.ts';
 import { type FoundItem, findItem, headOf, type ItemWrite } from './item.ts';
 import { type Steps, wait } from './steps.ts';
 
@@ -189,10 +189,4 @@ export class ItemRequests {
 /** A coordinator found out that it had forgotten a write. Another attempt succeeds. */
 function isForgotten(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CONTEXT_UNKNOWN_DOT');
-}
-
-/** For failures of what a change had to do before its own writes. */
-export function asDefinite(error: unknown): unknown {
-  if (!isRingletError(error) || error.definite) return error;
-  return new RingletError(error.code, problemOf(error), { definite: true, cause: error });
 }

@@ -6,16 +6,11 @@
  */
 import type { After, Clocks } from '../base/time.ts';
 import { isTransient } from '../client/retry.ts';
-import { isRingletError } from '../errors.ts';
+import { asDefinite, isRingletError } from '../errors.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
 import { type ItemWrite, removalWith } from './item.ts';
-import {
-  asDefinite,
-  type ItemLocation,
-  type ItemRequests,
-  type TimedSettings,
-} from './item-requests.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { Leftovers } from './leftovers.ts';
 import { run, type Steps, wait } from './steps.ts';
 import type { Tickets } from './tickets.ts';

@@ -8,6 +8,7 @@
  * Invariant: while an item is written without its entries, because nobody here can read its value, its map's
  * indexes do not count as whole. They are then looked through again.
  */
+
 import {
   INDEXED_PREFIX,
   type PartitionId,
@@ -16,14 +17,10 @@ import {
 } from '../../base/address.ts';
 import { NO_BYTES } from '../../base/bytes.ts';
 import { NO_EXPIRY } from '../../clock/version-set.ts';
+import { asDefinite } from '../../errors.ts';
 import type { Ring } from '../../ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
-import {
-  asDefinite,
-  type ItemLocation,
-  type ItemRequests,
-  type TimedSettings,
-} from '../item-requests.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LatestWrites } from '../latest-writes.ts';
 import { all, runAside, type Steps, wait } from '../steps.ts';
 import {

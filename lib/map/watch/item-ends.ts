@@ -63,6 +63,12 @@ export class ItemEnds {
     this.alarm.set(expiresMs);
   }
 
+  /** As {@link note}, but leaves an earlier end that is known. */
+  noteEarlier(location: ItemLocation, expiresMs: number): void {
+    const knownMs = this.ends.get(location.recordKey)?.expiresMs ?? Number.POSITIVE_INFINITY;
+    if (expiresMs < knownMs) this.note(location, expiresMs);
+  }
+
   clear(): void {
     this.ends.clear();
     this.queue.retain(() => false);

@@ -71,6 +71,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['lib/index.ts', 'the entry `ringlet`'],
     ['lib/simulator.ts', 'the entry `ringlet/simulator`'],
+    ['lib/table/', 'the entry `ringlet/dynamodb`: maps in a table'],
     ['workers/instruments.ts', 'an inner entry: folders and threads, for commands and experiments'],
   ],
   [
@@ -208,6 +209,7 @@ const guests = ['lib/adapters/', 'lib/jobs/', 'lib/serve/', 'lib/page/', 'lib/cl
 const guestImports = [
   'lib/index.ts',
   'lib/simulator.ts',
+  'lib/table/table-store.ts',
   'lib/config.ts',
   'lib/errors.ts',
   'lib/base/',

@@ -16,6 +16,7 @@ const entries: Readonly<Record<string, string>> = {
   'lib/adapters/opentelemetry.ts': 'package.json',
   'lib/adapters/structured.ts': 'package.json',
   'lib/adapters/jobs.ts': 'package.json',
+  'lib/table/table-store.ts': 'package.json',
   'lib/serve/serve.ts': 'package.json',
   'lib/serve/testing.ts': 'package.json',
   'lib/page/entry.ts': 'package.json',

@@ -1,0 +1,155 @@
+/**
+ * The entries of indexes while items change in a table. They are written in one transaction with their items. If the
+ * server has none, or they are too many for it, they are written *apart*: before their item, and deleted after it.
+ *
+ * Why no entry is missing then, although any process may change the item:
+ * 1. A writer reads the item, gives each entry that it adds a new ticket, and then writes the item unless that has
+ *    changed.
+ * 2. It deletes an entry only with the ticket that this had before the item was written. Whoever else had written
+ *    that ticket has read an earlier item, and fails.
+ * 3. Anybody else deletes an entry only when no write can be under way that has added it.
+ */
+import { hostTime } from '../../workers/system/host-time.ts';
+import { type RecordKey, splitRecordKey } from '../base/address.ts';
+import { NO_BYTES } from '../base/bytes.ts';
+import { show } from '../base/check.ts';
+import { asDefinite, RingletError } from '../errors.ts';
+import type { Indexer } from '../map/index/item-indexes.ts';
+import { entryPlaces, type MapIndex } from '../map/index/map-index.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import type { Ring } from '../ring/ring.ts';
+import { keyOf, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
+import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
+import type { Call } from './table-requests.ts';
+
+type Places = Map<RecordKey, ItemLocation>;
+
+/** The entries that some writes add and remove. */
+export type EntryChanges = Pick<Transaction, 'added' | 'removed'>;
+
+export const NO_ENTRIES: EntryChanges = Object.freeze({ added: [], removed: [] });
+
+export class IndexEntries {
+  private readonly records: TableRecords;
+  private readonly ring: Ring;
+
+  constructor(records: TableRecords, ring: Ring) {
+    this.records = records;
+    this.ring = ring;
+  }
+
+  /**
+   * @param strays Entries that earlier attempts of this write have added apart.
+   * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_UNREADABLE, RINGLET_KEY_TOO_LARGE
+   */
+  async changesOf(
+    { location, before, record }: RecordWrite,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+    strays: readonly ItemLocation[],
+  ): Promise<EntryChanges> {
+    const next = await this.placesOf(location, record.value, indexes, indexer);
+    const old = await this.oldPlacesOf(location, before, indexes, indexer);
+    const isLonger = record.expiresMs > before.expiresMs;
+    const entry = { ...record, value: NO_BYTES, writers: NO_BYTES, followsEnd: false };
+    const added = [...next.values()].filter(({ recordKey }) => isLonger || !old.has(recordKey));
+    for (const place of strays) old.set(place.recordKey, place);
+    return {
+      added: added.map((place) => ({ location: place, record: entry })),
+      removed: [...old.values()].filter(({ recordKey }) => !next.has(recordKey)),
+    };
+  }
+
+  private async placesOf(
+    { recordKey }: ItemLocation,
+    value: Uint8Array | null,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+  ): Promise<Places> {
+    if (value === null || indexes.length === 0) return new Map();
+    const entries = await indexer(value, indexes);
+    if (entries === null) {
+      // A cluster would fill the indexes again. Here others would take them for whole meanwhile.
+      const problem = `value: the indexes of ${show(splitRecordKey(recordKey).name)} are for the codec ${indexes[0]!.codec}`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem);
+    }
+    const places = entryPlaces(this.ring, recordKey, indexes, entries);
+    for (const place of places.values()) keyOf(place);
+    return places;
+  }
+
+  /** An item that is older than an index may have values that cannot be in it. Then it has no entries. */
+  private oldPlacesOf(
+    location: ItemLocation,
+    { value }: TableRecord,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+  ): Promise<Places> {
+    return this.placesOf(location, value, indexes, indexer).catch(() => new Map());
+  }
+
+  /**
+   * Writes the added entries apart. The write of their items must follow.
+   *
+   * @returns a function that deletes the removed ones once the items are written. It never fails.
+   * @throws {RingletError} definite
+   */
+  async addApart({ added, removed }: EntryChanges, call: Call): Promise<() => Promise<unknown>> {
+    const { records } = this;
+    const locations = [...added.map(({ location }) => location), ...removed];
+    try {
+      const found = await records.getMany(locations, () => call);
+      const all = locations.map((location, at) => ({ location, before: found[at]! }));
+      await Promise.all(added.map(({ record }, at) => this.put(all[at]!, record.expiresMs, call)));
+      const left = all.slice(added.length).filter(({ before }) => before.ticket !== 0);
+      return () => Promise.allSettled(left.map((entry) => records.delete(entry, call)));
+    } catch (error) {
+      throw asDefinite(error);
+    }
+  }
+
+  /** Gives an entry a new ticket. Its end is never moved closer: this writer's item may be an old one. */
+  private async put({ location, before }: FoundRecord, endMs: number, call: Call): Promise<void> {
+    const { records } = this;
+    for (let found: TableRecord | null = before; found !== null; ) {
+      const record = {
+        ticket: records.takeTicket(),
+        value: NO_BYTES,
+        expiresMs: Math.max(endMs, found.expiresMs),
+        writers: NO_BYTES,
+        writtenMs: Math.ceil(hostTime.wallMs),
+      };
+      found = await records.put({ location, before: found, record }, call);
+    }
+  }
+
+  /** Writes the entries that an item has in some indexes. */
+  async fill(
+    location: ItemLocation,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+    call: Call,
+  ): Promise<void> {
+    const record = await this.records.get(location, call);
+    if (record.expiresMs <= hostTime.wallMs) return;
+    const places = await this.oldPlacesOf(location, record, indexes, indexer);
+    const added = [...places.values()].map((place) => ({ location: place, record }));
+    await this.addApart({ added, removed: [] }, call);
+  }
+
+  /** Deletes an entry unless it is one of its item's, or may become one. */
+  async check(
+    location: ItemLocation,
+    entry: ItemLocation,
+    indexes: readonly MapIndex[],
+    indexer: Indexer,
+    call: Call,
+  ): Promise<void> {
+    const before = await this.records.get(entry, call);
+    const { ticket, writtenMs = 0 } = before;
+    if (ticket === 0 || hostTime.wallMs < writtenMs + REQUEST_MS_MAX) return;
+    const { value } = await this.records.get(location, call);
+    const places = await this.placesOf(location, value, indexes, indexer);
+    if (!places.has(entry.recordKey)) await this.records.delete({ location: entry, before }, call);
+  }
+}

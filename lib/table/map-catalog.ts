@@ -1,0 +1,130 @@
+/**
+ * A record for each map of a table: that there is such a map, its indexes, and whether any of its items has an end.
+ * A store goes by what it has read for {@link MapCatalog.leaseMs}, and then reads it again.
+ *
+ * Invariant: a map has its record before its first item. So indexes that come with the record are whole at once.
+ */
+
+import { hostTime } from '../../workers/system/host-time.ts';
+import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../base/address.ts';
+import { KeyQueue } from '../base/key-queue.ts';
+import { afterOf } from '../base/time.ts';
+import { keyAfterPrefix } from '../bucket/scan.ts';
+import { NO_EXPIRY } from '../clock/version-set.ts';
+import { asDefinite } from '../errors.ts';
+import type { DeclaredIndexes } from '../map/index/map-index.ts';
+import type { ItemScan } from '../map/item-reads.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import type { TableRecord } from './table-format.ts';
+import type { TableRecords } from './table-records.ts';
+import type { Call } from './table-requests.ts';
+
+/** Stored as JSON. */
+export interface MapRecord extends DeclaredIndexes {
+  /** If false, watches need not look for items that will end. */
+  readonly hasEnds: boolean;
+}
+
+export interface KnownMap {
+  /** {@link NO_MAP} if there is no record. */
+  readonly map: MapRecord;
+  /** Until then it may be used, by the monotonic clock. */
+  readonly untilMs: number;
+}
+
+export const NO_MAP: MapRecord = Object.freeze({
+  lastId: 0,
+  indexes: [],
+  dropped: [],
+  hasEnds: false,
+});
+
+const HOME = 0 as PartitionId;
+
+/** The records of all maps. */
+export const catalogScan: ItemScan = {
+  from: INDEXED_PREFIX as RecordKey,
+  to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
+  order: 'ascending',
+  limit: Number.POSITIVE_INFINITY,
+  home: HOME,
+  isHomeOnly: true,
+};
+
+/** Maps that are remembered. Some programs have one for each customer. */
+const KNOWN_COUNT_MAX = 10_000;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** `name` is that of a map as record keys have it. */
+export class MapCatalog {
+  readonly leaseMs: number;
+  private readonly records: TableRecords;
+  private readonly known = new Map<string, KnownMap>();
+  private readonly queue = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
+
+  constructor(records: TableRecords, leaseMs: number) {
+    this.records = records;
+    this.leaseMs = leaseMs;
+  }
+
+  /** The record as it was read lately; `null` if it has to be read. */
+  recent(name: string): KnownMap | null {
+    const known = this.known.get(name);
+    return known !== undefined && known.untilMs > hostTime.nowMs ? known : null;
+  }
+
+  read(name: string, call: Call): Promise<KnownMap> {
+    return this.queue.run([name], call, () => this.changeAlone(name, call, (map) => map));
+  }
+
+  /** Changes the record, or makes it. @param change Returns the same object to leave it. It may be called again. */
+  change(name: string, call: Call, change: (map: MapRecord) => MapRecord): Promise<KnownMap> {
+    return this.queue.run([name], call, () => this.changeAlone(name, call, change));
+  }
+
+  /** Call this before an item is written. @throws {RingletError} definite */
+  async prepare(name: string, hasEnd: boolean, call: Call): Promise<KnownMap> {
+    const complete = (map: MapRecord) =>
+      map === NO_MAP || (hasEnd && !map.hasEnds) ? { ...map, hasEnds: hasEnd } : map;
+    const usable = () => {
+      const known = this.recent(name);
+      return known !== null && complete(known.map) === known.map ? known : null;
+    };
+    // Of many writes at the same time only the first has to ask.
+    const ask = async () => usable() ?? this.changeAlone(name, call, complete);
+    try {
+      return usable() ?? (await this.queue.run([name], call, ask));
+    } catch (error) {
+      throw asDefinite(error);
+    }
+  }
+
+  private async changeAlone(
+    name: string,
+    call: Call,
+    change: (map: MapRecord) => MapRecord,
+  ): Promise<KnownMap> {
+    const { records } = this;
+    const location: ItemLocation = {
+      partition: HOME,
+      recordKey: (INDEXED_PREFIX + name) as RecordKey,
+    };
+    const untilMs = hostTime.nowMs + this.leaseMs;
+    let before: TableRecord | null = await records.get(location, call);
+    let map = NO_MAP;
+    while (before !== null) {
+      const found: MapRecord = before.value ? JSON.parse(decoder.decode(before.value)) : NO_MAP;
+      map = change(found);
+      if (map === found) break;
+      const value = encoder.encode(JSON.stringify(map));
+      const record = records.next(before, { value, expiresMs: NO_EXPIRY });
+      before = await records.put({ location, before, record }, call);
+    }
+    if (this.known.size >= KNOWN_COUNT_MAX) this.known.clear();
+    const known = { map, untilMs };
+    this.known.set(name, known);
+    return known;
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * Reads the stream of a table from now on.
+ *
+ * Invariant: the changes of an item come in their order. They lie in one line of shards, and a shard is read only after
+ * its parent has ended.
+ */
+import { DescribeTableCommand, type DescribeTableCommandOutput } from '@aws-sdk/client-dynamodb';
+import type * as Streams from '@aws-sdk/client-dynamodb-streams';
+import { hostTime } from '../../workers/system/host-time.ts';
+import { inParallel } from '../base/parallel.ts';
+import { RingletError } from '../errors.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import { refusalOf } from './table-errors.ts';
+import {
+  type Attributes,
+  isRecord,
+  itemLocationOf,
+  recordOf,
+  type TableRecord,
+} from './table-format.ts';
+import type { Call, Sender, TableRequests } from './table-requests.ts';
+
+/** A write of an item, or its removal by the table's time to live. */
+export interface StreamedWrite {
+  readonly location: ItemLocation;
+  readonly before: TableRecord;
+  readonly record: TableRecord;
+}
+
+/** The SDK's package for streams, and a client of it. */
+export interface StreamAccess {
+  readonly commands: Pick<
+    typeof Streams,
+    'DescribeStreamCommand' | 'GetRecordsCommand' | 'GetShardIteratorCommand'
+  >;
+  readonly client: Sender;
+}
+
+const SHARD_COUNT_MAX = 8;
+
+/** Between two lists of the shards. For so long after one has ended, each round looks for those that follow it. */
+const LIST_MS = 10_000;
+
+/** A page has up to 1,000 records and 1 MB. One with less than half of both was the last for now. */
+const FULL_COUNT = 500;
+const FULL_BYTES = 512 * 1024;
+
+export class StreamReader {
+  private readonly requests: TableRequests;
+  private readonly access: StreamAccess;
+  private readonly arn: string;
+  /** The place in each shard that is being read. */
+  private readonly iterators = new Map<string, string>();
+  private ended = new Set<string>();
+  private listedMs = 0;
+  private endedMs = Number.NEGATIVE_INFINITY;
+
+  /** @throws {RingletError} RINGLET_UNSUPPORTED if the table has no stream with items before and after */
+  static async open(
+    requests: TableRequests,
+    load: () => Promise<StreamAccess>,
+    call: Call,
+  ): Promise<StreamReader> {
+    const command = new DescribeTableCommand({ TableName: requests.table });
+    const { Table } = await requests.read<DescribeTableCommandOutput>(command, call);
+    const { StreamEnabled, StreamViewType } = Table?.StreamSpecification ?? {};
+    const arn = Table?.LatestStreamArn;
+    if (!StreamEnabled || StreamViewType !== 'NEW_AND_OLD_IMAGES' || arn === undefined) {
+      const problem = `watch: the table ${requests.table} has no stream of the type NEW_AND_OLD_IMAGES`;
+      const advice = 'switch one on, if the server has streams';
+      throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
+    }
+    const reader = new StreamReader(requests, await load(), arn);
+    await reader.findShards('LATEST', call);
+    return reader;
+  }
+
+  private constructor(requests: TableRequests, access: StreamAccess, arn: string) {
+    this.requests = requests;
+    this.access = access;
+    this.arn = arn;
+  }
+
+  /**
+   * Reads a page of each shard. After a failure the next call goes on where this one was.
+   *
+   * @returns `true` if there is no more for now
+   * @throws {RingletError} RINGLET_WATCH_BEHIND if changes are lost
+   */
+  async read(onWrite: (write: StreamedWrite) => void, nextCall: () => Call): Promise<boolean> {
+    const { nowMs } = hostTime;
+    if (nowMs >= this.listedMs + LIST_MS || nowMs < this.endedMs + LIST_MS) {
+      await this.findShards('TRIM_HORIZON', nextCall());
+    }
+    let isAtEnd = true;
+    await eachShard([...this.iterators.keys()], async (shard) => {
+      if (!(await this.readShard(shard, onWrite, nextCall()))) isAtEnd = false;
+    });
+    return isAtEnd;
+  }
+
+  private async readShard(
+    shard: string,
+    onWrite: (write: StreamedWrite) => void,
+    call: Call,
+  ): Promise<boolean> {
+    const input = { ShardIterator: this.iterators.get(shard) };
+    const command = new this.access.commands.GetRecordsCommand(input);
+    const page = await this.ask<Streams.GetRecordsCommandOutput>(command, call);
+    const { Records = [], NextShardIterator: next } = page;
+    let bytes = 0;
+    for (const { dynamodb: { Keys, OldImage, NewImage, SizeBytes = 0 } = {} } of Records) {
+      const [before, record] = [OldImage, NewImage] as (Attributes | undefined)[];
+      const location = itemLocationOf(Keys as Attributes);
+      bytes += SizeBytes;
+      if (location === null || !isRecord(before) || !isRecord(record)) continue;
+      onWrite({ location, before: recordOf(before), record: recordOf(record) });
+    }
+    if (next) {
+      this.iterators.set(shard, next);
+      return Records.length < FULL_COUNT && bytes < FULL_BYTES;
+    }
+    this.iterators.delete(shard);
+    this.ended.add(shard);
+    this.endedMs = hostTime.nowMs;
+    return false;
+  }
+
+  /** Begins to read the shards whose turn it is. */
+  private async findShards(type: 'LATEST' | 'TRIM_HORIZON', call: Call): Promise<void> {
+    const startMs = hostTime.nowMs;
+    const shards = await this.listShards(call);
+    const isOver = ({ ShardId: id, SequenceNumberRange: range }: Streams.Shard) =>
+      type === 'LATEST' ? Boolean(range?.EndingSequenceNumber) : this.ended.has(id!);
+    this.ended = new Set(shards.filter(isOver).map(({ ShardId: id }) => id!));
+    const left = shards.filter((shard) => !isOver(shard));
+    if (left.length === 0 && type !== 'LATEST' && startMs >= this.endedMs + LIST_MS) {
+      throw new RingletError('RINGLET_WATCH_BEHIND', 'watch: the stream of the table has ended');
+    }
+    const ids = new Set(left.map(({ ShardId: id }) => id));
+    const next = left.filter(
+      ({ ShardId: id, ParentShardId: parent }) => !this.iterators.has(id!) && !ids.has(parent),
+    );
+    await eachShard(next, async ({ ShardId }) => {
+      const input = { StreamArn: this.arn, ShardId, ShardIteratorType: type };
+      const command = new this.access.commands.GetShardIteratorCommand(input);
+      const { ShardIterator } = await this.ask<Streams.GetShardIteratorOutput>(command, call);
+      this.iterators.set(ShardId!, ShardIterator!);
+    });
+    this.listedMs = startMs;
+  }
+
+  private async listShards(call: Call): Promise<Streams.Shard[]> {
+    const shards: Streams.Shard[] = [];
+    let after: string | undefined;
+    do {
+      const input = { StreamArn: this.arn, ExclusiveStartShardId: after };
+      const command = new this.access.commands.DescribeStreamCommand(input);
+      const { StreamDescription } = await this.ask<Streams.DescribeStreamOutput>(command, call);
+      shards.push(...(StreamDescription?.Shards ?? []));
+      after = StreamDescription?.LastEvaluatedShardId;
+    } while (after !== undefined);
+    return shards;
+  }
+
+  private async ask<Output>(command: Parameters<TableRequests['read']>[0], call: Call) {
+    try {
+      return await this.requests.read<Output>(command, call, this.access.client);
+    } catch (error) {
+      const cause = refusalOf(error, 'ExpiredIteratorException', 'TrimmedDataAccessException');
+      if (cause === null) throw error;
+      const problem = 'watch: the stream of the table was not read for too long';
+      throw new RingletError('RINGLET_WATCH_BEHIND', problem, { cause });
+    }
+  }
+}
+
+/** Fails only when all have ended, so that no shard is read twice at the same time. */
+async function eachShard<Shard>(
+  shards: readonly Shard[],
+  work: (shard: Shard) => Promise<void>,
+): Promise<void> {
+  const errors: unknown[] = [];
+  await inParallel(shards, SHARD_COUNT_MAX, async (shard) => {
+    await work(shard).catch((error: unknown) => errors.push(error));
+  });
+  if (errors.length > 0) throw errors[0];
+}

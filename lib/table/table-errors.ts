@@ -1,0 +1,108 @@
+/** Tells which errors of the SDK pass, and turns the others into errors that say what to do. */
+import { codeOf, type ErrorCode, isRingletError, messageOf, RingletError } from '../errors.ts';
+
+/** An error of the SDK: a refusal of the server, or trouble on the way to it. */
+export interface ServiceError extends Error {
+  readonly $metadata?: { readonly httpStatusCode?: number };
+  readonly CancellationReasons?: readonly { readonly Code?: string }[];
+}
+
+const throttlings: ReadonlySet<string> = new Set([
+  'LimitExceededException',
+  'ProvisionedThroughputExceeded',
+  'ProvisionedThroughputExceededException',
+  'RequestLimitExceeded',
+  'ThrottlingError',
+  'ThrottlingException',
+]);
+
+const conflicts: ReadonlySet<string> = new Set([
+  'ReplicatedWriteConflictException',
+  'TransactionConflict',
+  'TransactionConflictException',
+  'TransactionInProgressException',
+]);
+
+/** No connection was made. */
+const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', 'ENOTFOUND']);
+
+type Verdict = readonly [code: ErrorCode, problem: string, advice: string];
+
+const rightsAdvice = "check the client's credentials, and allow what docs/tables.md lists";
+export const clockAdvice = "set this machine's clock: it decides when items end";
+
+/** The name of the error, or the reasons for which a transaction was cancelled. */
+export function reasonsOf({ name, CancellationReasons: reasons }: ServiceError): readonly string[] {
+  if (reasons === undefined) return [name];
+  return reasons.map(({ Code = 'None' }) => Code).filter((reason) => reason !== 'None');
+}
+
+/** The server's refusal behind an error of {@link tableError}, if it has one of these reasons. */
+export function refusalOf(error: unknown, ...reasons: readonly string[]): ServiceError | null {
+  const cause = isRingletError(error) ? (error.cause as ServiceError | undefined) : undefined;
+  if (cause?.$metadata === undefined) return null;
+  return reasonsOf(cause).some((reason) => reasons.includes(reason)) ? cause : null;
+}
+
+/** True if the attempt has surely changed nothing. */
+export function isRefusal(error: ServiceError): boolean {
+  const status = error.$metadata?.httpStatusCode ?? 0;
+  return (status >= 400 && status < 500) || unreachable.has(codeOf(error) ?? '');
+}
+
+/** True if the same request may succeed later. */
+export function mayPass(error: ServiceError): boolean {
+  const status = error.$metadata?.httpStatusCode;
+  // The SDK also fails if it has no region or credentials.
+  if (status === undefined) return codeOf(error) !== null || /Timeout|Abort/.test(error.name);
+  if (status < 400 || status >= 500 || status === 429) return true;
+  return reasonsOf(error).every((reason) => throttlings.has(reason) || conflicts.has(reason));
+}
+
+/** @param cause The error of the last attempt; `null` if that had no answer. */
+export function tableError(
+  operation: string,
+  table: string,
+  cause: ServiceError | null,
+  definite: boolean,
+): RingletError {
+  const [code, problem, advice] = verdictOn(cause);
+  const detail = cause === null ? '' : `: ${cause.message || codeOf(cause) || messageOf(cause)}`;
+  return new RingletError(code, `${operation}: the table ${table} ${problem}${detail}`, {
+    definite,
+    cause: cause ?? undefined,
+    advice,
+  });
+}
+
+function verdictOn(error: ServiceError | null): Verdict {
+  if (error === null) {
+    return ['RINGLET_TIMEOUT', 'has not answered in time', 'check the network, or allow more time'];
+  }
+  const reasons = reasonsOf(error);
+  const text = `${reasons.join(' ')} ${error.message}`;
+  if (mayPass(error)) {
+    if (reasons.some((reason) => throttlings.has(reason))) {
+      return ['RINGLET_OVERLOADED', 'throttles requests', 'slow down, or raise its capacity'];
+    }
+    if (reasons.some((reason) => conflicts.has(reason))) {
+      return ['RINGLET_TIMEOUT', 'is busy with other changes of the item', 'allow more time'];
+    }
+    const advice = "check the client's endpoint and the network, and try again";
+    return ['RINGLET_UNAVAILABLE', 'cannot be reached', advice];
+  }
+  if (/ResourceNotFound/.test(text)) {
+    const advice = "check its name and the client's region, or open it with `create: true`";
+    return ['RINGLET_TABLE', 'does not exist', advice];
+  }
+  if (/UnknownOperation/.test(text)) {
+    return ['RINGLET_UNSUPPORTED', 'is on a server that lacks an operation', 'use DynamoDB'];
+  }
+  if (/TooSkewed|RequestExpired|Signature (?:expired|not yet current)/.test(text)) {
+    return ['RINGLET_TABLE', 'refuses the time of the request', clockAdvice];
+  }
+  if (/AccessDenied|Credentials|Signature|Token|Unrecognized/.test(text)) {
+    return ['RINGLET_TABLE', 'may not be used', rightsAdvice];
+  }
+  return ['RINGLET_TABLE', 'refuses the request', "check the table and the client's settings"];
+}

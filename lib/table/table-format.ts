@@ -1,0 +1,163 @@
+/**
+ * How the records of maps lie in a table: items, entries of indexes, and one record for each map.
+ *
+ * | attribute | content |
+ * | --- | --- |
+ * | `p` | partition key: `teas/2` for a map and a partition of it, `teas/2#1` with an index; `maps`; `ringlet` |
+ * | `s` | sort key: the rest of the record key, as bytes |
+ * | `v` | the value as its codec has made it; absent if it is empty |
+ * | `t` | the ticket of the last write: a random number, which the next write compares |
+ * | `x` | the end in milliseconds since 1970: absent if there is none, 0 after a delete |
+ * | `e` | the time to live: when the table may forget the record, in seconds since 1970 |
+ * | `w` | the last write of each writer: see `last-writes.ts` |
+ * | `o` | true if the write has replaced a value that had ended |
+ * | `c` | for an entry that was written before its item: when, in milliseconds since 1970 |
+ *
+ * A change of any of this, or of the hash that gives partitions, raises {@link FORMAT_VERSION}.
+ */
+import type { AttributeValue } from '@aws-sdk/client-dynamodb';
+import {
+  INDEXED_PREFIX,
+  mapPrefix,
+  type PartitionId,
+  type RecordKey,
+  splitRecordKey,
+} from '../base/address.ts';
+import { binaryStringOf, bytesOfBinaryString, NO_BYTES } from '../base/bytes.ts';
+import { publicKey } from '../base/key.ts';
+import { NO_EXPIRY } from '../clock/version-set.ts';
+import { RingletError } from '../errors.ts';
+import type { ItemWrite } from '../map/item.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+
+export const FORMAT_VERSION = 1;
+
+export type Attributes = Record<string, AttributeValue>;
+
+/** A record as the table has it, ended or not. */
+export interface TableRecord extends ItemWrite {
+  readonly writers: Uint8Array;
+  readonly followsEnd?: boolean;
+  readonly writtenMs?: number | undefined;
+}
+
+export const NO_RECORD: TableRecord = Object.freeze({
+  ticket: 0,
+  value: null,
+  expiresMs: 0,
+  writers: NO_BYTES,
+});
+
+export const TIME_TO_LIVE = 'e';
+
+/** The attributes that a list of keys needs. */
+export const KEY_PROJECTION = 'p, s, t, x';
+
+/** A limit of the service. */
+export const SORT_BYTES_MAX = 1024;
+
+/** The service takes items of 400 KB. Keys, writers and the other attributes need less than 2. */
+export const VALUE_BYTES_MAX = 398 * 1024;
+
+/**
+ * No request is under way for longer: its deadline is an hour at most. A record that has ended stays so long,
+ * so that a write which comes late, or a second time, finds that it does.
+ */
+export const REQUEST_MS_MAX = 2 * 3_600_000;
+
+/** The record with the settings of the table. */
+export const SETTINGS_KEY: Attributes = { p: { S: 'ringlet' }, s: { B: Uint8Array.of(0) } };
+
+/** The partition key of an item: the name of its map, and its partition. */
+const ITEM_PARTITION = /^(.+)\/(\d+)$/s;
+
+const encoder = new TextEncoder();
+
+/** The beginning of a record key that the partition key stands for. */
+export function startOf(key: RecordKey): string {
+  if (key.startsWith(INDEXED_PREFIX)) return INDEXED_PREFIX;
+  const { kind, key: rest } = splitRecordKey(key);
+  // The number of an index has two bytes.
+  return key.slice(0, key.length - rest.length + (kind === 'index' ? 2 : 0));
+}
+
+export function partitionKeyOf(start: string, partition: PartitionId): AttributeValue {
+  if (start === INDEXED_PREFIX) return { S: 'maps' };
+  const { kind, name, key: id } = splitRecordKey(start as RecordKey);
+  const index = kind === 'index' ? `#${256 * id.charCodeAt(0) + id.charCodeAt(1)}` : '';
+  return { S: `${publicKey(name)}/${partition}${index}` };
+}
+
+/** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
+export function keyOf({ partition, recordKey }: ItemLocation): Attributes {
+  const start = startOf(recordKey);
+  const rest = recordKey.slice(start.length);
+  if (rest.length > SORT_BYTES_MAX) {
+    const isEntry = splitRecordKey(recordKey).kind === 'index';
+    const others = isEntry ? 'the values of an index' : 'its group';
+    const problem = `key: with ${others} it has ${rest.length} bytes, max ${SORT_BYTES_MAX} in a table`;
+    throw new RingletError('RINGLET_KEY_TOO_LARGE', problem);
+  }
+  return { p: partitionKeyOf(start, partition), s: { B: bytesOfBinaryString(rest) } };
+}
+
+/** The inverse of {@link keyOf}; `null` for records that are no items of maps. */
+export function itemLocationOf({ p, s }: Attributes): ItemLocation | null {
+  const [, map, partition] = ITEM_PARTITION.exec(p?.S ?? '') ?? [];
+  const name = binaryStringOf(encoder.encode(map));
+  if (map === undefined || name.length > 64 || s?.B === undefined) return null;
+  const recordKey = (mapPrefix(name) + binaryStringOf(s.B)) as RecordKey;
+  return { partition: Number(partition) as PartitionId, recordKey };
+}
+
+export function attributesOf(
+  location: ItemLocation,
+  { ticket, value, expiresMs, writers, followsEnd, writtenMs }: TableRecord,
+  wallMs: number,
+): Attributes {
+  const attributes: Attributes = { ...keyOf(location), t: numberOf(ticket) };
+  if (value !== null && value.length > 0) attributes.v = { B: value };
+  if (value === null || expiresMs !== NO_EXPIRY) {
+    const forgottenMs = Math.max(wallMs, value === null ? 0 : expiresMs) + REQUEST_MS_MAX;
+    attributes.x = numberOf(value === null ? 0 : expiresMs);
+    attributes[TIME_TO_LIVE] = numberOf(Math.ceil(forgottenMs / 1000));
+  }
+  if (writers.length > 0) attributes.w = { B: writers };
+  if (followsEnd === true) attributes.o = { BOOL: true };
+  if (writtenMs !== undefined) attributes.c = numberOf(writtenMs);
+  return attributes;
+}
+
+export function isRecord(attributes: Attributes | undefined): boolean {
+  return attributes === undefined || attributes.t?.N !== undefined;
+}
+
+/** @throws {RingletError} RINGLET_TABLE if another program has written it */
+export function recordOf(attributes: Attributes | undefined): TableRecord {
+  if (attributes === undefined) return NO_RECORD;
+  const { p, t, v, x, w, o, c } = attributes;
+  if (!isRecord(attributes)) {
+    const problem = `the table has an item under the partition key ${JSON.stringify(p?.S)} that is none of a map`;
+    const advice = 'delete it, and give other programs a table of their own';
+    throw new RingletError('RINGLET_TABLE', problem, { advice });
+  }
+  const expiresMs = x === undefined ? NO_EXPIRY : Number(x.N);
+  return {
+    ticket: Number(t!.N),
+    value: expiresMs === 0 ? null : (v?.B ?? NO_BYTES),
+    expiresMs,
+    writers: w?.B ?? NO_BYTES,
+    followsEnd: o !== undefined,
+    writtenMs: c === undefined ? undefined : Number(c.N),
+  };
+}
+
+/** The condition that a record is still as it was found. */
+export function conditionOf({ ticket }: TableRecord) {
+  if (ticket === 0) return { ConditionExpression: 'attribute_not_exists(p)' };
+  return { ConditionExpression: 't = :t', ExpressionAttributeValues: { ':t': numberOf(ticket) } };
+}
+
+function numberOf(value: number): AttributeValue {
+  return { N: String(value) };
+}

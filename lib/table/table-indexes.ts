@@ -1,0 +1,81 @@
+/**
+ * Declares, fills and removes the indexes of maps in a table.
+ *
+ * No process hears at once of an index that another one declares. So the fill of a new index waits for two leases of
+ * the catalog: after the first all writers know of it, and the second is for writes that were under way. A writer whose
+ * answer comes later than that looks for new indexes itself: see `TableItems`.
+ */
+import { splitRecordKey } from '../base/address.ts';
+import type { RequestSettings } from '../client/client.ts';
+import type { IndexAccess } from '../map/index/index-access.ts';
+import { withIndexes, withoutIndex, withWholeIndexes } from '../map/index/map-index.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import type { IndexEntries } from './index-entries.ts';
+import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
+import { callOf, type TableRequests } from './table-requests.ts';
+
+export function openTableIndexes(
+  requests: TableRequests,
+  catalog: MapCatalog,
+  entries: IndexEntries,
+): IndexAccess {
+  const change = async (
+    name: string,
+    settings: RequestSettings,
+    next: (map: MapRecord) => MapRecord,
+  ) => (await catalog.change(name, callOf('map', settings), next)).map;
+  const indexesOf = async ({ recordKey }: ItemLocation, settings: RequestSettings) => {
+    const { name } = splitRecordKey(recordKey);
+    const { map } = catalog.recent(name) ?? (await catalog.read(name, callOf('map', settings)));
+    return map.indexes;
+  };
+  const awaitWriters = (settings: RequestSettings) =>
+    requests.sleep(2 * catalog.leaseMs, callOf('map', settings));
+  return {
+    async define(name, wanted, settings, asked) {
+      const { indexes = [] } = catalog.recent(name)?.map ?? {};
+      const isKnown = indexes.some((index) => index.name === asked && index.isWhole);
+      if (isKnown && wanted.length === 0) return indexes;
+      const defined = await change(name, settings, (map) => {
+        const next = withIndexes(map, wanted);
+        const ids = next.indexes.map(({ id }) => id);
+        return map === NO_MAP && next !== map ? withWholeIndexes(next, ids) : next;
+      });
+      return defined.indexes;
+    },
+    async drop(name, index, settings) {
+      const map = await change(name, settings, (found) => withoutIndex(found, index));
+      const dropped = map.dropped.filter((other) => other.name === index);
+      if (dropped.length > 0) await awaitWriters(settings);
+      return dropped;
+    },
+    async forget(name, id, settings) {
+      await change(name, settings, (map) => ({
+        ...map,
+        dropped: map.dropped.filter((index) => index.id !== id),
+      }));
+    },
+    async beginFill(name, settings) {
+      const lacking = async () => {
+        const { map } = await catalog.read(name, callOf('map', settings));
+        return map.indexes.flatMap(({ id, isWhole }) => (isWhole ? [] : [id]));
+      };
+      const ids = await lacking();
+      if (ids.length === 0) return null;
+      await awaitWriters(settings);
+      // Another process may have been quicker.
+      return (await lacking()).length === 0 ? null : { ids, unknownCount: 0 };
+    },
+    async fill(item, indexer, settings) {
+      const lacking = (await indexesOf(item, settings)).filter(({ isWhole }) => !isWhole);
+      if (lacking.length > 0) await entries.fill(item, lacking, indexer, callOf('map', settings));
+    },
+    async endFill(name, { ids }, settings) {
+      await change(name, settings, (map) => withWholeIndexes(map, ids));
+    },
+    async check(item, entry, indexer, settings) {
+      const indexes = await indexesOf(item, settings);
+      await entries.check(item, entry, indexes, indexer, callOf('map', settings));
+    },
+  };
+}

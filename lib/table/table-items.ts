@@ -1,0 +1,295 @@
+/**
+ * Changes the items of maps in a table. No process keeps them, as in a cluster. So a change reads its items, decides,
+ * and writes on the condition that they are still as it has found them. Otherwise it begins anew.
+ *
+ * Invariants:
+ * 1. A decision gets its items as of one moment.
+ * 2. A decision counts only if that moment was during the call: the items were read then, or a condition has shown it.
+ * 3. The changes of an item by one store follow each other.
+ */
+import { hostTime } from '../../workers/system/host-time.ts';
+import { type RecordKey, splitRecordKey } from '../base/address.ts';
+import { withOwnBuffer } from '../base/bytes.ts';
+import { KeyQueue } from '../base/key-queue.ts';
+import { afterOf } from '../base/time.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { NO_EXPIRY } from '../clock/version-set.ts';
+import { indefinite, RingletError } from '../errors.ts';
+import type { Indexer } from '../map/index/item-indexes.ts';
+import { type Item, itemAt } from '../map/item.ts';
+import type { Decide, Decision, NewValue } from '../map/item-keeper.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import { type ItemWriter, type PlannedWrite, writeMany } from '../map/many-writes.ts';
+import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
+import type { KnownMap, MapCatalog } from './map-catalog.ts';
+import { keyOf, NO_RECORD, type TableRecord } from './table-format.ts';
+import {
+  type FoundRecord,
+  isWithinLimits,
+  RECORD_COUNT_MAX,
+  type RecordWrite,
+  type TableRecords,
+} from './table-records.ts';
+import { type Call, callOf, type TableRequests } from './table-requests.ts';
+
+interface TableItemsOptions {
+  readonly requests: TableRequests;
+  readonly records: TableRecords;
+  readonly catalog: MapCatalog;
+  readonly entries: IndexEntries;
+  /** Memory for values that wait. */
+  readonly heldBytesMax: number;
+  /** Waits until watches of an item that have just been opened will hear of its changes. */
+  readonly awaitWatches: (key: RecordKey, call: Call) => Promise<void> | null;
+}
+
+/** A change through all its attempts. */
+interface Change {
+  readonly locations: readonly ItemLocation[];
+  readonly decide: Decide;
+  readonly call: Call;
+  /** A single item as it may still be. The next attempt begins with that instead of a read. */
+  guess: TableRecord | undefined;
+  /** For each item the entries that attempts have added apart. */
+  readonly strays: Map<RecordKey, ItemLocation[]>;
+}
+
+interface IndexedWrite extends RecordWrite {
+  /** `undefined` for records that are in no index. */
+  readonly indexer: Indexer | undefined;
+}
+
+/** Writes of `setMany` that are under way at the same time. Batches of the service take no conditions. */
+const MANY_COUNT_MAX = 64;
+
+/** Items whose last write is remembered, and the longest value of them. */
+const WRITTEN_COUNT_MAX = 10_000;
+const WRITTEN_BYTES_MAX = 2048;
+
+export class TableItems {
+  private readonly options: TableItemsOptions;
+  private readonly queue: KeyQueue;
+  /** The items that this store has written, the oldest first. */
+  private readonly written = new Map<RecordKey, TableRecord>();
+
+  constructor(options: TableItemsOptions) {
+    const { heldBytesMax: bytesMax } = options;
+    this.options = options;
+    this.queue = new KeyQueue({ time: hostTime, after: afterOf(hostTime), bytesMax });
+  }
+
+  /** See `ItemAccess.set`. */
+  async set(
+    operation: string,
+    location: ItemLocation,
+    next: NewValue,
+    settings: RequestSettings,
+  ): Promise<number> {
+    const bytes = next.value?.length;
+    const [ticket] = await this.change(operation, [location], () => [next], settings, { bytes });
+    return ticket!;
+  }
+
+  /** As long as items turn out to be new, the next ones are written without a read. */
+  setMany(writes: Iterable<PlannedWrite>, settings: RequestSettings): Promise<void> {
+    let areNew = true;
+    const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) => {
+      const decide: Decide = ([item]) => {
+        areNew = item!.ticket === 0;
+        return [next];
+      };
+      const hints = { bytes: next.value?.length, guess: areNew ? NO_RECORD : undefined };
+      this.change('setMany', [location], decide, settings, hints).then(onStored, onFailed);
+    };
+    return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, 0);
+  }
+
+  /** Deletes an item if it has ended, so that the stream tells of that. @returns the item as it was found */
+  async expire(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    let found!: Item;
+    const decide: Decide = ([item]) => {
+      found = item!;
+      const hasEnded = found.value === null && found.expiresMs > 0;
+      return [hasEnded ? { value: null, ttlMs: 0, expiresMs: 0 } : null];
+    };
+    await this.change('watch', [location], decide, settings);
+    return found;
+  }
+
+  /** See `ItemAccess.change`. */
+  async change(
+    operation: string,
+    locations: readonly ItemLocation[],
+    decide: Decide,
+    settings: RequestSettings,
+    { bytes = 0, guess }: { bytes?: number | undefined; guess?: TableRecord | undefined } = {},
+  ): Promise<readonly number[]> {
+    const { requests, awaitWatches } = this.options;
+    if (locations.length > RECORD_COUNT_MAX) {
+      const problem = `items: got ${locations.length}, max ${RECORD_COUNT_MAX} in a table`;
+      const advice = 'change fewer items in one step';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+    }
+    for (const location of locations) keyOf(location);
+    const call = callOf(operation, settings);
+    const keys = locations.map(({ recordKey }) => recordKey);
+    requests.checkMayGoOn(call);
+    return this.queue.run(keys, { ...call, bytes }, async () => {
+      for (const key of keys) await awaitWatches(key, call);
+      const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;
+      for (const key of keys) this.written.delete(key);
+      return this.insist({ locations, decide, call, guess: own, strays: new Map() });
+    });
+  }
+
+  private async insist(change: Change): Promise<readonly number[]> {
+    const { call } = change;
+    for (let count = 0; ; count++) {
+      const tickets = await this.attempt(change);
+      if (tickets !== null) return tickets;
+      // The first attempts may only have found out how things are.
+      if (count >= 2) {
+        change.guess = undefined;
+        await this.options.requests.pause(count, call);
+      }
+      if (hostTime.nowMs < call.endMs) continue;
+      const problem = `${call.operation}: others have changed the item each of ${count + 1} times`;
+      const advice = 'allow more time, or spread the changes over several keys';
+      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+    }
+  }
+
+  /** @returns the tickets of the items; `null` if another attempt is needed */
+  private async attempt(change: Change): Promise<readonly number[] | null> {
+    const { records } = this.options;
+    const { locations, call, guess } = change;
+    change.guess = undefined;
+    const found = guess === undefined ? await records.getTogether(locations, call) : [guess];
+    const { wallMs } = hostTime;
+    // Without a write no condition shows whether a guess is right.
+    const isConfirmed = async () => {
+      if (guess === undefined) return true;
+      change.guess = await records.get(locations[0]!, call);
+      return change.guess.ticket === guess.ticket;
+    };
+    let decision: Decision;
+    try {
+      decision = await change.decide(found.map((record) => itemOf(record, wallMs)));
+    } catch (error) {
+      if (await isConfirmed()) throw error;
+      change.guess = undefined;
+      return null;
+    }
+    const ticket = records.takeTicket();
+    const tickets = found.map((record, at) => (decision[at] === null ? record.ticket : ticket));
+    const writes: IndexedWrite[] = [];
+    const checks: FoundRecord[] = [];
+    for (const [at, next] of decision.entries()) {
+      const item = { location: locations[at]!, before: found[at]! };
+      if (next === null) checks.push(item);
+      else writes.push(this.writeOf(item, next, ticket, wallMs));
+    }
+    if (writes.length > 0) return (await this.store(change, writes, checks)) ? tickets : null;
+    if (await isConfirmed()) return tickets;
+    change.guess = undefined;
+    return null;
+  }
+
+  private writeOf(item: FoundRecord, next: NewValue, ticket: number, wallMs: number): IndexedWrite {
+    const { before } = item;
+    const endMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
+    const isGone = next.value === null || endMs <= wallMs;
+    const value = isGone ? { value: null, expiresMs: 0 } : { value: next.value, expiresMs: endMs };
+    const followsEnd = before.value !== null && before.expiresMs <= wallMs;
+    const record = { ...this.options.records.next(before, value, ticket), followsEnd };
+    return { ...item, record, indexer: next.indexer };
+  }
+
+  /** Writes items with their entries. @returns `false` if another attempt is needed */
+  private async store(
+    change: Change,
+    writes: readonly IndexedWrite[],
+    checks: readonly FoundRecord[],
+  ): Promise<boolean> {
+    const { records, entries } = this.options;
+    const { call } = change;
+    const isSingle = writes.length + checks.length === 1;
+    if (!isSingle && !records.hasTransactions) {
+      const problem = `${call.operation}: the server cannot change several items in one step`;
+      const advice = 'use a server with transactions, such as DynamoDB, or keep them in one item';
+      throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
+    }
+    const maps = await Promise.all(writes.map((write) => this.mapOf(write, call)));
+    const each = await Promise.all(
+      writes.map((write, at) => this.entriesOf(change, write, maps[at]!)),
+    );
+    const added = each.flatMap((changes) => changes.added);
+    const removed = each.flatMap((changes) => changes.removed);
+    const hasEntries = added.length + removed.length > 0;
+    const whole = { writes, checks, added, removed };
+    let isStored: boolean;
+    if (hasEntries && records.hasTransactions && isWithinLimits(whole)) {
+      isStored = await records.transact(whole, call);
+    } else {
+      const removeEntries = hasEntries ? await entries.addApart(whole, call) : null;
+      for (const [at, { location }] of writes.entries()) {
+        const { recordKey } = location;
+        const own = each[at]!.added.map((entry) => entry.location);
+        if (own.length > 0)
+          change.strays.set(recordKey, [...(change.strays.get(recordKey) ?? []), ...own]);
+      }
+      if (isSingle) change.guess = (await records.put(writes[0]!, call)) ?? undefined;
+      isStored = isSingle
+        ? change.guess === undefined
+        : await records.transact({ writes, checks, ...NO_ENTRIES }, call);
+      if (isStored) await removeEntries?.();
+    }
+    if (!isStored) return false;
+    for (const write of writes) this.remember(write);
+    await Promise.all(writes.map((write, at) => this.catchUp(write, maps[at]!, call)));
+    return true;
+  }
+
+  /** `null` if the write needs no record of its map. */
+  private mapOf({ location, record, indexer }: IndexedWrite, call: Call): Promise<KnownMap> | null {
+    if (indexer === undefined) return null;
+    const hasEnd = record.value !== null && record.expiresMs !== NO_EXPIRY;
+    return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasEnd, call);
+  }
+
+  private entriesOf({ strays }: Change, write: IndexedWrite, known: KnownMap | null) {
+    if (known === null || known.map.indexes.length === 0) return NO_ENTRIES;
+    const own = strays.get(write.location.recordKey) ?? [];
+    return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own);
+  }
+
+  /** Gives an item its entries in indexes whose fill may have passed it while its write was slow. */
+  private async catchUp(write: IndexedWrite, known: KnownMap | null, call: Call): Promise<void> {
+    const { catalog, entries } = this.options;
+    const { location, record, indexer } = write;
+    if (known === null || record.value === null) return;
+    if (hostTime.nowMs < known.untilMs + catalog.leaseMs) return;
+    try {
+      const { map } = await catalog.read(splitRecordKey(location.recordKey).name, call);
+      const added = map.indexes.filter(({ id }) => !known.map.indexes.some((one) => one.id === id));
+      if (added.length > 0) await entries.fill(location, added, indexer!, call);
+    } catch (error) {
+      throw indefinite(error);
+    }
+  }
+
+  private remember({ location, record }: RecordWrite): void {
+    const { value } = record;
+    if (value !== null && value.length > WRITTEN_BYTES_MAX) return;
+    this.written.set(location.recordKey, { ...record, value: value && withOwnBuffer(value) });
+    if (this.written.size <= WRITTEN_COUNT_MAX) return;
+    const [oldest] = this.written.keys();
+    this.written.delete(oldest!);
+  }
+}
+
+/** The application may change the bytes that it gets, and the entries of the old value are found by them later. */
+function itemOf(record: TableRecord, wallMs: number): Item {
+  const item = itemAt(record, wallMs);
+  return { ...item, value: item.value && Uint8Array.from(item.value) };
+}

@@ -1,0 +1,300 @@
+/**
+ * Reads records of a table, and writes them on the condition that they are still as they were found.
+ *
+ * Invariants:
+ * 1. A write takes place once at most, however often it is sent: its condition holds only before it.
+ * 2. A write counts as refused only if it has not taken place and never will.
+ */
+import { randomUUID } from 'node:crypto';
+import {
+  BatchGetItemCommand,
+  type BatchGetItemCommandOutput,
+  DeleteItemCommand,
+  GetItemCommand,
+  type GetItemCommandOutput,
+  PutItemCommand,
+  TransactGetItemsCommand,
+  type TransactGetItemsCommandOutput,
+  type TransactWriteItem,
+  TransactWriteItemsCommand,
+} from '@aws-sdk/client-dynamodb';
+import { hostTime } from '../../workers/system/host-time.ts';
+import { binaryStringOf } from '../base/bytes.ts';
+import { inParallel } from '../base/parallel.ts';
+import type { Prng } from '../base/prng.ts';
+import { indefinite, RingletError } from '../errors.ts';
+import type { ItemValue } from '../map/item.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import { hasTakenPlace, withWrite } from './last-writes.ts';
+import { refusalOf, tableError } from './table-errors.ts';
+import {
+  type Attributes,
+  attributesOf,
+  conditionOf,
+  keyOf,
+  NO_RECORD,
+  recordOf,
+  type TableRecord,
+} from './table-format.ts';
+import type { Call, Doubt, TableRequests } from './table-requests.ts';
+
+/** Limits of the service: the records of a batch or a transaction, and the bytes of a transaction. */
+export const RECORD_COUNT_MAX = 100;
+const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024;
+
+/** A record has no more bytes beside its key and its value. */
+const RECORD_BYTES = 600;
+
+const BATCH_COUNT_MAX = 4;
+
+export interface FoundRecord {
+  readonly location: ItemLocation;
+  readonly before: TableRecord;
+}
+
+export interface RecordWrite extends FoundRecord {
+  readonly record: TableRecord;
+}
+
+/** The parts of a transaction. */
+export interface Transaction {
+  readonly writes: readonly RecordWrite[];
+  /** These must still be as they were found. */
+  readonly checks: readonly FoundRecord[];
+  /** Entries of indexes are written and deleted whatever they were. */
+  readonly added: readonly Omit<RecordWrite, 'before'>[];
+  readonly removed: readonly ItemLocation[];
+}
+
+export class TableRecords {
+  /** False once the server has refused a transaction as unknown. */
+  hasTransactions = true;
+  private readonly requests: TableRequests;
+  private readonly random: Prng;
+  /** Names this store in the records that it writes. */
+  private readonly writer: number;
+
+  constructor(requests: TableRequests, random: Prng) {
+    this.requests = requests;
+    this.random = random;
+    this.writer = random.uint32();
+  }
+
+  // ------------------------------------------------------------------------------- reads
+
+  /** @param isLatest If false the record may be old, and costs half. */
+  async get(location: ItemLocation, call: Call, isLatest = true): Promise<TableRecord> {
+    const { requests } = this;
+    const input = { TableName: requests.table, Key: keyOf(location), ConsistentRead: isLatest };
+    const { Item } = await requests.read<GetItemCommandOutput>(new GetItemCommand(input), call);
+    return recordOf(Item);
+  }
+
+  /** Reads records, each as of its own moment. @param nextCall Gives each batch its time. */
+  async getMany(
+    locations: readonly ItemLocation[],
+    nextCall: () => Call,
+    isLatest = true,
+  ): Promise<TableRecord[]> {
+    const keys = locations.map(keyOf);
+    // A batch must not have a key twice.
+    const distinct = [...new Map(keys.map((key) => [nameOf(key), key])).values()];
+    const batches = Array.from({ length: Math.ceil(distinct.length / RECORD_COUNT_MAX) }, (_, at) =>
+      distinct.slice(at * RECORD_COUNT_MAX, (at + 1) * RECORD_COUNT_MAX),
+    );
+    const found = new Map<string, TableRecord>();
+    await inParallel(batches, BATCH_COUNT_MAX, async (batch) => {
+      for (const item of await this.getBatch(batch, nextCall(), isLatest)) {
+        found.set(nameOf(item), recordOf(item));
+      }
+    });
+    return keys.map((key) => found.get(nameOf(key)) ?? NO_RECORD);
+  }
+
+  private async getBatch(keys: Attributes[], call: Call, isLatest: boolean): Promise<Attributes[]> {
+    const { requests } = this;
+    const { table } = requests;
+    const items: Attributes[] = [];
+    for (let [left, count] = [keys, 0]; ; count++) {
+      const input = { RequestItems: { [table]: { Keys: left, ConsistentRead: isLatest } } };
+      const command = new BatchGetItemCommand(input);
+      const answer = await requests.read<BatchGetItemCommandOutput>(command, call);
+      items.push(...(answer.Responses?.[table] ?? []));
+      left = answer.UnprocessedKeys?.[table]?.Keys ?? [];
+      if (left.length === 0) return items;
+      await requests.pause(count, call);
+    }
+  }
+
+  /** Reads up to {@link RECORD_COUNT_MAX} records as of one moment. */
+  async getTogether(locations: readonly ItemLocation[], call: Call): Promise<TableRecord[]> {
+    if (locations.length === 1) return [await this.get(locations[0]!, call)];
+    const { requests } = this;
+    if (this.hasTransactions) {
+      const TransactItems = locations.map((location) => ({
+        Get: { TableName: requests.table, Key: keyOf(location) },
+      }));
+      try {
+        const command = new TransactGetItemsCommand({ TransactItems });
+        const { Responses = [] } = await requests.read<TransactGetItemsCommandOutput>(
+          command,
+          call,
+        );
+        return locations.map((_, at) => recordOf(Responses[at]?.Item));
+      } catch (error) {
+        // The service also refuses to return more than 4 MB.
+        const isTooLarge = refusalOf(error, 'ValidationException', 'ValidationError') !== null;
+        if (!isTooLarge) this.noteLack(error);
+      }
+    }
+    // Tickets never come again, so records that are found twice were there together in between.
+    let found = await this.getMany(locations, () => call);
+    for (;;) {
+      const again = await this.getMany(locations, () => call);
+      if (again.every(({ ticket }, at) => ticket === found[at]!.ticket)) return again;
+      found = again;
+    }
+  }
+
+  /** @throws the error, unless it says that the server has no transactions */
+  private noteLack(error: unknown): void {
+    if (refusalOf(error, 'UnknownOperationException') === null) throw error;
+    this.hasTransactions = false;
+  }
+
+  // ------------------------------------------------------------------------------- writes
+
+  /** A ticket is a whole number from 1 on, of which no two writes of a record have the same. */
+  takeTicket(): number {
+    return 1 + Math.floor(this.random.float() * (Number.MAX_SAFE_INTEGER - 1));
+  }
+
+  /** The record that follows another. */
+  next(
+    before: TableRecord,
+    { value, expiresMs }: ItemValue,
+    ticket = this.takeTicket(),
+  ): TableRecord {
+    return { ticket, value, expiresMs, writers: withWrite(before.writers, this.writer, ticket) };
+  }
+
+  /**
+   * Writes a record unless somebody else has done so since it was found. One write of a record at a time.
+   *
+   * @returns `null` if it is written; otherwise the record that was in its way
+   */
+  async put(write: RecordWrite, call: Call): Promise<TableRecord | null> {
+    const doubt = { isRaised: false };
+    const input = { ...this.putOf(write), ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const;
+    try {
+      await this.requests.write(new PutItemCommand(input), call, doubt);
+      return null;
+    } catch (error) {
+      const refusal = refusalOf(error, 'ConditionalCheckFailedException');
+      if (refusal === null) throw error;
+      return this.lookFor(write, (refusal as { Item?: Attributes }).Item, call, doubt);
+    }
+  }
+
+  /**
+   * Finds out whether a write whose condition has failed stood in its own way.
+   *
+   * @param returned The record, if the server has sent it along.
+   * @returns as {@link put}
+   */
+  private async lookFor(
+    { location, record }: RecordWrite,
+    returned: Attributes | undefined,
+    call: Call,
+    doubt: Doubt,
+  ): Promise<TableRecord | null> {
+    let present: TableRecord;
+    try {
+      present = returned === undefined ? await this.get(location, call) : recordOf(returned);
+    } catch (error) {
+      throw doubt.isRaised ? indefinite(error) : error;
+    }
+    // Even without a doubt: something on the way may have sent it twice.
+    const isWritten =
+      present.ticket === record.ticket ||
+      (record.writers.length > 0 && hasTakenPlace(record.writers, present.writers));
+    if (isWritten === null && doubt.isRaised) {
+      throw tableError(call.operation, this.requests.table, null, false);
+    }
+    return isWritten ? null : present;
+  }
+
+  /** Deletes a record for good, unless somebody has written it since it was found. */
+  async delete({ location, before }: FoundRecord, call: Call): Promise<void> {
+    const input = { TableName: this.requests.table, Key: keyOf(location), ...conditionOf(before) };
+    try {
+      await this.requests.write(new DeleteItemCommand(input), call);
+    } catch (error) {
+      if (refusalOf(error, 'ConditionalCheckFailedException') === null) throw error;
+    }
+  }
+
+  /**
+   * Carries out all of a transaction, or nothing.
+   *
+   * @returns `false` if a record has changed since it was found, or {@link hasTransactions} has turned out false
+   * @throws {RingletError} RINGLET_VALUE_TOO_LARGE
+   */
+  async transact(transaction: Transaction, call: Call): Promise<boolean> {
+    const { writes, checks, added, removed } = transaction;
+    const bytes = bytesOf(transaction);
+    if (bytes > TRANSACTION_BYTES_MAX) {
+      const problem = `${call.operation}: its items have ${bytes} bytes together, max ${TRANSACTION_BYTES_MAX} in a table`;
+      const advice = 'change fewer items in one step';
+      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
+    }
+    const { table: TableName } = this.requests;
+    const { wallMs } = hostTime;
+    const TransactItems: TransactWriteItem[] = [
+      ...writes.map((write) => ({ Put: this.putOf(write) })),
+      ...checks.map(({ location, before }) => ({
+        ConditionCheck: { TableName, Key: keyOf(location), ...conditionOf(before) },
+      })),
+      ...added.map(({ location, record }) => ({
+        Put: { TableName, Item: attributesOf(location, record, wallMs) },
+      })),
+      ...removed.map((location) => ({ Delete: { TableName, Key: keyOf(location) } })),
+    ];
+    const doubt = { isRaised: false };
+    try {
+      const input = { TransactItems, ClientRequestToken: randomUUID() };
+      await this.requests.write(new TransactWriteItemsCommand(input), call, doubt);
+      return true;
+    } catch (error) {
+      if (refusalOf(error, 'ConditionalCheckFailed') === null) {
+        this.noteLack(error);
+        return false;
+      }
+      // The service knows a transaction by its token, but only for ten minutes.
+      return doubt.isRaised && (await this.lookFor(writes[0]!, undefined, call, doubt)) === null;
+    }
+  }
+
+  private putOf({ location, before, record }: RecordWrite) {
+    const Item = attributesOf(location, record, hostTime.wallMs);
+    return { TableName: this.requests.table, Item, ...conditionOf(before) };
+  }
+}
+
+/** True if the service takes a transaction of this size. */
+export function isWithinLimits(transaction: Transaction): boolean {
+  const count = Object.values(transaction).reduce((sum, parts) => sum + parts.length, 0);
+  return count <= RECORD_COUNT_MAX && bytesOf(transaction) <= TRANSACTION_BYTES_MAX;
+}
+
+function bytesOf({ writes, added }: Transaction): number {
+  return [...writes, ...added].reduce(
+    (sum, { location, record }) =>
+      sum + RECORD_BYTES + location.recordKey.length + (record.value?.length ?? 0),
+    0,
+  );
+}
+
+function nameOf({ p, s }: Attributes): string {
+  return `${p!.S!.length} ${p!.S}${binaryStringOf(s!.B!)}`;
+}

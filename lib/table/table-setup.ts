@@ -1,0 +1,172 @@
+/** Finds or makes a table, checks that it is one for maps, and reads the settings that all its stores share. */
+import {
+  CreateTableCommand,
+  DescribeTableCommand,
+  type DescribeTableCommandOutput,
+  DescribeTimeToLiveCommand,
+  type DescribeTimeToLiveCommandOutput,
+  GetItemCommand,
+  type GetItemCommandOutput,
+  PutItemCommand,
+  ScanCommand,
+  type ScanCommandOutput,
+  type TableDescription,
+  UpdateTimeToLiveCommand,
+} from '@aws-sdk/client-dynamodb';
+import { hostTime } from '../../workers/system/host-time.ts';
+import { RingletError } from '../errors.ts';
+import { refusalOf } from './table-errors.ts';
+import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
+import type { Call, TableRequests } from './table-requests.ts';
+
+/** Stored by the first store that opens the table. */
+export interface TableSettings {
+  readonly partitions: number;
+  readonly indexDelayMs: number;
+}
+
+interface Setup {
+  readonly requests: TableRequests;
+  readonly nextCall: () => Call;
+  readonly mayCreate: boolean;
+}
+
+/** The service takes some seconds to make a table. */
+const CREATION_MS_MAX = 120_000;
+
+const KEYS = [
+  { name: 'p', type: 'S', role: 'HASH' },
+  { name: 's', type: 'B', role: 'RANGE' },
+] as const;
+
+const ownTableAdvice = 'give the maps a table of their own: `create: true` makes one';
+
+/**
+ * @param wanted The settings of a new table.
+ * @throws {RingletError} RINGLET_TABLE, RINGLET_FORMAT_NEWER
+ */
+export async function setUpTable(setup: Setup, wanted: TableSettings): Promise<TableSettings> {
+  checkKeys(setup, await findTable(setup));
+  const settings = (await readSettings(setup)) ?? (await claim(setup, wanted));
+  await checkTimeToLive(setup);
+  return settings;
+}
+
+async function findTable(setup: Setup): Promise<TableDescription> {
+  const { requests, nextCall, mayCreate } = setup;
+  const endMs = hostTime.nowMs + CREATION_MS_MAX;
+  let isMade = false;
+  for (let count = 0; hostTime.nowMs < endMs; count++) {
+    try {
+      const command = new DescribeTableCommand({ TableName: requests.table });
+      const { Table } = await requests.read<DescribeTableCommandOutput>(command, nextCall());
+      if (Table?.TableStatus !== 'CREATING') return Table!;
+    } catch (error) {
+      if (!mayCreate || refusalOf(error, 'ResourceNotFoundException') === null) throw error;
+      if (!isMade) await create(setup, true);
+      isMade = true;
+    }
+    await requests.pause(count, nextCall());
+  }
+  const problem = `openTable: the table ${requests.table} is still being made`;
+  throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+}
+
+async function create(setup: Setup, hasStream: boolean): Promise<void> {
+  const { requests, nextCall } = setup;
+  const stream = { StreamEnabled: true, StreamViewType: 'NEW_AND_OLD_IMAGES' } as const;
+  const command = new CreateTableCommand({
+    TableName: requests.table,
+    BillingMode: 'PAY_PER_REQUEST',
+    AttributeDefinitions: KEYS.map(({ name, type }) => ({
+      AttributeName: name,
+      AttributeType: type,
+    })),
+    KeySchema: KEYS.map(({ name, role }) => ({ AttributeName: name, KeyType: role })),
+    StreamSpecification: hasStream ? stream : undefined,
+  });
+  try {
+    await requests.write(command, nextCall());
+  } catch (error) {
+    // ScyllaDB refuses streams unless they are switched on. Only watches need one.
+    if (hasStream && refusalOf(error, 'ValidationException') !== null) await create(setup, false);
+    // Another process was quicker, or an attempt whose answer got lost.
+    else if (refusalOf(error, 'ResourceInUseException') === null) throw error;
+  }
+}
+
+function checkKeys({ requests }: Setup, table: TableDescription): void {
+  const { KeySchema = [], AttributeDefinitions = [] } = table;
+  const typeOf = (name?: string) =>
+    AttributeDefinitions.find(({ AttributeName }) => AttributeName === name)?.AttributeType;
+  const found = KeySchema.map(({ AttributeName: name }) => `${name} (${typeOf(name)})`).join(
+    ' and ',
+  );
+  const wanted = KEYS.map(({ name, type }) => `${name} (${type})`).join(' and ');
+  if (found === wanted) return;
+  const problem = `openTable: the table ${requests.table} has the key ${found}, expected ${wanted}`;
+  throw new RingletError('RINGLET_TABLE', problem, { advice: ownTableAdvice });
+}
+
+async function readSettings({ requests, nextCall }: Setup): Promise<TableSettings | null> {
+  const input = { TableName: requests.table, Key: SETTINGS_KEY, ConsistentRead: true };
+  const { Item } = await requests.read<GetItemCommandOutput>(new GetItemCommand(input), nextCall());
+  if (Item?.format?.N === undefined) return null;
+  if (Number(Item.format.N) > FORMAT_VERSION) {
+    const problem = `openTable: the table ${requests.table} has the format ${Item.format.N}, max ${FORMAT_VERSION}`;
+    const advice = 'use the newer Ringlet that wrote this table';
+    throw new RingletError('RINGLET_FORMAT_NEWER', problem, { advice });
+  }
+  return { partitions: Number(Item.partitions?.N), indexDelayMs: Number(Item.indexDelayMs?.N) };
+}
+
+/** Makes an empty table one for maps. Other processes may do so at the same time. */
+async function claim(setup: Setup, wanted: TableSettings): Promise<TableSettings> {
+  const { requests, nextCall } = setup;
+  const { table: TableName } = requests;
+  const scan = new ScanCommand({ TableName, Limit: 1, ConsistentRead: true, Select: 'COUNT' });
+  if ((await requests.read<ScanCommandOutput>(scan, nextCall())).Count === 0) {
+    const numbers = Object.entries({ format: FORMAT_VERSION, ...wanted });
+    const own = Object.fromEntries(numbers.map(([name, value]) => [name, { N: String(value) }]));
+    const input = { TableName, Item: { ...SETTINGS_KEY, ...own } };
+    const put = new PutItemCommand({ ...input, ConditionExpression: 'attribute_not_exists(p)' });
+    await requests.write(put, nextCall()).catch((error: unknown) => {
+      if (refusalOf(error, 'ConditionalCheckFailedException') === null) throw error;
+    });
+  }
+  const settings = await readSettings(setup);
+  if (settings !== null) return settings;
+  const problem = `openTable: the table ${TableName} has items of another program`;
+  throw new RingletError('RINGLET_TABLE', problem, { advice: ownTableAdvice });
+}
+
+/** Without it all works, but deleted items stay for ever. */
+async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promise<void> {
+  const { table: TableName } = requests;
+  try {
+    const command = new DescribeTimeToLiveCommand({ TableName });
+    const answer = await requests.read<DescribeTimeToLiveCommandOutput>(command, nextCall());
+    const { TimeToLiveStatus: status = '', AttributeName: name } =
+      answer.TimeToLiveDescription ?? {};
+    if (status.startsWith('ENABL')) {
+      if (name === TIME_TO_LIVE) return;
+      const problem = `openTable: the table ${TableName} deletes items by the attribute ${name}`;
+      const advice = `set its time to live to the attribute ${TIME_TO_LIVE}`;
+      throw new RingletError('RINGLET_TABLE', problem, { advice });
+    }
+    if (mayCreate) {
+      const TimeToLiveSpecification = { Enabled: true, AttributeName: TIME_TO_LIVE };
+      const update = new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification });
+      await requests.write(update, nextCall());
+      return;
+    }
+  } catch (error) {
+    // The server has none, or it was switched on just now.
+    if (refusalOf(error, 'UnknownOperationException', 'ValidationException') !== null) return;
+    if (refusalOf(error, 'AccessDeniedException') === null) throw error;
+  }
+  process.emitWarning(
+    `the table ${TableName} may keep deleted items for ever: set its time to live to the attribute ${TIME_TO_LIVE}, or open it with \`create: true\``,
+    { code: 'RINGLET_TABLE' },
+  );
+}

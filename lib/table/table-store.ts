@@ -1,0 +1,182 @@
+/** The entry `ringlet/dynamodb`: maps whose items are in a table of DynamoDB, for any number of machines. */
+import { randomInt } from 'node:crypto';
+import { hostTime } from '../../workers/system/host-time.ts';
+import { INDEXED_PREFIX, keyAfter } from '../base/address.ts';
+import { checkSignal, noOptions, readOptions } from '../base/check.ts';
+import { inspect } from '../base/console.ts';
+import { createHashSeed } from '../base/hash.ts';
+import { publicKey } from '../base/key.ts';
+import { inParallel } from '../base/parallel.ts';
+import { Prng } from '../base/prng.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { NOTHING } from '../clock/version-vector.ts';
+import { checkTimeout, defaultLimits, defaultReplication } from '../config.ts';
+import { withCaller } from '../errors.ts';
+import type { ItemAccess } from '../map/item-access.ts';
+import type { ItemReads } from '../map/item-reads.ts';
+import { MapAccess, type MapStore } from '../map/map-access.ts';
+import type { StoreEnvironment } from '../map/map-environment.ts';
+import type { ItemOptions } from '../map/options.ts';
+import { createMembers, createRing } from '../ring/ring.ts';
+import { IndexEntries } from './index-entries.ts';
+import { catalogScan, MapCatalog } from './map-catalog.ts';
+import { loadStreams } from './stream-client.ts';
+import type { StreamAccess } from './stream-reader.ts';
+import { VALUE_BYTES_MAX } from './table-format.ts';
+import { openTableIndexes } from './table-indexes.ts';
+import { TableItems } from './table-items.ts';
+import { TableLists } from './table-lists.ts';
+import {
+  checkFit,
+  readTableOptions,
+  type TableConfig,
+  type TableOptions,
+} from './table-options.ts';
+import { openTableReads } from './table-reads.ts';
+import { TableRecords } from './table-records.ts';
+import { callOf, TableRequests } from './table-requests.ts';
+import { setUpTable, type TableSettings } from './table-setup.ts';
+import { TableWatches } from './table-watches.ts';
+
+export type { TableOptions } from './table-options.ts';
+
+const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
+
+/** Maps in which `maps()` looks for an item at the same time. */
+const MAP_COUNT_MAX = 8;
+
+/**
+ * Opens the maps in a table of DynamoDB's API. They are those of a cluster, and keep the same promises for all processes
+ * of all machines.
+ *
+ * @throws {RingletError} RINGLET_TABLE, RINGLET_UNAVAILABLE, RINGLET_OPTION_INVALID, RINGLET_FORMAT_NEWER
+ * @example
+ * await using store = await openTable({ client: new DynamoDBClient({}), table: 'shop' });
+ * await store.map<number>('cups').update('green', (count = 0) => count + 1);
+ */
+export async function openTable(options: TableOptions): Promise<TableStore> {
+  const config = readTableOptions(options);
+  const random = new Prng(randomInt(2 ** 48 - 1));
+  const requests = new TableRequests(config.table, config.client, random);
+  const nextCall = () => callOf('openTable', settingsOf(config));
+  const settings = await setUpTable(
+    { requests, nextCall, mayCreate: config.create },
+    config.wanted,
+  );
+  checkFit(options, settings);
+  return new TableStore(config, settings, requests, random);
+}
+
+/** The maps in a table. `openTable` returns one. */
+class TableStore extends MapAccess implements MapStore {
+  /** The name of the table. */
+  readonly table: string;
+  protected readonly mapEnvironment: StoreEnvironment;
+  private readonly requests: TableRequests;
+  private readonly reads: ItemReads;
+  private readonly watches: TableWatches;
+
+  /** Use `openTable(options)`. */
+  constructor(config: TableConfig, kept: TableSettings, requests: TableRequests, random: Prng) {
+    super();
+    const settings = settingsOf(config);
+    // It only gives keys their partitions, the same in all processes.
+    const ring = createRing({
+      partitionCount: kept.partitions,
+      replicationFactor: 1,
+      hashSeed: createHashSeed(0),
+      members: createMembers([{ id: 'table', weight: 1, rack: null }]),
+    });
+    const records = new TableRecords(requests, random);
+    const lists = new TableLists(requests, kept.partitions);
+    const catalog = new MapCatalog(records, kept.indexDelayMs / 2);
+    const entries = new IndexEntries(records, ring);
+    let streams: StreamAccess | undefined;
+    const watches = new TableWatches({
+      requests,
+      lists,
+      catalog,
+      loadStreams: async () => (streams ??= await loadStreams(config, requests)),
+      expire: (location) => changes.expire(location, settings),
+      settings,
+      pollMs: config.pollMs,
+      bytesMax: limits.watchBytesMax,
+    });
+    const changes: TableItems = new TableItems({
+      requests,
+      records,
+      catalog,
+      entries,
+      heldBytesMax: limits.clientHeldBytesMax,
+      awaitWatches: (key, call) => watches.awaitBeginning(key, keyAfter(key), call),
+    });
+    const reads = openTableReads(records, lists, watches, settings);
+    const items: ItemAccess = {
+      read: (location, own) => fromCaller(reads.readerOf(undefined, own).read(location)),
+      set: (...request) => fromCaller(changes.set(...request)),
+      setMany: (writes, own) => changes.setMany(writes, own),
+      change: (...request) => changes.change(...request),
+      ready: async () => true,
+      indexes: openTableIndexes(requests, catalog, entries),
+      watch: (...request) => watches.open(...request),
+      // Nobody sees a process of another machine end, so only its silence tells.
+      tie: async () => ({ term: 0, isBeside: false }),
+    };
+    this.table = config.table;
+    this.requests = requests;
+    this.reads = reads;
+    this.watches = watches;
+    this.mapEnvironment = { ring, items, reads, limits, random, time: hostTime };
+  }
+
+  /**
+   * Lists the names of the maps that have an item, in the order of their characters.
+   *
+   * @throws {RingletError} as `map.keys`
+   * @example for (const name of await store.maps()) console.log(name);
+   */
+  async maps(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<string[]> {
+    const given = readOptions('maps option', options, { timeoutMs: true, signal: true });
+    const { settings } = this.reads;
+    const timeoutMs = checkTimeout('timeoutMs', given.timeoutMs ?? settings.timeoutMs);
+    const own = { ...settings, timeoutMs, signal: checkSignal(given.signal) };
+    const all: string[] = [];
+    for await (const { key } of this.reads.readerOf(undefined, own).keys(catalogScan)) {
+      all.push(publicKey(key.slice(INDEXED_PREFIX.length)) as string);
+    }
+    const names: string[] = [];
+    await inParallel(all, MAP_COUNT_MAX, async (name) => {
+      for await (const _ of this.map(name).keys({ ...given, limit: 1 })) names.push(name);
+    });
+    return names.sort();
+  }
+
+  /** Ends watches and the requests that are under way. The client stays open. */
+  async close(): Promise<void> {
+    this.watches.close(null);
+    this.requests.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  [inspect](): string {
+    return `TableStore(${this.table}, ${this.requests.isClosed ? 'closed' : 'open'})`;
+  }
+}
+
+export type { TableStore };
+
+function settingsOf({ requestTimeoutMs: timeoutMs }: TableConfig): RequestSettings {
+  return { replication: defaultReplication(1), timeoutMs, signal: null, required: NOTHING };
+}
+
+/** An error that a timer has made gets a stack that leads to the application. */
+async function fromCaller<Result>(request: Promise<Result>): Promise<Result> {
+  try {
+    return await request;
+  } catch (error) {
+    throw withCaller(error);
+  }
+}

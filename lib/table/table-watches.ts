@@ -1,0 +1,240 @@
+/**
+ * The watches of a store. They share one reader of the table's stream, since the service allows few of them. Watched
+ * items that have ended are deleted, so that the stream tells of that in its order.
+ *
+ * Invariant: a watch *begins* when the reader is at the end of the stream, and this store's requests for its items wait
+ * for that. So it hears of all that these change or have not yet seen.
+ */
+import { hostTime } from '../../workers/system/host-time.ts';
+import { type RecordKey, splitRecordKey } from '../base/address.ts';
+import { afterOf } from '../base/time.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { NO_EXPIRY } from '../clock/version-set.ts';
+import { isRingletError, RingletError } from '../errors.ts';
+import type { Item } from '../map/item.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import { ChangeQueue } from '../map/watch/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../map/watch/change-source.ts';
+import { ItemEnds } from '../map/watch/item-ends.ts';
+import type { MapCatalog } from './map-catalog.ts';
+import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
+import type { TableLists } from './table-lists.ts';
+import { type Call, callOf, type TableRequests } from './table-requests.ts';
+import { TableWatch } from './table-watch.ts';
+
+interface TableWatchesOptions {
+  readonly requests: TableRequests;
+  readonly lists: TableLists;
+  readonly catalog: MapCatalog;
+  readonly loadStreams: () => Promise<StreamAccess>;
+  /** See `TableItems.expire`. */
+  readonly expire: (location: ItemLocation) => Promise<Item>;
+  /** Those of requests for which no caller waits. */
+  readonly settings: RequestSettings;
+  readonly pollMs: number;
+  readonly bytesMax: number;
+}
+
+/** The pause after a failure that may pass. */
+const PAUSE_MS = 1000;
+/** The pause of a list while its reader has enough to do. */
+const READER_PAUSE_MS = 5;
+
+export class TableWatches {
+  private readonly options: TableWatchesOptions;
+  /** The watches that have not begun, each with a promise for that. */
+  private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
+  private readonly begun = new Set<TableWatch>();
+  private readonly ends: ItemEnds;
+  private isReading = false;
+  /** Ends the reader's pause. */
+  private wake = Promise.withResolvers<void>();
+
+  constructor(options: TableWatchesOptions) {
+    this.options = options;
+    this.ends = new ItemEnds({
+      time: hostTime,
+      after: afterOf(hostTime),
+      onDue: (location) => this.expire(location),
+      onForgotten: () => {
+        for (const watch of this.begun) void this.findEnds(watch);
+      },
+    });
+  }
+
+  open(request: WatchRequest, settings: RequestSettings): ChangeSource {
+    const { bytesMax, requests } = this.options;
+    const { isLatestOnly } = request;
+    const queue = new ChangeQueue({ bytesMax, isLatestOnly, onEnd: () => this.remove(watch) });
+    const watch = new TableWatch(request, queue, bytesMax);
+    const beginning = Promise.withResolvers<void>();
+    this.opening.set(watch, beginning);
+    if (requests.isClosed) {
+      queue.close(new RingletError('RINGLET_CLOSED', 'watch: the store is closed'));
+    }
+    void beginning.promise.then(() =>
+      request.isInitial ? this.list(watch, settings) : this.findEnds(watch),
+    );
+    this.wake.resolve();
+    if (!this.isReading) void this.keepReading();
+    return { take: () => queue.take(), close: () => queue.close(null) };
+  }
+
+  /** Waits until the watches of some keys have begun. @returns `null` if they have */
+  awaitBeginning(from: RecordKey, to: RecordKey, call: Call): Promise<void> | null {
+    if (this.opening.size === 0) return null;
+    const awaited = [...this.opening]
+      .filter(([{ request }]) => request.from < to && request.to > from)
+      .map(([, { promise }]) => promise);
+    if (awaited.length === 0) return null;
+    // If the time is over first, the request that follows fails.
+    return this.options.requests.sleep(call.endMs - hostTime.nowMs, call, Promise.all(awaited));
+  }
+
+  private remove(watch: TableWatch): void {
+    this.opening.get(watch)?.resolve();
+    this.opening.delete(watch);
+    this.begun.delete(watch);
+    if (this.all.length > 0) return;
+    this.ends.clear();
+    this.wake.resolve();
+  }
+
+  private get all(): TableWatch[] {
+    return [...this.opening.keys(), ...this.begun];
+  }
+
+  /** Ends all watches. @param error `null` if the store closes */
+  close(error: unknown): void {
+    for (const { queue } of this.all) queue.close(error);
+  }
+
+  // --------------------------------------------------------------------------- the stream
+
+  private async keepReading(): Promise<void> {
+    const { requests, loadStreams, settings, pollMs } = this.options;
+    const nextCall = () => callOf('watch', settings);
+    this.isReading = true;
+    try {
+      const reader = await StreamReader.open(requests, loadStreams, nextCall());
+      this.begin([...this.opening.keys()]);
+      while (this.begun.size + this.opening.size > 0) {
+        this.wake = Promise.withResolvers();
+        const isAtEnd = await this.readOnce(reader, nextCall);
+        if (isAtEnd) await requests.sleep(pollMs, nextCall(), this.wake.promise);
+      }
+    } catch (error) {
+      this.close(error);
+    }
+    this.isReading = false;
+  }
+
+  /** @returns `true` if the reader should pause */
+  private async readOnce(reader: StreamReader, nextCall: () => Call): Promise<boolean> {
+    const startMs = hostTime.nowMs;
+    const waiting = [...this.opening.keys()];
+    // These tell the writes from before by their tickets.
+    this.begin(waiting.filter(({ request }) => request.isInitial));
+    try {
+      if (!(await reader.read((write) => this.onWrite(write), nextCall))) return false;
+    } catch (error) {
+      if (!isPassing(error)) throw error;
+      // The others miss nothing. These would hold up the requests for their items.
+      for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
+      return true;
+    }
+    for (const watch of this.begun) watch.onReadUntil(startMs);
+    this.begin(waiting);
+    return true;
+  }
+
+  private begin(watches: readonly TableWatch[]): void {
+    for (const watch of watches) {
+      this.opening.get(watch)?.resolve();
+      if (this.opening.delete(watch)) this.begun.add(watch);
+    }
+  }
+
+  private onWrite(write: StreamedWrite): void {
+    const { location, record } = write;
+    for (const watch of this.begun) {
+      const { from, to } = watch.request;
+      if (location.recordKey < from || location.recordKey >= to) continue;
+      this.noteEnd(location, record);
+      watch.onWrite(write);
+    }
+  }
+
+  // --------------------------------------------------------------------------- what there is
+
+  private async list(watch: TableWatch, settings: RequestSettings): Promise<void> {
+    const { queue } = watch;
+    try {
+      for await (const { key, record } of this.recordsOf(watch, false, settings)) {
+        watch.list(key, record);
+        while (!queue.isShort && !queue.hasEnded) await hostTime.sleep(READER_PAUSE_MS);
+      }
+      watch.endList();
+    } catch (error) {
+      queue.close(error);
+    }
+  }
+
+  /** Learns when the items of a watch end. */
+  private async findEnds(watch: TableWatch): Promise<void> {
+    const { catalog, settings } = this.options;
+    const { name } = splitRecordKey(watch.request.from);
+    while (!watch.queue.hasEnded) {
+      try {
+        const { map } = await catalog.read(name, callOf('watch', settings));
+        if (map.hasEnds) for await (const _ of this.recordsOf(watch, true, settings));
+        return;
+      } catch (error) {
+        if (isPassing(error)) await hostTime.sleep(PAUSE_MS, true);
+        else watch.queue.close(error);
+      }
+    }
+  }
+
+  /** Lists the records of a watch as long as it lasts, and notes their ends. */
+  private async *recordsOf(
+    { request, queue }: TableWatch,
+    keysOnly: boolean,
+    settings: RequestSettings,
+  ) {
+    if (queue.hasEnded) return;
+    const { from, to, partition: home } = request;
+    const range = { from, to, ...(home !== null && { home, isHomeOnly: true }) };
+    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isLatest: true } as const;
+    for await (const found of this.options.lists.list({ ...range, ...all, keysOnly }, settings)) {
+      if (queue.hasEnded) return;
+      this.noteEnd({ partition: found.partition, recordKey: found.key }, found.record, true);
+      yield found;
+    }
+  }
+
+  // --------------------------------------------------------------------------- what ends
+
+  /**
+   * @param isRead The item was read beside the stream, and may be older than what that has told. Then its end may only
+   * bring the next look closer.
+   */
+  private noteEnd(location: ItemLocation, { value, expiresMs }: Item, isRead = false): void {
+    const endMs = value === null ? NO_EXPIRY : expiresMs;
+    if (isRead) this.ends.noteEarlier(location, endMs);
+    else this.ends.note(location, endMs);
+  }
+
+  private expire(location: ItemLocation): void {
+    if (this.begun.size === 0) return;
+    this.options.expire(location).then(
+      (item) => this.noteEnd(location, item, true),
+      () => this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS),
+    );
+  }
+}
+
+function isPassing(error: unknown): boolean {
+  const codes = ['RINGLET_TIMEOUT', 'RINGLET_UNAVAILABLE', 'RINGLET_OVERLOADED'] as const;
+  return codes.some((code) => isRingletError(error, code));
+}

@@ -1,0 +1,62 @@
+/** Servers of DynamoDB's API in the process of a test, and stores on their tables. */
+import { once } from 'node:events';
+import type { Server } from 'node:http';
+import { createRequire } from 'node:module';
+import type { AddressInfo } from 'node:net';
+import { DynamoDBClient, type DynamoDBClientConfig } from '@aws-sdk/client-dynamodb';
+import { Cluster } from '../../../lib/index.ts';
+import { type ServedCluster, type ServeOptions, serve } from '../../../lib/serve/serve.ts';
+import { openTable, type TableOptions, type TableStore } from '../../../lib/table/table-store.ts';
+import { settingsOf } from '../serve/client-settings.ts';
+
+export interface TableServer extends AsyncDisposable {
+  readonly url: string;
+}
+
+/** Tests wait little for indexes and streams, and long for a busy machine. */
+export const quickTable = { create: true, indexDelayMs: 100, pollMs: 5, requestTimeoutMs: 30_000 };
+
+export async function startOwnServer(
+  options: ServeOptions = {},
+): Promise<TableServer & { readonly served: ServedCluster }> {
+  const cluster = await Cluster.open({
+    nodes: 1,
+    threads: 1,
+    durability: 'memory',
+    requestTimeoutMs: 30_000,
+    limits: { keyBytesMax: 8192 },
+  });
+  const served = await serve(cluster, { port: 0, ...options });
+  const close = async () => {
+    await served.close();
+    await cluster.close();
+  };
+  return { url: served.url, served, [Symbol.asyncDispose]: close };
+}
+
+/** An emulator of other authors. It has no transactions, streams or time to live. */
+export async function startDynalite(): Promise<TableServer> {
+  const dynalite = createRequire(import.meta.url)('dynalite') as (options: object) => Server;
+  const server = dynalite({ createTableMs: 0 }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const close = () =>
+    new Promise<void>((resolve) => {
+      server.close(() => resolve());
+      server.closeAllConnections();
+    });
+  const { port } = server.address() as AddressInfo;
+  return { url: `http://127.0.0.1:${port}`, [Symbol.asyncDispose]: close };
+}
+
+export function clientOf(url: string, config: DynamoDBClientConfig = {}): DynamoDBClient {
+  return new DynamoDBClient({ ...settingsOf(url), ...config });
+}
+
+/** Opens a store with a client of its own, as another process would. */
+export function storeOn(
+  { url }: Pick<TableServer, 'url'>,
+  table: string,
+  options: Partial<TableOptions> = {},
+): Promise<TableStore> {
+  return openTable({ client: clientOf(url), table, ...quickTable, ...options });
+}
