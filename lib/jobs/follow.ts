@@ -2,7 +2,7 @@
 import { isRingletError } from '../errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
 import { surroundingsOf } from '../map/instruments.ts';
-import { isClosed, TROUBLE_MS } from './waiter.ts';
+import { isClosed, isFatal, TROUBLE_MS } from './waiter.ts';
 
 export interface Follower<T> {
   /** Called at once, and again whenever changes may have been missed. */
@@ -23,9 +23,10 @@ export async function follow<T>(
       for await (const change of changes) follower.onChange(change);
       return;
     } catch (error) {
-      if (!isRingletError(error)) throw error;
+      if (isFatal(error)) throw error;
       if (isClosed(error) || options.signal.aborted) return;
-      if (error.code !== 'RINGLET_WATCH_BEHIND') await surroundingsOf(map).time.sleep(TROUBLE_MS);
+      if (!isRingletError(error, 'RINGLET_WATCH_BEHIND'))
+        await surroundingsOf(map).time.sleep(TROUBLE_MS);
     }
   }
 }

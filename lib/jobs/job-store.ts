@@ -24,7 +24,7 @@ import { type DoneJob, isSameJob, type Job, movedPlace, newPlace, placeOf } from
 import { type QueueSettings, YEAR_MS } from './options.ts';
 import { nextTime } from './repetition.ts';
 
-/** A cluster, or a client of one in another thread. */
+/** A cluster, a client of one in another thread, or a table of `ringlet/dynamodb`. */
 export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
 
 /** A job as a worker has seen it. */

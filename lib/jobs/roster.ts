@@ -26,7 +26,7 @@ import {
   workerName,
 } from './holds.ts';
 import type { JobStore } from './job-store.ts';
-import { isClosed, TROUBLE_MS, Waiter } from './waiter.ts';
+import { isClosed, isFatal, TROUBLE_MS, Waiter } from './waiter.ts';
 
 interface Colleague {
   readonly record: WorkerRecord;
@@ -160,7 +160,7 @@ export class Roster<Task> {
         if (time.nowMs >= this.renewMs) await this.renew();
         await this.tidy();
       } catch (error) {
-        if (!isRingletError(error)) throw error;
+        if (isFatal(error)) throw error;
         if (isClosed(error)) return;
         // The others may not get through either.
         for (const colleague of this.workers.values()) colleague.silentMs = 0;

@@ -58,11 +58,15 @@ export function isClosed(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CLOSED');
 }
 
+/** True for a bug, and for a table that cannot be used: to wait would only hide these. */
+export function isFatal(error: unknown): boolean {
+  return !isRingletError(error) || /^RINGLET_(TABLE|UNSUPPORTED)$/.test(error.code);
+}
+
 /** True for the error of an outage. */
 export function isPassing(error: unknown): boolean {
-  return (
-    isRingletError(error) && !/^RINGLET_(CLOSED|JOB_|OPTION_)/.test(error.code) && !isOfItem(error)
-  );
+  if (isFatal(error) || isOfItem(error)) return false;
+  return !/^RINGLET_(CLOSED|JOB_|OPTION_)/.test((error as RingletError).code);
 }
 
 /** True for an error that concerns one item, and would come again. */

@@ -2,6 +2,7 @@
 import { checkSignal, readOptions, show } from '../base/check.ts';
 import { checkAborted, RingletError } from '../errors.ts';
 import type { ItemChange, WatchOptions } from '../index.ts';
+import { awaitTold } from '../map/instruments.ts';
 import { follow } from './follow.ts';
 import { isJob, isSameJob, type Job } from './job.ts';
 import type { JobStore } from './job-store.ts';
@@ -91,7 +92,7 @@ export function untilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): P
       isChanged = false;
       await list();
       if (awaited.size > 0) return false;
-      await store.jobs.indexNames();
+      await awaitTold(store.jobs);
     } while (isChanged);
     return true;
   };

@@ -8,7 +8,6 @@
  * ends itself first. Then its record goes, and the job is free.
  */
 import { show } from '../base/check.ts';
-import { isRingletError } from '../errors.ts';
 import type { ItemChange } from '../index.ts';
 import type { RunningJob } from './attempt.ts';
 import { Attempts } from './attempts.ts';
@@ -27,7 +26,7 @@ import {
   SUSPECT_GATE,
 } from './line.ts';
 import { Roster } from './roster.ts';
-import { isClosed, isOfItem, isPassing, LOOK_MS, TROUBLE_MS, Waiter } from './waiter.ts';
+import { isClosed, isFatal, isOfItem, isPassing, LOOK_MS, TROUBLE_MS, Waiter } from './waiter.ts';
 
 export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
@@ -204,7 +203,7 @@ export class Worker<Task> {
           Math.min(dueMs - time.wallMs, this.refusing.size > 0 ? LOOK_MS : dueMs),
         );
       } catch (error) {
-        if (!isRingletError(error) || isClosed(error)) throw error;
+        if (isFatal(error) || isClosed(error)) throw error;
         if (!this.attempts.isStopping) await time.sleep(TROUBLE_MS);
       }
     }
@@ -359,7 +358,7 @@ export class Worker<Task> {
       try {
         return await step();
       } catch (error) {
-        if (!isRingletError(error)) throw error;
+        if (isFatal(error)) throw error;
         if (isOfItem(error)) this.warn(error);
         if (!isPassing(error) || isOver()) return null;
       }

@@ -22,3 +22,9 @@ export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promi
   const { items, location, settingsOf } = partOf(map, key);
   return items.tie(location, isTied, settingsOf(noOptions));
 }
+
+/** Waits until the watches of a map have been told of the changes so far. */
+export async function awaitTold<T>(map: ClusterMap<T>): Promise<void> {
+  const { items, settingsOf } = partOf(map, map.name);
+  await (items.awaitTold?.(settingsOf(noOptions)) ?? map.indexNames());
+}

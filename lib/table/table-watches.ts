@@ -47,6 +47,8 @@ export class TableWatches {
   private readonly begun = new Set<TableWatch>();
   private readonly ends: ItemEnds;
   private isReading = false;
+  /** All that the stream had at this moment of the monotonic clock has been read. */
+  private readUntilMs = 0;
   /** Ends the reader's pause. */
   private wake = Promise.withResolvers<void>();
 
@@ -89,6 +91,14 @@ export class TableWatches {
     if (awaited.length === 0) return null;
     // If the time is over first, the request that follows fails.
     return this.options.requests.sleep(call.endMs - hostTime.nowMs, call, Promise.all(awaited));
+  }
+
+  /** See `ItemAccess.awaitTold`. A write takes a moment to get into the stream, so this waits for a later look. */
+  async awaitTold(call: Call): Promise<void> {
+    const { requests, pollMs } = this.options;
+    const untilMs = hostTime.nowMs + pollMs;
+    do await requests.sleep(pollMs, call);
+    while (this.isReading && this.readUntilMs < untilMs);
   }
 
   private remove(watch: TableWatch): void {
@@ -143,6 +153,7 @@ export class TableWatches {
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;
     }
+    this.readUntilMs = startMs;
     for (const watch of this.begun) watch.onReadUntil(startMs);
     this.begin(waiting);
     return true;
