@@ -2,12 +2,13 @@
  * The entry `ringlet/keyv`: a store for Keyv and for its sister `@keyvhq/core`. It imports neither
  * of them.
  */
-import { string } from '../base/codecs.ts';
+import { checkBoolean, invalidOption, noOptions, readOptions } from '../base/check.ts';
 import { requestEach } from '../base/lists.ts';
 import { TTL_MS_MAX } from '../config.ts';
 import { indefinite, RingletError } from '../errors.ts';
-import type { Bucket } from '../index.ts';
-import { type BucketSource, deleteRange, lastValues } from './last-values.ts';
+import type { MapStore } from '../index.ts';
+import { type KeyvValues, valuesInBucket, valuesInMap } from './keyv-values.ts';
+import type { BucketSource } from './last-values.ts';
 
 export type { BucketSource } from './last-values.ts';
 
@@ -21,8 +22,18 @@ export interface StoreEntry {
   readonly ttl?: number | null | undefined;
 }
 
+/** Options of {@link RingletStore}. */
+export interface RingletStoreOptions {
+  /**
+   * Keeps the values in a map, which `ringlet move --maps` takes along to a table. It does not see those of the bucket.
+   *
+   * @default true for a table of `ringlet/dynamodb`, which has no buckets
+   */
+  readonly inMap?: boolean | undefined;
+}
+
 /**
- * A bucket as a store for Keyv. Of two writes at the same time the later one stays.
+ * A bucket or a map as a store for Keyv. Of two writes at the same time the later one stays.
  * `keyv.disconnect()` leaves the cluster open.
  *
  * Its methods reject with the errors of a bucket: reads as `bucket.get`, writes as `bucket.put`.
@@ -31,7 +42,7 @@ export interface StoreEntry {
  * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
  */
 export class RingletStore {
-  private readonly bucket: Bucket<string>;
+  private readonly values: KeyvValues;
   /** Every value that {@link namespace} has had. */
   private readonly namespaces = new Set<string | undefined>();
   private latestNamespace: string | undefined;
@@ -39,8 +50,18 @@ export class RingletStore {
   private isSetManyKnown = false;
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID if `name` cannot be a bucket's name */
-  constructor(cluster: BucketSource, name: string) {
-    this.bucket = lastValues(cluster, name, string);
+  constructor(
+    cluster: BucketSource | Pick<MapStore, 'map'>,
+    name: string,
+    options: RingletStoreOptions = noOptions,
+  ) {
+    const source = cluster as BucketSource & Pick<MapStore, 'map'>;
+    const given = readOptions('store option', options, { inMap: true });
+    const isInMap = checkBoolean('inMap', given.inMap ?? source?.bucket === undefined);
+    if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
+      throw invalidOption('cluster', cluster, `a store with ${isInMap ? 'maps' : 'buckets'}`);
+    }
+    this.values = isInMap ? valuesInMap(source, name) : valuesInBucket(source, name);
   }
 
   /**
@@ -69,16 +90,16 @@ export class RingletStore {
 
   /** @returns the value, or `undefined` if there is none */
   async get(key: string): Promise<string | undefined> {
-    return (await this.bucket.get(key)).value;
+    return this.values.get(key);
   }
 
   /** @returns the value of each key, in their order; `undefined` where there is none */
   async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
-    return (await this.bucket.getMany(keys)).map(({ value }) => value);
+    return this.values.getMany(keys);
   }
 
   async has(key: string): Promise<boolean> {
-    return this.bucket.has(key);
+    return this.values.has(key);
   }
 
   /**
@@ -90,7 +111,7 @@ export class RingletStore {
   async set(key: string, value: string, ttl?: number | null): Promise<boolean> {
     const isLasting = ttl == null || ttl > TTL_MS_MAX;
     const ttlMs = isLasting ? Number.POSITIVE_INFINITY : Math.max(ttl, 1);
-    await this.bucket.put(key, value, { ttlMs });
+    await this.values.set(key, value, { ttlMs });
     return true;
   }
 
@@ -126,11 +147,7 @@ export class RingletStore {
   /** Deletes a key. @returns whether the key existed */
   async delete(key: string | undefined): Promise<boolean> {
     // `@keyvhq/core` passes on the key that it was called with, even if there was none.
-    if (key === undefined) return false;
-    const { siblings, context } = await this.bucket.get(key);
-    if (siblings.length === 0) return false;
-    await this.bucket.delete(key, { context });
-    return true;
+    return key !== undefined && this.values.delete(key);
   }
 
   /** Deletes several keys. @returns for each key whether it existed, in their order */
@@ -154,15 +171,15 @@ export class RingletStore {
       const problem = `clear: the store has the namespaces ${names}, and the call names none: give each Keyv its own RingletStore`;
       throw new RingletError('RINGLET_OPTION_INVALID', problem);
     }
-    await deleteRange(this.bucket, { prefix: prefixOf(namespace ?? this.namespace) });
+    await this.values.clear({ prefix: prefixOf(namespace ?? this.namespace) });
   }
 
   /** Lists all keys with their values, or those of a namespace, in the order of the keys. */
   async *iterator(
     namespace?: string | null,
   ): AsyncGenerator<[key: string, value: string], void, void> {
-    for await (const [key, { value }] of this.bucket.entries({ prefix: prefixOf(namespace) })) {
-      yield [key as string, value as string];
+    for await (const [key, value] of this.values.entries({ prefix: prefixOf(namespace) })) {
+      yield [key as string, value];
     }
   }
 }

@@ -12,17 +12,20 @@ import { RingletLevel } from '../../../lib/adapters/level.ts';
 import { Cluster, type RingletError, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { Tape } from '../../helpers/runner/tape.ts';
+import { startDynalite, storeOn } from '../../helpers/table/table-servers.ts';
 
 const require = createRequire(import.meta.url);
 const tooLong = 'k'.repeat(2000);
 
 let cluster: Cluster;
+const server = await startDynalite();
+const table = await storeOn(server, 'keyv');
 
 test.before(async () => {
   cluster = await Cluster.open({ nodes: 3, threads: 1, partitions: 8, durability: 'memory' });
 });
 
-test.after.always(() => cluster.close());
+test.after.always(() => Promise.all([cluster.close(), server[Symbol.asyncDispose]()]));
 
 // --- Keyv ----------------------------------------------------------------------------------------------
 
@@ -37,23 +40,36 @@ interface SuiteTest {
 
 type KeyvSuite = (test: SuiteTest, keyv: typeof KeyvHq, openStore: () => RingletStore) => void;
 
-const hooks: Hook[] = [];
-const suiteTest: SuiteTest = {
-  // These hooks are for the suite's own tests only.
-  beforeEach: (hook) => void hooks.push(hook),
-  serial: (title, body) =>
-    test.serial(`@keyvhq/test-suite: ${title}`, async (t) => {
-      for (const hook of hooks) await hook();
-      await body(t);
-    }),
-  // The suite cleans up at the end. That is not needed, because the cluster is removed.
-  after: { always: () => {} },
-};
-(require('@keyvhq/test-suite') as KeyvSuite)(
-  suiteTest,
-  KeyvHq,
-  () => new RingletStore(cluster, 'keyvhq'),
-);
+function runSuite(name: string, openStore: () => RingletStore): void {
+  const hooks: Hook[] = [];
+  const suiteTest: SuiteTest = {
+    // These hooks are for the suite's own tests only.
+    beforeEach: (hook) => void hooks.push(hook),
+    serial: (title, body) =>
+      test.serial(`@keyvhq/test-suite, ${name}: ${title}`, async (t) => {
+        for (const hook of hooks) await hook();
+        await body(t);
+      }),
+    // The suite cleans up at the end. That is not needed, because the cluster is removed.
+    after: { always: () => {} },
+  };
+  (require('@keyvhq/test-suite') as KeyvSuite)(suiteTest, KeyvHq, openStore);
+}
+
+runSuite('bucket', () => new RingletStore(cluster, 'keyvhq'));
+runSuite('table', () => new RingletStore(table, 'keyvhq'));
+
+test('Keyv: on request the values of a cluster are in a map', async (t) => {
+  const store = new RingletStore(cluster, 'mapped', { inMap: true });
+  await store.setMany([
+    { key: 'a', value: '1', ttl: 60_000 },
+    { key: 'b', value: '2' },
+  ]);
+  t.deepEqual(await store.getMany(['b', 'c']), ['2', undefined]);
+  const { value, expiresMs } = await cluster.map('mapped', { codec: string }).entry('a');
+  t.deepEqual([value, typeof expiresMs], ['1', 'number']);
+  t.throws(() => new RingletStore(table, 'mapped', { inMap: false }), { message: /with buckets/ });
+});
 
 /** Keyv reports errors of its store to listeners, and does not throw them. */
 function openKeyv(t: ExecutionContext, options: { store: RingletStore; namespace?: string }): Keyv {
