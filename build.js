@@ -254,6 +254,8 @@ function buildExamples() {
         .replace(/['"]\.\.\/lib\/index\.[jt]s['"];.*/, "'ringlet';")
         .replace(/['"]\.\.\/lib\/simulator\.[jt]s['"];.*/, "'ringlet/simulator';")
         .replace(/['"]\.\.\/lib\/serve\/serve\.[jt]s['"];.*/, "'ringlet/serve';")
+        .replace(/['"]\.\.\/lib\/adapters\/jobs\.[jt]s['"];.*/, "'ringlet/jobs';")
+        .replace(/['"]\.\.\/lib\/table\/table-store\.[jt]s['"];.*/, "'ringlet/dynamodb';")
         .replace(`npx node examples/${source}`, `node node_modules/ringlet/${program}`);
       write(`dist/examples/${path.basename(file)}`, text);
     }

@@ -4,7 +4,7 @@
  *
  * Run it with `npx node examples/rate-limit.ts`.
  */
-import { Cluster, type ClusterMap } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ClusterMap, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
 
 interface Budget {
   /** Requests that are left. */
@@ -17,9 +17,9 @@ export class RateLimit {
   private readonly burst: number;
   private readonly perSecond: number;
 
-  constructor(cluster: Cluster, name: string, burst: number, perSecond: number) {
+  constructor(store: MapStore, name: string, burst: number, perSecond: number) {
     // A budget that was not used for so long is full again.
-    this.budgets = cluster.map(name, { ttlMs: 1000 * (1 + burst / perSecond) });
+    this.budgets = store.map(name, { ttlMs: 1000 * (1 + burst / perSecond) });
     this.burst = burst;
     this.perSecond = perSecond;
   }

@@ -11,7 +11,7 @@ import fastifySession from '@fastify/session';
 import express from 'express';
 import session, { type SessionData, Store } from 'express-session';
 import fastify from 'fastify';
-import { Cluster, type ClusterMap } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ClusterMap, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
 
 declare module 'express-session' {
   interface SessionData {
@@ -28,9 +28,9 @@ const DAY_MS = 86_400_000;
 export class SessionStore extends Store {
   private readonly sessions: ClusterMap<SessionData>;
 
-  constructor(cluster: Cluster, name = 'sessions', ttlMs = DAY_MS) {
+  constructor(store: MapStore, name = 'sessions', ttlMs = DAY_MS) {
     super();
-    this.sessions = cluster.map(name, { ttlMs });
+    this.sessions = store.map(name, { ttlMs });
   }
 
   get(id: string, onDone: (error: unknown, found?: SessionData | null) => void): void {

@@ -12,6 +12,8 @@ import type { RequestSettings } from '../client/client.ts';
 import { NOTHING } from '../clock/version-vector.ts';
 import { checkTimeout, defaultLimits, defaultReplication } from '../config.ts';
 import { withCaller } from '../errors.ts';
+// Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
+import '../index.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import type { ItemReads } from '../map/item-reads.ts';
 import { MapAccess, type MapStore } from '../map/map-access.ts';
@@ -68,7 +70,7 @@ export async function openTable(options: TableOptions): Promise<TableStore> {
 }
 
 /** The maps in a table. `openTable` returns one. */
-class TableStore extends MapAccess implements MapStore {
+export class TableStore extends MapAccess implements MapStore {
   /** The name of the table. */
   readonly table: string;
   protected readonly mapEnvironment: StoreEnvironment;
@@ -119,6 +121,7 @@ class TableStore extends MapAccess implements MapStore {
       ready: async () => true,
       indexes: openTableIndexes(requests, catalog, entries),
       watch: (...request) => watches.open(...request),
+      awaitTold: (own) => watches.awaitTold(callOf('watch', own)),
       // Nobody sees a process of another machine end, so only its silence tells.
       tie: async () => ({ term: 0, isBeside: false }),
     };
@@ -165,8 +168,6 @@ class TableStore extends MapAccess implements MapStore {
     return `TableStore(${this.table}, ${this.requests.isClosed ? 'closed' : 'open'})`;
   }
 }
-
-export type { TableStore };
 
 function settingsOf({ requestTimeoutMs: timeoutMs }: TableConfig): RequestSettings {
   return { replication: defaultReplication(1), timeoutMs, signal: null, required: NOTHING };

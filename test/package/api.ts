@@ -40,6 +40,11 @@ const entries = [
     record: 'test/package/jobs.api.md',
   },
   {
+    name: 'ringlet/dynamodb',
+    file: 'dist/lib/table/table-store.d.ts',
+    record: 'test/package/dynamodb.api.md',
+  },
+  {
     name: 'ringlet/structured',
     file: 'dist/lib/adapters/structured.d.ts',
     record: 'test/package/structured.api.md',

@@ -71,7 +71,6 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['lib/index.ts', 'the entry `ringlet`'],
     ['lib/simulator.ts', 'the entry `ringlet/simulator`'],
-    ['lib/table/', 'the entry `ringlet/dynamodb`: maps in a table'],
     ['workers/instruments.ts', 'an inner entry: folders and threads, for commands and experiments'],
   ],
   [
@@ -79,6 +78,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/cli/workload/', 'standard workloads'],
     ['lib/jobs/', 'the job queue'],
     ['lib/serve/', "DynamoDB's API and Redis's protocol"],
+    ['lib/table/', 'the entry `ringlet/dynamodb`: maps in a table'],
     ['lib/serve/move/', "tables copied between servers of DynamoDB's API"],
   ],
   [

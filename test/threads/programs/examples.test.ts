@@ -36,6 +36,7 @@ function entriesIn(folder: string): Record<string, string> {
     'ringlet/simulator': `${folder}/lib/simulator.ts`,
     'ringlet/opentelemetry': `${folder}/lib/adapters/opentelemetry.ts`,
     'ringlet/jobs': `${folder}/lib/adapters/jobs.ts`,
+    'ringlet/dynamodb': `${folder}/lib/table/table-store.ts`,
     'ringlet/structured': `${folder}/lib/adapters/structured.ts`,
     'ringlet/serve': `${folder}/lib/serve/serve.ts`,
     'ringlet/testing': `${folder}/lib/serve/testing.ts`,
@@ -60,7 +61,7 @@ test('the programs in the documents compile', (t) => {
     ...withPrograms.map((name) => [name, readText(name)] as const),
   ].map(([name, text]) => [name, programOf(text, entries)] as const);
   const problems = compile(t, new Map(programs));
-  const isExpected = (problem: string) => /^wrong \d: .*no exported member/.test(problem);
+  const isExpected = (problem: string) => /^wrong \d+: .*no exported member/.test(problem);
   t.is(problems.filter(isExpected).length, wrong.length);
   t.deepEqual(
     problems.filter((problem) => !isExpected(problem)),

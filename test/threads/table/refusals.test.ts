@@ -1,0 +1,202 @@
+/** A table that cannot be used, or cannot do something, gives an error that says what to do. */
+import { once } from 'node:events';
+import { CreateTableCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
+import { JobQueue } from '../../../lib/adapters/jobs.ts';
+import { bytes, type ItemOf, type RingletError } from '../../../lib/index.ts';
+import { openTable, type TableOptions } from '../../../lib/table/table-store.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import test from '../../helpers/runner/serial.ts';
+import { InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
+import {
+  clientOf,
+  startDynalite,
+  startOwnServer,
+  storeOn,
+} from '../../helpers/table/table-servers.ts';
+
+const server = await startOwnServer();
+const client = clientOf(server.url);
+test.after.always(() => server[Symbol.asyncDispose]());
+
+function createTable(TableName: string, sortType: 'B' | 'S') {
+  return client.send(
+    new CreateTableCommand({
+      TableName,
+      BillingMode: 'PAY_PER_REQUEST',
+      AttributeDefinitions: [
+        { AttributeName: 'p', AttributeType: 'S' },
+        { AttributeName: 's', AttributeType: sortType },
+      ],
+      KeySchema: [
+        { AttributeName: 'p', KeyType: 'HASH' },
+        { AttributeName: 's', KeyType: 'RANGE' },
+      ],
+    }),
+  );
+}
+
+function putItem(TableName: string, p: string, s: string, others = {}) {
+  const Item = { p: { S: p }, s: { B: Buffer.from(s) }, ...others };
+  return client.send(new PutItemCommand({ TableName, Item }));
+}
+
+test('options that cannot be meant are refused', async (t) => {
+  const wrong = [
+    { client: 'eu-west-1' },
+    { table: 'a b' },
+    { create: 'yes' },
+    { partitions: 3 },
+    { indexDelayMs: 0 },
+    { requestTimeoutMs: 0 },
+    { pollMs: -1 },
+    { streams: {} },
+    { tabel: 'shop' },
+  ];
+  for (const option of wrong) {
+    const options = { client, table: 'shop', ...option } as unknown as TableOptions;
+    const message = new RegExp(Object.keys(option)[0]!);
+    await t.throwsAsync(openTable(options), { name: 'RingletError', message });
+  }
+});
+
+test('a table is made only on request, once, and keeps its settings', async (t) => {
+  const missing = { code: 'RINGLET_TABLE', message: /made does not exist.*`create: true`/ };
+  await t.throwsAsync(openTable({ client, table: 'made' }), missing);
+  const stores = await Promise.all(
+    [1, 2, 3].map(() => storeOn(server, 'made', { partitions: 16 })),
+  );
+  const keys = Array.from({ length: 20 }, (_, at) => `key ${at + 10}`);
+  await stores[0]!.map('m').setMany(keys.map((key) => [key, 1]));
+  await using later = await openTable({ client, table: 'made' });
+  t.deepEqual(await listOf(later.map('m').keys()), keys);
+  const other = { code: 'RINGLET_OPTION_INVALID', message: /16, which the table has/ };
+  await t.throwsAsync(openTable({ client, table: 'made', partitions: 4 }), other);
+});
+
+test('tables and items of other programs and later releases are left alone', async (t) => {
+  const code = 'RINGLET_TABLE';
+  await createTable('keyed', 'S');
+  await t.throwsAsync(storeOn(server, 'keyed'), { code, message: /the key p \(S\) and s \(S\)/ });
+  await createTable('filled', 'B');
+  await putItem('filled', 'user', 'ann');
+  await t.throwsAsync(storeOn(server, 'filled'), { code, message: /items of another program/ });
+  await putItem('filled', 'ringlet', '\0', { format: { N: '2' } });
+  await t.throwsAsync(storeOn(server, 'filled'), { code: 'RINGLET_FORMAT_NEWER' });
+
+  await using store = await storeOn(server, 'mixed');
+  for (const partition of [0, 1, 2, 3]) await putItem('mixed', `m/${partition}`, 'k');
+  await t.throwsAsync(store.map('m').set('k', 1), {
+    code,
+    message: /"m\/\d" that is none of a map/,
+  });
+  await t.throwsAsync(store.map('m').count(), { code });
+});
+
+test('a table without a time to live is warned of, and one without a stream refuses watches', async (t) => {
+  await createTable('bare', 'B');
+  const warned = once(process, 'warning');
+  await using store = await openTable({ client, table: 'bare' });
+  t.regex((await warned)[0].message, /bare may keep deleted items for ever/);
+  const code = 'RINGLET_UNSUPPORTED';
+  await t.throwsAsync(store.map('m').watch().next(), { code, message: /no stream/ });
+  const queue = new JobQueue(store, 'mails');
+  await t.throwsAsync(
+    queue.work(() => {}),
+    { code },
+  );
+  await queue.add('ann');
+  await t.throwsAsync(queue.drain(), { code });
+});
+
+test('refusals of the service end a call at once, or at its deadline if they may pass', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'refusing', { client: own.client });
+  const map = store.map('m');
+  const cases = [
+    ['AccessDeniedException', 'not authorized', 'RINGLET_TABLE', /may not be used.*credentials/],
+    ['ResourceNotFoundException', 'not found', 'RINGLET_TABLE', /does not exist/],
+    ['InvalidSignatureException', 'Signature expired', 'RINGLET_TABLE', /this machine's clock/],
+    ['ThrottlingException', 'Rate exceeded', 'RINGLET_OVERLOADED', /raise its capacity/],
+    ['TransactionConflictException', 'ongoing', 'RINGLET_TIMEOUT', /busy with other changes/],
+  ] as const;
+  await map.set('k', 0);
+  for (const [type, text, code, message] of cases) {
+    own.intercept = async (operation, _body, send) =>
+      operation === 'PutItem' ? refusal(type, text) : send();
+    const error = await t.throwsAsync<RingletError>(map.set('k', 1, { timeoutMs: 1000 }));
+    t.like(error, { code, definite: true }, type);
+    t.regex(error.message, message);
+  }
+  t.is(await map.get('k'), 0);
+});
+
+test('a server that is gone, or silent, ends a call at its deadline', async (t) => {
+  const gone = await startDynalite();
+  await using store = await storeOn(gone, 'gone');
+  await gone[Symbol.asyncDispose]();
+  const error = await t.throwsAsync<RingletError>(store.map('m').set('k', 1, { timeoutMs: 500 }));
+  t.like(error, { code: 'RINGLET_UNAVAILABLE', definite: true });
+  t.regex(
+    error.message,
+    /cannot be reached.*\(check the client's endpoint and the network, and try again\)$/,
+  );
+
+  const own = new InterceptedClient(server.url);
+  await using silent = await storeOn(server, 'silent', { client: own.client });
+  const map = silent.map('m');
+  await map.set('k', 0);
+  const sent = Promise.withResolvers<void>();
+  own.intercept = (operation, _body, send) => {
+    if (operation !== 'PutItem') return send();
+    sent.resolve();
+    return new Promise(() => {});
+  };
+  const closed = t.throwsAsync(map.set('other', 1));
+  await sent.promise;
+  t.like(await t.throwsAsync(map.set('k', 1, { timeoutMs: 900 })), {
+    code: 'RINGLET_TIMEOUT',
+    definite: false,
+  });
+  await silent.close();
+  t.like(await closed, { code: 'RINGLET_INTERRUPTED', definite: false });
+});
+
+test('a clock that is wrong by minutes is refused', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'clocks', { client: own.client });
+  const getAt = (serverAheadMs: number) => {
+    own.once('GetItem', async (send) => {
+      const answer = await send();
+      answer.headers.date = new Date(Date.now() + serverAheadMs).toUTCString();
+      return answer;
+    });
+    return store.map('m').get('k');
+  };
+  t.is(await getAt(30_000), undefined);
+  await t.throwsAsync(getAt(-120_000), { code: 'RINGLET_TABLE', message: /1\d\d s ahead of/ });
+  await t.throwsAsync(getAt(120_000), { message: /1\d\d s behind.*set this machine's clock/ });
+});
+
+test('what is beyond the limits of the service is refused with limit and size', async (t) => {
+  await using store = await storeOn(server, 'limits');
+  const map = store.map('m'.repeat(64), { codec: bytes });
+  const largest = new Uint8Array(398 * 1024);
+  await map.set('k'.repeat(1024), largest, { ttlMs: 60_000 });
+  await t.throwsAsync(map.set('k', new Uint8Array(407_553)), {
+    message: /407553 bytes, max 407552/,
+  });
+  const long = {
+    code: 'RINGLET_KEY_TOO_LARGE',
+    message: /with its group it has 1202 bytes, max 1024/,
+  };
+  await t.throwsAsync(map.set(['g'.repeat(600), 'k'.repeat(600)], largest), long);
+  const indexed = store.map('indexed', { indexes: { name: 'name' } });
+  await t.throwsAsync(indexed.set('k'.repeat(600), { name: 'n'.repeat(600) }), {
+    message: /values of an index/,
+  });
+  const items = (length: number) => Array.from({ length }, (_, at): ItemOf => [map, `k${at}`]);
+  await t.throwsAsync(store.transaction(items(101)), { message: /got 101, max 100/ });
+  const heavy = store.transaction(items(11), (values) => values.map(() => largest));
+  await t.throwsAsync(heavy, { code: 'RINGLET_VALUE_TOO_LARGE', message: /max 4194304/ });
+  t.is(await map.count(), 1);
+});

@@ -1,0 +1,96 @@
+/** Watches on a stream that behaves as the service's may: shards divide, lists come in pages, iterators expire. */
+import { askUntil } from '../../helpers/runner/ask-until.ts';
+import test from '../../helpers/runner/serial.ts';
+import { answerOf, InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
+import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
+
+const server = await startOwnServer();
+test.after.always(() => server[Symbol.asyncDispose]());
+
+interface Shard {
+  readonly parent?: string;
+  /** The values that the item `k` of the map `m` gets. */
+  readonly values: number[];
+  hasEnded: boolean;
+}
+
+function imageOf(value: number) {
+  const key = { p: { S: 'm/0' }, s: { B: btoa('k') } };
+  return { ...key, t: { N: String(value + 1) }, v: { B: btoa(String(value)) } };
+}
+
+/** Answers for the stream. Each page has one shard or one record, and later shards come first. */
+function streamOf(shards: ReadonlyMap<string, Shard>, operation: string, body: string) {
+  const { ExclusiveStartShardId, ShardId, ShardIteratorType, ShardIterator } = JSON.parse(body);
+  if (operation === 'DescribeStream') {
+    const ids = [...shards.keys()].reverse();
+    const id = ids[ids.indexOf(ExclusiveStartShardId) + 1]!;
+    const { parent: ParentShardId, hasEnded } = shards.get(id)!;
+    const SequenceNumberRange = hasEnded ? { EndingSequenceNumber: '9' } : {};
+    const Shards = [{ ShardId: id, ParentShardId, SequenceNumberRange }];
+    return {
+      StreamDescription: { Shards, LastEvaluatedShardId: id === ids.at(-1) ? undefined : id },
+    };
+  }
+  if (operation === 'GetShardIterator') {
+    const at = ShardIteratorType === 'LATEST' ? shards.get(ShardId)!.values.length : 0;
+    return { ShardIterator: `${ShardId} ${at}` };
+  }
+  if (operation !== 'GetRecords') return null;
+  const [id, at] = ShardIterator.split(' ');
+  const { values, hasEnded } = shards.get(id)!;
+  const value = values[Number(at)];
+  if (value === undefined)
+    return { Records: [], NextShardIterator: hasEnded ? undefined : ShardIterator };
+  const [OldImage, NewImage] = [imageOf(value - 1), imageOf(value)];
+  const Records = [{ dynamodb: { Keys: NewImage, OldImage, NewImage } }];
+  return { Records, NextShardIterator: `${id} ${Number(at) + 1}` };
+}
+
+test('the changes of an item come in order from shard to shard, until the place is lost', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'shards', { client: own.client });
+  const open: Shard = { parent: 'old', values: [2], hasEnded: false };
+  const shards = new Map([
+    ['old', { values: [1], hasEnded: true }],
+    ['open', open],
+  ]);
+  let failure: string | null = null;
+  own.intercept = async (operation, body, send) => {
+    if (failure !== null && operation === 'GetRecords') return refusal(failure, 'not now');
+    const content = streamOf(shards, operation, body);
+    return content === null ? send() : answerOf(200, content);
+  };
+  const changes = store.map<number>('m').watch();
+  await store.map('m').has('k');
+  failure = 'LimitExceededException';
+  open.values.push(3, 4, 5);
+  open.hasEnded = true;
+  shards.set('child', { parent: 'open', values: [6, 7], hasEnded: true });
+  shards.set('sibling', { parent: 'open', values: [], hasEnded: false });
+  shards.set('grandchild', { parent: 'child', values: [8], hasEnded: false });
+  const count = own.operations.length;
+  await askUntil(() => own.operations.length > count);
+  failure = null;
+  for (let value = 3; value <= 8; value++) {
+    t.like((await changes.next()).value, { key: 'k', value, before: value - 1 });
+  }
+  failure = 'ExpiredIteratorException';
+  await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND' });
+});
+
+test('all watches of a store share one reader, which rests when they have ended', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'shared', { client: own.client });
+  const map = store.map<number>('m');
+  const watches = Array.from({ length: 20 }, (_, at) => map.watch({ key: `k${at}` }));
+  await map.setMany(watches.map((_, at) => [`k${at}`, at]));
+  for (const [at, watch] of watches.entries()) t.is((await watch.next()).value?.value, at);
+  t.is(own.operations.filter((operation) => operation === 'DescribeStream').length, 1);
+  t.false(own.operations.includes('Query'), 'no item has an end, so none is listed');
+  await Promise.all(watches.map((watch) => watch.return()));
+  await map.get('k0');
+  own.operations.length = 0;
+  for (let count = 0; count < 20; count++) await map.get('k0');
+  t.false(own.operations.includes('GetRecords'));
+});
