@@ -11,6 +11,7 @@ import { messageOf } from '../lib/errors.ts';
 import { runCommand } from './harness/command.ts';
 import { type GoalCheck, goalTable } from './harness/goals.ts';
 import type { Environment } from './harness/results.ts';
+import { webGoals } from './web/parts.ts';
 
 /** The part of the commands' objects that is used here. */
 interface Report extends Environment {
@@ -22,6 +23,7 @@ interface Report extends Environment {
 
 /** The figures for somebody who chooses a store. The commands themselves print all figures, with the project's goals. */
 const wanted: readonly string[] = [
+  ...webGoals.map(({ what }) => what),
   "puts, over SQLite's upserts: durability full",
   "puts, over SQLite's upserts: durability normal",
   "gets, over SQLite's point gets",

@@ -61,7 +61,8 @@ so on. host is what a cluster costs the program that embeds it: at rest, at 500
 and 2,000 requests a second beside SQLite and lmdb, its memory and its start.
 rest and rates are parts of host. growth writes 3 million values. jobs compares
 the job queue with one that is written by hand on SQLite, disks puts on two
-disks with those on one.
+disks with those on one. web is a web server with sessions, a limit and a cart,
+on maps and on SQLite, in one process and in two.
 
 The macro suite measures whole clusters. Its settings take lists, such as
 --in-flight 16,256 --workload a,b, and all combinations are measured. Without

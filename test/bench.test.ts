@@ -56,6 +56,7 @@ test.serial('the standard suite gives one object with every figure', async (t) =
     map,
     host,
     jobs,
+    web,
     goals,
     rows,
     commit,
@@ -78,6 +79,7 @@ test.serial('the standard suite gives one object with every figure', async (t) =
     ownMap,
     jobs.processes1,
     jobs.processes4,
+    web,
   ]) {
     for (const [name, value] of Object.entries(figures)) t.true((value as number) > 0, name);
   }

@@ -13,6 +13,7 @@ import {
 } from '../host/parts.ts';
 import { type JobSummary, jobGoals, jobParts, summarizeJobs } from '../jobs/parts.ts';
 import { hasClients } from '../peers/presence.ts';
+import { summarizeWeb, type WebSummary, webGoals, webParts } from '../web/parts.ts';
 import { checkGoal, type Goal, type GoalCheck } from './goals.ts';
 import { base, type Point, trialOf } from './matrix.ts';
 import { type MetricName, median, type Row, type Settings } from './measurement.ts';
@@ -35,6 +36,7 @@ const SEED_COUNT = 200;
 
 /** The names for `--only`, and the parts of the suite that each stands for. */
 export const partNames = [
+  'web',
   'sqlite',
   'full',
   'normal',
@@ -103,13 +105,14 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
     return { names: [name], label, trial, isOnce: true };
   };
   const building: StandardPart = {
-    names: ['open', 'memory', 'host', 'jobs'],
+    names: ['open', 'memory', 'host', 'jobs', 'web'],
     label: 'building the package',
     trial: { file: '../macro/build.ts', options: {} },
     isOnce: true,
   };
   const parts: StandardPart[] = [
     ...(isSmoke ? [] : [building]),
+    ...webParts(scaled, !isSmoke),
     {
       names: ['sqlite'],
       label: 'SQLite alone',
@@ -219,6 +222,7 @@ interface Summary {
   readonly host: HostSummary;
   /** The cost of the job queue, with durability full. */
   readonly jobs: JobSummary;
+  readonly web: WebSummary;
   readonly memoryBytesPerKey: number;
   readonly simulatorMessagesPerSecond: number;
   /** Acknowledged writes that `ringlet sim` judges a second. */
@@ -305,6 +309,7 @@ export function summarize(rows: readonly Row[]): Summary {
     },
     host: summarizeHost(value),
     jobs: summarizeJobs(value),
+    web: summarizeWeb(value),
     memoryBytesPerKey: value('memory', 'bytesPerKey'),
     simulatorMessagesPerSecond: value('simulator', 'messagesPerSecond'),
     simulatorWritesPerSecond: value('simulated seeds', 'writesPerSecond'),
@@ -322,6 +327,7 @@ const loop = "p99.9 at half of the peak rate, over an empty loop's";
 
 /** Each has the name of its figure in {@link Summary}. The first seconds may cost 1.3 times as much as what follows. */
 const goals: readonly Goal[] = [
+  ...webGoals,
   { name: 'ratio.put', atLeast: 1.5, what: `${puts}: durability full`, state: 'first seconds' },
   { name: 'steady.ratio.put', atLeast: 1.5, what: `${puts}: durability full`, state: 'warmed up' },
   {

@@ -1,7 +1,7 @@
 /** Measures the processor time of a job, over all threads of all worker processes on one folder. */
-import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
+import type { ChildProcess } from 'node:child_process';
 import { round } from '../../lib/cli/terminal/output.ts';
+import { ask, closeChildren, startChild } from '../harness/children.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';
 import { runAsTrial } from '../harness/trial.ts';
@@ -25,38 +25,20 @@ export interface CostOptions extends Omit<WorkerSetup, 'isShared'> {
 
 await runAsTrial(async (options: CostOptions) => {
   const { store, isBuilt, processes, waiting, phases } = options;
+  const file = new URL('./worker-process.ts', import.meta.url);
+  const setup: WorkerSetup = { store, isBuilt, isShared: processes > 1 };
   const workers: ChildProcess[] = [];
   while (workers.length < processes) {
-    workers.push(await start({ store, isBuilt, isShared: processes > 1 }));
+    workers.push(await startChild(file, setup));
   }
   const measurements: Measurement[] = [];
   for (const phase of phases) {
     const settings = { store, durability: 'full', processes, inFlight: phase.inFlight, waiting };
     measurements.push({ name: 'job', settings, figures: await measure(workers, phase, options) });
   }
-  // The first process runs the nodes. It ends last, so that no other one takes them over.
-  for (const worker of workers.toReversed()) {
-    await ask(worker, { kind: 'close' });
-    worker.disconnect();
-    await once(worker, 'exit');
-  }
+  await closeChildren(workers);
   return measurements;
 });
-
-async function start(setup: WorkerSetup): Promise<ChildProcess> {
-  const worker = fork(new URL('./worker-process.ts', import.meta.url), [JSON.stringify(setup)]);
-  worker.once('exit', (code, signal) => {
-    if (code !== 0) throw new Error(`a worker process has ended with ${code ?? signal}`);
-  });
-  await once(worker, 'message');
-  return worker;
-}
-
-async function ask<Answer>(worker: ChildProcess, order: Order): Promise<Answer> {
-  worker.send(order);
-  const [answer] = await once(worker, 'message');
-  return answer as Answer;
-}
 
 async function measure(
   workers: readonly ChildProcess[],
@@ -65,11 +47,11 @@ async function measure(
 ): Promise<Measurement['figures']> {
   const queue = `${concurrency} at a time`;
   const count = options.waiting + workers.length * concurrency;
-  await ask(workers[0]!, { kind: 'fill', queue, count });
+  await ask(workers[0]!, { kind: 'fill', queue, count } satisfies Order);
   // A very short phase may end before its first job.
   for (let { seconds } = options; ; seconds *= 2) {
     const meter = startMeter(workers.map(({ pid }) => pid!));
-    const order = { kind: 'work', queue, concurrency, warmUpSeconds, seconds } as const;
+    const order = { kind: 'work', queue, concurrency, warmUpSeconds, seconds } satisfies Order;
     const works = await Promise.all(workers.map((worker) => ask<Work>(worker, order)));
     const { othersShare } = meter();
     const sumOf = (name: keyof Work) => works.reduce((sum, work) => sum + work[name], 0);

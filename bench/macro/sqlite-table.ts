@@ -11,12 +11,14 @@ export interface SqliteTable {
   readonly select: Database.Statement;
 }
 
-/** Opens a new table in the folder of the trial. @param synchronous `FULL`: each commit is synced */
+/** Opens the table in the folder of the trial. @param synchronous `FULL`: each commit is synced */
 export function openSqliteTable(synchronous: 'FULL' | 'NORMAL'): SqliteTable {
   const db = new Database(path.join(os.tmpdir(), 'kv.db'));
   db.pragma('journal_mode = WAL');
   db.pragma(`synchronous = ${synchronous}`);
-  db.exec('CREATE TABLE kv (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID');
+  db.exec(
+    'CREATE TABLE IF NOT EXISTS kv (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID',
+  );
   return {
     db,
     upsert: db.prepare(

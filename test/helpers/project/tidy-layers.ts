@@ -106,7 +106,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     [
       'bench/',
-      'benchmarks of clusters (`macro`), their cost to a program (`host`), jobs, functions (`micro`) and other stores (`peers`)',
+      'benchmarks of clusters (`macro`), their cost to a program (`host`), a web server, jobs, functions (`micro`) and other stores (`peers`)',
     ],
   ],
   [['test/', 'tests; CONTRIBUTING.md says where a new one goes']],

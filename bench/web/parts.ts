@@ -1,0 +1,58 @@
+/** The cost of a web server's request beside the same server on SQLite, as parts of the standard suite; and the goals. */
+import { round } from '../../lib/cli/terminal/output.ts';
+import type { Goal } from '../harness/goals.ts';
+import type { MetricName, Settings } from '../harness/measurement.ts';
+import type { Part } from '../harness/suite.ts';
+import type { WebOptions } from './cost.ts';
+
+const REQUEST_COUNT = 2000;
+
+const cases = [
+  { name: 'normal', durability: 'normal', processes: 1, atMost: 1.5 },
+  { name: 'full', durability: 'full', processes: 1, atMost: 1.5 },
+  { name: 'sharedNormal', durability: 'normal', processes: 2, atMost: 1.6 },
+  { name: 'sharedFull', durability: 'full', processes: 2, atMost: 1.55 },
+] as const;
+
+type Case = (typeof cases)[number];
+
+/** The processor time of a request over that on SQLite. */
+export type WebSummary = Readonly<Record<Case['name'], number>>;
+
+function describe({ durability, processes }: Case): string {
+  return `durability ${durability}${processes > 1 ? ', two processes' : ''}`;
+}
+
+/** @param isBuilt True to measure the built package, false for the sources. */
+export function webParts(
+  scaled: (count: number) => number,
+  isBuilt: boolean,
+): (Part & { readonly names: readonly 'web'[] })[] {
+  const requests = scaled(REQUEST_COUNT);
+  return cases.flatMap((one) =>
+    (['SQLite', 'cluster'] as const).map((store) => {
+      const { durability, processes } = one;
+      const options: WebOptions = { store, durability, processes, requests, isBuilt };
+      const label = `web server, ${store}, ${describe(one)}`;
+      return { names: ['web'], label, trial: { file: '../web/cost.ts', options } };
+    }),
+  );
+}
+
+/** @param value Looks up the median of a figure. */
+export function summarizeWeb(
+  value: (name: string, metric: MetricName, settings?: Settings) => number,
+): WebSummary {
+  const ratios = cases.map(({ name, durability, processes }) => {
+    const cpu = (store: string) =>
+      value('web request', 'cpuMicros', { store, durability, processes });
+    return [name, round(cpu('cluster') / cpu('SQLite'), 2)];
+  });
+  return Object.fromEntries(ratios);
+}
+
+export const webGoals: readonly Goal[] = cases.map((one) => ({
+  name: `web.${one.name}`,
+  atMost: one.atMost,
+  what: `processor time of a web request, over SQLite's: ${describe(one)}`,
+}));
