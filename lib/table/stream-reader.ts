@@ -110,7 +110,10 @@ export class StreamReader {
     const { Records = [], NextShardIterator: next } = page;
     let bytes = 0;
     for (const { dynamodb: { Keys, OldImage, NewImage, SizeBytes = 0 } = {} } of Records) {
-      const [before, record] = [OldImage, NewImage] as (Attributes | undefined)[];
+      // Some servers send an empty image for an item that is not there.
+      const [before, record] = [OldImage, NewImage].map(
+        (image) => image?.p && (image as Attributes),
+      );
       const location = itemLocationOf(Keys as Attributes);
       bytes += SizeBytes;
       if (location === null || !isRecord(before) || !isRecord(record)) continue;

@@ -10,7 +10,7 @@ import { type RecordKey, splitRecordKey } from '../base/address.ts';
 import { afterOf } from '../base/time.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
-import { isRingletError, RingletError } from '../errors.ts';
+import { isRingletError, problemOf, RingletError } from '../errors.ts';
 import type { Item } from '../map/item.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
 import { ChangeQueue } from '../map/watch/change-queue.ts';
@@ -35,6 +35,9 @@ interface TableWatchesOptions {
   readonly bytesMax: number;
 }
 
+/** Each look is tried until its deadline. After so many, a minute by default, watches end rather than stay silent. */
+const FAILED_COUNT_MAX = 12;
+
 /** The pause after a failure that may pass. */
 const PAUSE_MS = 1000;
 /** The pause of a list while its reader has enough to do. */
@@ -47,6 +50,8 @@ export class TableWatches {
   private readonly begun = new Set<TableWatch>();
   private readonly ends: ItemEnds;
   private isReading = false;
+  /** Looks at the stream that have failed in a row. */
+  private failedCount = 0;
   /** All that the stream had at this moment of the monotonic clock has been read. */
   private readUntilMs = 0;
   /** Ends the reader's pause. */
@@ -125,6 +130,7 @@ export class TableWatches {
     const { requests, loadStreams, settings, pollMs } = this.options;
     const nextCall = () => callOf('watch', settings);
     this.isReading = true;
+    this.failedCount = 0;
     try {
       const reader = await StreamReader.open(requests, loadStreams, nextCall());
       this.begin([...this.opening.keys()]);
@@ -146,9 +152,15 @@ export class TableWatches {
     // These tell the writes from before by their tickets.
     this.begin(waiting.filter(({ request }) => request.isInitial));
     try {
-      if (!(await reader.read((write) => this.onWrite(write), nextCall))) return false;
+      const isAtEnd = await reader.read((write) => this.onWrite(write), nextCall);
+      this.failedCount = 0;
+      if (!isAtEnd) return false;
     } catch (error) {
       if (!isPassing(error)) throw error;
+      if (++this.failedCount >= FAILED_COUNT_MAX) {
+        const problem = `watch: the stream could not be read ${this.failedCount} times: ${problemOf(error)}`;
+        throw new RingletError('RINGLET_WATCH_BEHIND', problem, { cause: error });
+      }
       // The others miss nothing. These would hold up the requests for their items.
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;

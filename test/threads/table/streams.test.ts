@@ -1,4 +1,6 @@
 /** Watches on a stream that behaves as the service's may: shards divide, lists come in pages, iterators expire. */
+import { RingletError } from '../../../lib/errors.ts';
+import type { TableRequests } from '../../../lib/table/table-requests.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { answerOf, InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
@@ -93,4 +95,27 @@ test('all watches of a store share one reader, which rests when they have ended'
   own.operations.length = 0;
   for (let count = 0; count < 20; count++) await map.get('k0');
   t.false(own.operations.includes('GetRecords'));
+});
+
+test('a watch outlasts some looks at the stream that fail, and then says so', async (t) => {
+  await using store = await storeOn(server, 'failing');
+  const requests = Reflect.get(store, 'requests') as TableRequests;
+  const read = requests.read.bind(requests);
+  let leftCount = 0;
+  // Each stands for a request that was tried until its deadline.
+  requests.read = (command, call, client) =>
+    client !== undefined && leftCount-- > 0
+      ? Promise.reject(new RingletError('RINGLET_UNAVAILABLE', 'no network'))
+      : read(command, call, client);
+  const map = store.map<number>('m');
+  const changes = map.watch();
+  await map.has('k');
+  for (const value of [1, 2]) {
+    leftCount = 11;
+    await askUntil(() => leftCount < 0);
+    await map.set('k', value);
+    t.like((await changes.next()).value, { value });
+  }
+  leftCount = 12;
+  await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND', message: /no network/ });
 });
