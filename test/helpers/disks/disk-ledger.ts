@@ -15,9 +15,7 @@ export class DiskLedger {
     const [word, id, ...rest] = line.split(' ') as [string, string, ...string[]];
     const [first = '', ...others] = rest;
     const { problems, lists, puts, items } = this;
-    if (word === 'try') lists.try(id, rest);
-    else if (word === 'stored' || word === 'refused' || word === 'unknown') lists.end(id, word);
-    else if (word === 'lists') problems.push(...lists.check(`${id}.`, JSON.parse(first)));
+    if (word === 'lists') problems.push(...lists.check(`${id}.`, JSON.parse(first)));
     else if (word === 'set') items.try(id, first);
     else if (word === 'set-end') items.end(id, first as Outcome);
     else if (word === 'item') problems.push(...items.check(id, first));
@@ -25,7 +23,7 @@ export class DiskLedger {
     else if (word === 'put-end') puts.end(id, first as 'stored' | 'refused');
     else if (word === 'siblings') problems.push(...puts.check(id, rest));
     else if (word === 'problem') problems.push([id, ...rest].join(' '));
-    else return false;
+    else if (!lists.note(line)) return false;
     if (word === 'stored' || first === 'stored') this.storedCount++;
     return true;
   }

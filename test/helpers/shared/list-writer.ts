@@ -3,7 +3,7 @@
  * process knows what has to be there: `try ID LIST...` before a change, and its outcome with `ID` after it.
  */
 import type { Prng } from '../../../lib/base/prng.ts';
-import type { Cluster } from '../../../lib/index.ts';
+import type { MapStore } from '../../../lib/index.ts';
 import { printLine } from '../crash/print-line.ts';
 import type { Lists, Outcome } from './shared-log.ts';
 
@@ -11,7 +11,7 @@ import type { Lists, Outcome } from './shared-log.ts';
 const LIST_COUNT = 16;
 
 export class ListWriter {
-  private readonly cluster: Cluster;
+  private readonly store: MapStore;
   private readonly name: string;
   private readonly random: Prng;
   private readonly outcomeOf: (error: unknown) => Outcome;
@@ -22,17 +22,12 @@ export class ListWriter {
    * @param name No other process has it.
    * @param outcomeOf Judges the error of a change.
    */
-  constructor(
-    cluster: Cluster,
-    name: string,
-    random: Prng,
-    outcomeOf: (error: unknown) => Outcome,
-  ) {
-    this.cluster = cluster;
+  constructor(store: MapStore, name: string, random: Prng, outcomeOf: (error: unknown) => Outcome) {
+    this.store = store;
     this.name = name;
     this.random = random;
     this.outcomeOf = outcomeOf;
-    this.lists = cluster.map<string[]>('lists');
+    this.lists = store.map<string[]>('lists');
   }
 
   /** @param lists The lists to which `write` adds the id. */
@@ -61,7 +56,7 @@ export class ListWriter {
     const first = this.random.int(LIST_COUNT);
     const names = [first, first + 1].map((index) => `${round}.${index % LIST_COUNT}`);
     await this.change(names, (id) =>
-      this.cluster.transaction(
+      this.store.transaction(
         names.map((list) => [this.lists, list] as const),
         (found) => found.map((ids) => [...(ids ?? []), id]),
       ),

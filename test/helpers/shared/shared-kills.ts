@@ -3,11 +3,8 @@
  * the nodes meets faults while all of them write, and a new process opens the folder. After each round all of them are
  * asked for what there is.
  */
-import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
@@ -17,9 +14,9 @@ import { findOwner } from '../../../workers/folder/directory-lock.ts';
 import { LOCK_FILE } from '../../../workers/folder/directory-names.ts';
 import { SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
 import { statusOf } from '../../../workers/system/processes.ts';
-import { Seen } from '../runner/ask-until.ts';
 import { inContainer } from './containers.ts';
-import { FILLED_MAP, type Lists, type Outcome, SharedLog } from './shared-log.ts';
+import { FILLED_MAP, type Lists, SharedLog } from './shared-log.ts';
+import { ask, loadWriter, type WriterProcess } from './writer-process.ts';
 
 /** What the processes load: the sources, or the built package, which is loaded sooner. */
 const libraries = { sources: '../../../lib/index.ts', built: '../../../dist/lib/index.js' };
@@ -39,15 +36,10 @@ const LOOK_MS = 50;
 const allFaults = ['copied', 'suspended', 'no socket', 'no lock', 'intruder', 'killed'] as const;
 export type Fault = (typeof allFaults)[number];
 
-/** A process with its lines. */
-interface Writer {
-  readonly name: string;
+interface Writer extends WriterProcess {
   readonly isContained: boolean;
-  /** The writer, or the process that has made its container. */
-  readonly process: ChildProcess;
   /** The pid of the writer, as this process sees it. */
   readonly pid: number;
-  readonly lines: Seen<string>;
 }
 
 /** What a round has found. */
@@ -67,7 +59,6 @@ export class SharedKills {
   private readonly itemCount: number;
   private readonly entry: string;
   private writers: Writer[] = [];
-  private readonly killed = new Set<string>();
   private problems: string[] = [];
   private writerCount = 0;
 
@@ -104,30 +95,13 @@ export class SharedKills {
     const name = `${isContained ? 'c' : 'p'}${this.writerCount++}`;
     const { dataDir, itemCount, entry } = this;
     const parameters = [dataDir, name, this.random.uint32(), itemCount, entry].map(String);
-    const node = [
-      ...(isContained ? inContainer : []),
-      globalThis.process.execPath,
-      '--no-warnings',
-    ];
-    const process = fork(childFile, parameters, {
-      execPath: node[0]!,
-      execArgv: node.slice(1),
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    const writer = await loadWriter(childFile, name, parameters, {
+      launcher: isContained ? inContainer : [],
+      note: (line) => this.log.note(line),
+      onProblem: (problem) => this.problems.push(problem),
     });
-    const lines = new Seen<string>();
-    createInterface({ input: process.stdout! }).on('line', (line) => this.note(line, lines));
-    createInterface({ input: process.stderr! }).on('line', (line) => {
-      // `unshare` complains when its child is killed.
-      if (!this.killed.has(name)) console.error(`${name}: ${line}`);
-    });
-    process.once('exit', (code, signal) => {
-      if (this.killed.has(name)) return;
-      this.problems.push(`${name} has ended by itself, with ${code ?? signal}`);
-      lines.add('ended');
-    });
-    await answerOf({ name, lines }, 'loaded');
-    const pid = isContained ? childOf(process.pid!) : process.pid!;
-    return { name, isContained, process, pid, lines };
+    const pid = isContained ? childOf(writer.process.pid!) : writer.process.pid!;
+    return { ...writer, isContained, pid };
   }
 
   private async enter(writer: Writer): Promise<void> {
@@ -137,19 +111,7 @@ export class SharedKills {
 
   private async kill(writer: Writer): Promise<void> {
     this.writers = this.writers.filter((other) => other !== writer);
-    this.killed.add(writer.name);
-    const closed = once(writer.process, 'close');
-    process.kill(writer.pid, 'SIGKILL');
-    await closed;
-  }
-
-  private note(line: string, lines: Seen<string>): void {
-    const [word, id, ...rest] = line.split(' ') as [string, string, ...string[]];
-    if (word === 'try') this.log.try(id, rest);
-    else if (word === 'stored' || word === 'refused' || word === 'unknown') {
-      this.log.end(id, word satisfies Outcome);
-    } else if (word === 'problem') this.problems.push([id, ...rest].join(' '));
-    else lines.add(line);
+    await writer.kill(writer.pid);
   }
 
   private async askAll(command: string, answer: string): Promise<string[]> {
@@ -260,20 +222,6 @@ export class SharedKills {
     const running = this.writers.filter(({ process }) => process.connected);
     await Promise.all(running.map((writer) => this.kill(writer)));
   }
-}
-
-async function ask(writer: Writer, command: string, answer: string): Promise<string> {
-  writer.process.send(command);
-  return answerOf(writer, answer);
-}
-
-async function answerOf(
-  { name, lines }: Pick<Writer, 'name' | 'lines'>,
-  answer: string,
-): Promise<string> {
-  const line = await lines.next((one) => one.startsWith(answer) || one === 'ended');
-  if (line === 'ended') throw new Error(`${name} has ended before it said "${answer}"`);
-  return line;
 }
 
 function childOf(parent: number): number {

@@ -1,5 +1,5 @@
 /**
- * What several processes have written to the maps of a shared folder, and whether that is there: what was
+ * What several processes have written to the maps that they share, and whether that is there: what was
  * acknowledged exactly once, what was refused never, and the rest once at most.
  */
 
@@ -19,7 +19,20 @@ export class SharedLog {
   storedCount = 0;
   unknownCount = 0;
 
-  try(id: string, lists: readonly string[]): void {
+  /** Takes a line of a `ListWriter`. @returns `false` if it is another line */
+  note(line: string): boolean {
+    const [word, id, ...lists] = line.split(' ') as [string, string, ...string[]];
+    if (word === 'try') this.try(id, lists);
+    else if (word === 'stored' || word === 'refused' || word === 'unknown') this.end(id, word);
+    else return false;
+    return true;
+  }
+
+  outcomeOf(id: string): Outcome {
+    return this.outcomes.get(id) ?? 'unknown';
+  }
+
+  private try(id: string, lists: readonly string[]): void {
     this.outcomes.set(id, 'unknown');
     this.unknownCount++;
     for (const list of lists) {
@@ -29,7 +42,7 @@ export class SharedLog {
     }
   }
 
-  end(id: string, outcome: Outcome): void {
+  private end(id: string, outcome: Outcome): void {
     this.outcomes.set(id, outcome);
     if (outcome === 'unknown') return;
     this.unknownCount--;
