@@ -47,6 +47,7 @@ const entries: Readonly<Record<string, string>> = {
   'test/helpers/serve/node-tests.ts': 'test/threads/serve/testing.test.ts',
   'test/helpers/shared/shared-kills-command.ts': 'package.json',
   'test/helpers/store/move-to-disks.ts': '.ci/released',
+  'test/helpers/table/table-kills-command.ts': 'package.json',
   'test/package/main.ts': 'package.json',
   'test/redis-packages/packages.ts': 'test/redis-packages/ava.config.js',
   'test/package/update-api.ts': 'a person',

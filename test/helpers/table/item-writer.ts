@@ -1,0 +1,205 @@
+/** Changes, reads, queries and watches the items of one map, and prints the notes from which a `TableLedger` judges that. */
+import { setTimeout } from 'node:timers/promises';
+import type { Prng } from '../../../lib/base/prng.ts';
+import type { ItemOptions, MapStore } from '../../../lib/index.ts';
+import { printLine } from '../crash/print-line.ts';
+import { listOf } from '../runner/list-of.ts';
+import type { ListWriter } from '../shared/list-writer.ts';
+import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
+
+/** Items that all processes change. Steps with several take them from one row, so that they meet. */
+const ROW_COUNT = 16;
+const COLUMN_COUNT = 3;
+
+/** So few that an item often gets an entry again that is still being deleted. */
+const SHADE_COUNT = 2;
+
+/** One change in eight is given up so soon, at any point of its way. */
+const IMPATIENT_MS_MAX = 150;
+
+/** The judge tells what is missing if a watch has not caught up by then. */
+const CATCH_UP_MS_MAX = 30_000;
+
+/** Notes an attempt of a change, and returns its values. `keep` leaves an item as it is. */
+type Decide = (
+  found: readonly (Value | undefined)[] | null,
+  fates: readonly ('write' | 'delete' | 'keep')[],
+) => (Value | undefined)[];
+
+export class ItemWriter {
+  private readonly store: MapStore;
+  private readonly lists: ListWriter;
+  private readonly random: Prng;
+  private readonly items;
+  /** The items as the watch has told them. */
+  private readonly watched = new Map<string, Value>();
+  private isWatching = false;
+
+  /** @param lists Names the changes, and prints their outcomes. */
+  constructor(store: MapStore, lists: ListWriter, random: Prng) {
+    this.store = store;
+    this.lists = lists;
+    this.random = random;
+    this.items = store.map<Value>('items');
+  }
+
+  private drawKeys(count: number): string[] {
+    const row = this.random.int(ROW_COUNT);
+    const keys = Array.from({ length: COLUMN_COUNT }, (_, column) => `${row}.${column}`);
+    return this.random.shuffle(keys).slice(0, count);
+  }
+
+  private drawOptions(): ItemOptions {
+    if (!this.random.chance(1 / 8)) return {};
+    const timeoutMs = 1 + this.random.int(IMPATIENT_MS_MAX);
+    return this.random.chance(0.5) ? { timeoutMs } : { signal: AbortSignal.timeout(timeoutMs) };
+  }
+
+  private drawFate(value: Value | undefined): 'write' | 'delete' {
+    return value !== undefined && this.random.chance(0.2) ? 'delete' : 'write';
+  }
+
+  // ------------------------------------------------------------------------------- changes
+
+  private async change(
+    keys: readonly string[],
+    write: (decide: Decide, options: ItemOptions) => Promise<unknown>,
+  ): Promise<void> {
+    await this.lists.change([], async (id) => {
+      const beganUs = nowUs();
+      const decide: Decide = (found, fates) => {
+        const ticket = nowUs();
+        const writes = keys.filter((_, at) => fates[at] !== 'keep');
+        const deletes = keys.filter((_, at) => fates[at] === 'delete');
+        const seen = found?.map((value) => value ?? null) ?? null;
+        printNote({ type: 'decided', id, beganUs, ticket, keys, found: seen, writes, deletes });
+        return fates.map((fate, at) => {
+          const old = found?.[at];
+          if (fate !== 'write') return fate === 'keep' ? old : undefined;
+          const shade = found === null ? id : `${keys[at]} ${this.random.int(SHADE_COUNT)}`;
+          return { id, ticket, shade, shadedBy: old?.shade === shade ? old.shadedBy : id };
+        });
+      };
+      await write(decide, this.drawOptions());
+      printNote({ type: 'acknowledged', id, endedUs: nowUs() });
+    });
+  }
+
+  update(): Promise<void> {
+    const keys = this.drawKeys(1);
+    return this.change(keys, (decide, options) =>
+      this.items.update(keys[0]!, (value) => decide([value], ['write'])[0]!, options),
+    );
+  }
+
+  /** Writes or deletes some items in one step. The third one is only looked at. */
+  transact(count: number): Promise<void> {
+    const keys = this.drawKeys(count);
+    const fatesOf = (found: readonly (Value | undefined)[]) =>
+      found.map((value, at) => (at === 2 ? 'keep' : this.drawFate(value)));
+    return this.change(keys, (decide, options) =>
+      this.store.transaction(this.itemsOf(keys), (found) => decide(found, fatesOf(found)), options),
+    );
+  }
+
+  /** Reads an item, and replaces or deletes it unless it has changed since. */
+  async replace(): Promise<void> {
+    const [key] = this.drawKeys(1) as [string];
+    const { value, version: ifVersion } = await this.items.entry(key);
+    // All missing items have the same version, so others could come and go unnoticed.
+    if (value === undefined) return;
+    await this.change([key], async (decide, options) => {
+      const [next] = decide([value], [this.random.chance(0.5) ? 'delete' : 'write']);
+      if (next !== undefined) await this.items.set(key, next, { ...options, ifVersion });
+      else if (!(await this.items.delete(key, { ...options, ifVersion }))) {
+        printLine(`problem ${key} had ${value.id}, and its delete has found nothing`);
+      }
+    });
+  }
+
+  /** @param key Nobody else writes it. */
+  async set(key: string): Promise<void> {
+    await this.change([key], (decide, options) =>
+      this.items.set(key, decide(null, ['write'])[0]!, options),
+    );
+    if (this.random.chance(0.3)) await this.read([key]);
+  }
+
+  /** @param key Nobody writes it before or after, so a new index has it from its fill alone. */
+  add(key: string): Promise<void> {
+    return this.change([key], async (decide, options) => {
+      const value = decide([undefined], ['write'])[0]!;
+      if (this.random.chance(0.5)) await this.items.setMany([[key, value]], options);
+      else if (!(await this.items.add(key, value, options))) {
+        printLine(`problem ${key} was added twice`);
+      }
+    });
+  }
+
+  // ------------------------------------------------------------------------------- reads
+
+  private itemsOf(keys: readonly string[]) {
+    return keys.map((key) => [this.items, key] as const);
+  }
+
+  async read(keys = this.drawKeys(1 + this.random.int(COLUMN_COUNT))): Promise<Found[]> {
+    const beganUs = nowUs();
+    const values =
+      keys.length === 1
+        ? [await this.items.get(keys[0]!)]
+        : await this.store.transaction(this.itemsOf(keys));
+    const found = values.map((value) => value ?? null);
+    printNote({ type: 'read', beganUs, endedUs: nowUs(), keys, found });
+    return found;
+  }
+
+  /** Declares the index. Writes go on by a map that was opened without it. */
+  async declare(): Promise<void> {
+    await this.store.map('items', { indexes: { shade: 'shade' } }).indexNames();
+    printNote({ type: 'declared', endedUs: nowUs() });
+  }
+
+  /** Looks for an item in the index. */
+  async query(): Promise<void> {
+    const [key] = this.drawKeys(1) as [string];
+    const [value] = await this.read([key]);
+    if (!value) return;
+    const beganUs = nowUs();
+    if ((await this.items.count({ index: 'shade', equals: value.shade })) > 0) return;
+    const [after] = await this.read([key]);
+    if (after?.id === value.id) printNote({ type: 'missed', key, value, beganUs });
+  }
+
+  /** Follows the items until the store is closed. */
+  async watch(): Promise<void> {
+    this.isWatching = true;
+    this.watched.clear();
+    printNote({ type: 'watching' });
+    for await (const change of this.items.watch({ initial: true })) {
+      const { value = null, before = null } = change;
+      const key = String(change.key);
+      printNote({ type: 'told', key, value, before });
+      if (value === null) this.watched.delete(key);
+      else this.watched.set(key, value);
+    }
+  }
+
+  /** Lists all items while nobody writes, also by the index, and waits until the watch has told as much. */
+  async list(): Promise<Record<string, Value>> {
+    const beganUs = nowUs();
+    const all = (await listOf(this.items.entries())) as [string, Value][];
+    const indexed = await listOf(this.items.keys({ index: 'shade' }));
+    const keys = new Set(indexed);
+    if (keys.size < indexed.length) printLine('problem the index lists an item twice');
+    for (const [key, value] of all) {
+      if (!keys.delete(key)) printNote({ type: 'missed', key, value, beganUs });
+    }
+    for (const key of keys) printLine(`problem only the index lists ${key}`);
+    const { watched } = this;
+    const hasCaughtUp = () =>
+      watched.size === all.length && all.every(([key, { id }]) => watched.get(key)?.id === id);
+    const endMs = performance.now() + CATCH_UP_MS_MAX;
+    while (this.isWatching && !hasCaughtUp() && performance.now() < endMs) await setTimeout(10);
+    return Object.fromEntries(all);
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * `npm run table-kills`: processes change the same items of a table while one of them is killed again and again, and
+ * requests meet faults. Ends with status 1 if a change is lost, happens twice or out of order, a transaction is found in
+ * part, an index misses an item, or a watch tells something else than what has happened.
+ */
+import { enableCompileCache } from 'node:module';
+import { Command, Option } from 'commander';
+import { Prng } from '../../../lib/base/prng.ts';
+import { type ServerKind, serverKinds, TableKills } from './table-kills.ts';
+
+const options = new Command('npm run table-kills --')
+  .description(
+    'Kill processes that share a table, disturb their requests, and judge what they find.',
+  )
+  .option('--changes <count>', 'that have to be acknowledged', Number, 50_000)
+  .option('--round <count>', 'changes for each kill', Number, 2500)
+  .option('--seed <number>', 'decides when, and what is written', Number, Date.now() % 1e9)
+  .addOption(
+    new Option('--server <name>', 'with the table').choices(serverKinds).default('ringlet'),
+  )
+  .parse()
+  .opts<{ changes: number; round: number; seed: number; server: ServerKind }>();
+
+// Each new process would compile the same sources again.
+process.env.NODE_COMPILE_CACHE ??= enableCompileCache().directory;
+
+console.log(`seed ${options.seed}, server ${options.server}`);
+await using kills = new TableKills(options.server, new Prng(options.seed));
+const totals = new Map<string, number>();
+let [changeCount, problemCount] = [0, 0];
+for (let round = 0; changeCount < options.changes; round++) {
+  const wanted = Math.min(options.round, options.changes - changeCount);
+  const { problems, storedCount, counts, judgeMs } = await kills.runRound(wanted);
+  changeCount += storedCount;
+  problemCount += problems.length;
+  for (const [name, count] of counts) totals.set(name, (totals.get(name) ?? 0) + count);
+  const megabytes = (process.memoryUsage.rss() / 1e6).toFixed();
+  console.log(
+    `round ${round}: ${changeCount} changes after ${process.uptime().toFixed()} s, judged in ${judgeMs.toFixed()} ms, ${megabytes} MB,`,
+    problems.length === 0 ? 'all is right' : problems.slice(0, 5),
+  );
+}
+for (const [name, count] of [...totals].sort()) console.log(`${String(count).padStart(9)} ${name}`);
+console.log(`${changeCount} changes acknowledged, ${problemCount} problems`);
+process.exitCode = problemCount === 0 ? 0 : 1;

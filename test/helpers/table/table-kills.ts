@@ -1,0 +1,141 @@
+/**
+ * Four processes (`table-writer.ts`) that change the same items of a table while requests meet faults. In each round one
+ * of them is killed and replaced, an index is declared, and a watch begins, each at a moment of its own.
+ *
+ * Each round has a new server and a new judge, so a long run needs no more memory than a short one.
+ */
+import { fileURLToPath } from 'node:url';
+import type { Prng } from '../../../lib/base/prng.ts';
+import type { FaultOptions } from '../../../lib/serve/serve.ts';
+import { Seen } from '../runner/ask-until.ts';
+import { ask, loadWriter, type WriterProcess } from '../shared/writer-process.ts';
+import { TableLedger } from './table-ledger.ts';
+import { startDynalite, startOwnServer } from './table-servers.ts';
+
+export const serverKinds = ['ringlet', 'dynalite'] as const;
+export type ServerKind = (typeof serverKinds)[number];
+
+const childFile = fileURLToPath(new URL('./table-writer.ts', import.meta.url));
+
+/** The last one is killed in each round. */
+const PROCESS_COUNT = 4;
+
+/** Those of Ringlet's server. Stale reads are met only by a store that forgets to ask for the last write. */
+const faults: FaultOptions = {
+  lostAnswers: 0.04,
+  conflicts: 0.03,
+  throttled: 0.02,
+  partialBatches: 0.05,
+  staleReads: 0.5,
+};
+
+/** What a round has found. */
+export interface TableRound {
+  readonly problems: readonly string[];
+  readonly storedCount: number;
+  readonly counts: ReadonlyMap<string, number>;
+  /** The time that the verdict took. */
+  readonly judgeMs: number;
+}
+
+export class TableKills implements AsyncDisposable {
+  private readonly kind: ServerKind;
+  private readonly random: Prng;
+  /** Those that take part in the round, and the one that waits for the kill. */
+  private readonly alive = new Set<WriterProcess>();
+  private readonly problems: string[] = [];
+  private ledger = new TableLedger();
+  /** The count of acknowledged changes after each of them. */
+  private progress = new Seen<number>();
+  private writerCount = 0;
+
+  constructor(kind: ServerKind, random: Prng) {
+    this.kind = kind;
+    this.random = random;
+  }
+
+  private load(): Promise<WriterProcess> {
+    const name = `p${this.writerCount++}`;
+    const parameters = [name, String(this.random.uint32()), this.kind];
+    return loadWriter(childFile, name, parameters, {
+      note: (line) => {
+        if (line.startsWith('stored ')) this.progress.add(this.ledger.log.storedCount + 1);
+        return this.ledger.note(line);
+      },
+      onProblem: (problem) => this.problems.push(problem),
+    });
+  }
+
+  private async kill(writer: WriterProcess): Promise<void> {
+    this.alive.delete(writer);
+    if (writer.process.connected) await writer.kill();
+  }
+
+  /** @param changeCount The round goes on until so many changes are acknowledged. */
+  async runRound(changeCount: number): Promise<TableRound> {
+    const { random, alive } = this;
+    const ledger = new TableLedger();
+    this.ledger = ledger;
+    this.progress = new Seen();
+    const loading = Array.from({ length: PROCESS_COUNT + 1 - alive.size }, () => this.load());
+    for (const writer of await Promise.all(loading)) alive.add(writer);
+    const seed = random.uint32();
+    await using own = this.kind === 'ringlet' ? await startOwnServer({ faults, seed }) : null;
+    await using other = own === null ? await startDynalite() : null;
+    const writers = await this.write((own ?? other)!.url, changeCount);
+    const met = Object.entries(own?.served.faultsMet().counts ?? {});
+    for (const [fault, count] of met) ledger.count(fault, count);
+    await own?.served.setFaults();
+    const answers = await askAll(writers, 'read', 'read');
+    if (new Set(answers).size > 1) this.problems.push('not all processes find the same');
+    const startMs = performance.now();
+    const verdict = ledger.judge(JSON.parse(answers[0]!.slice('read '.length)));
+    const { storedCount, unknownCount } = ledger.log;
+    ledger.count('changes with an unknown end', unknownCount);
+    // The answers would pile up in a long run.
+    for (const { lines } of writers) lines.all.fill('');
+    const problems = [...this.problems.splice(0), ...verdict];
+    return { problems, storedCount, counts: ledger.counts, judgeMs: performance.now() - startMs };
+  }
+
+  /** Lets the processes write, and disturbs them. @returns those that are left; they have paused */
+  private async write(url: string, changeCount: number): Promise<readonly WriterProcess[]> {
+    const { random } = this;
+    const writers = [...this.alive];
+    const newcomer = writers.pop()!;
+    let isDeclared = false;
+    const replace = async () => {
+      await this.kill(writers.pop()!);
+      this.ledger.count('kills');
+      await ask(newcomer, `go ${url}`, 'going');
+      writers.push(newcomer);
+      if (isDeclared) await ask(newcomer, 'query', 'querying');
+    };
+    const declare = async () => {
+      await ask(random.pick(writers), 'declare', 'declared');
+      await askAll(writers, 'query', 'querying');
+      isDeclared = true;
+    };
+    const watch = () => ask(random.pick(writers.slice(0, -1)), 'watch', 'watching');
+    // dynalite has no streams.
+    const events = [replace, declare, ...(this.kind === 'ringlet' ? [watch] : [])]
+      .map((run) => ({ run, count: random.int(Math.ceil(0.7 * changeCount)) }))
+      .sort((a, b) => a.count - b.count);
+    await askAll(writers, `go ${url}`, 'going');
+    for (const { run, count } of events) {
+      await this.progress.next((storedCount) => storedCount >= count);
+      await run();
+    }
+    await this.progress.next((storedCount) => storedCount >= changeCount);
+    await askAll(writers, 'pause', 'paused');
+    return writers;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.alive].map((writer) => this.kill(writer)));
+  }
+}
+
+function askAll(writers: readonly WriterProcess[], command: string, answer: string) {
+  return Promise.all(writers.map((writer) => ask(writer, command, answer)));
+}

@@ -1,0 +1,181 @@
+/**
+ * Reads the lines of `table-writer.ts` for one round, and gives them to the judges of a cluster: lists to a `SharedLog`,
+ * changes and reads of items to an `ItemHistory`, and what the watch has told to `ToldChanges`.
+ */
+import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
+import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
+import { ItemHistory, type ItemOperation } from '../../../lib/sim/judge/item-history.ts';
+import { ToldChanges } from '../../../lib/sim/judge/told-changes.ts';
+import { type Lists, SharedLog } from '../shared/shared-log.ts';
+import {
+  type Decision,
+  type Found,
+  INDEX_DELAY_MS,
+  type ItemNote,
+  type Miss,
+  nowUs,
+  type Reading,
+  type Told,
+  type Value,
+} from './item-notes.ts';
+
+/** What there is at the end of a round. */
+export interface TableState {
+  readonly lists: Lists;
+  readonly items: Readonly<Record<string, Value>>;
+}
+
+const outcomes = { stored: 'done', refused: 'failed', unknown: 'open' } as const;
+
+export class TableLedger {
+  readonly log = new SharedLog();
+  /** How often each fault and each error was met, and how much there was to judge. */
+  readonly counts = new Map<string, number>();
+  /** The last attempt of each change. */
+  private readonly decisions = new Map<string, Decision>();
+  private readonly acknowledgedUs = new Map<string, number>();
+  private readonly readings: Reading[] = [];
+  private readonly misses: Miss[] = [];
+  /** `null` without a watch. */
+  private told: Told[] | null = null;
+  private declaredUs = 0;
+
+  /** @returns `false` if the line is not for the judge */
+  note(line: string): boolean {
+    if (line.startsWith('met ')) this.count(line.slice('met '.length));
+    else if (line.startsWith('{')) this.take(JSON.parse(line));
+    else return this.log.note(line);
+    return true;
+  }
+
+  count(name: string, count = 1): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + count);
+  }
+
+  private take(note: ItemNote): void {
+    if (note.type === 'decided') this.decisions.set(note.id, note);
+    else if (note.type === 'acknowledged') this.acknowledgedUs.set(note.id, note.endedUs);
+    else if (note.type === 'read') this.readings.push(note);
+    else if (note.type === 'missed') this.misses.push(note);
+    else if (note.type === 'declared') this.declaredUs = note.endedUs;
+    else if (note.type === 'watching') this.told = [];
+    else this.told!.push(note);
+  }
+
+  /** @returns what is wrong */
+  judge({ lists, items }: TableState): string[] {
+    this.count('reads judged', this.readings.length);
+    const keys = [...new Set([...this.decisions.values()].flatMap(({ writes }) => writes))];
+    const last = new Map(keys.map((key) => [key, items[key] ?? null]));
+    const endedUs = nowUs();
+    for (const [key, value] of [...last, ...Object.entries(items)]) {
+      this.readings.push({ type: 'read', beganUs: endedUs, endedUs, keys: [key], found: [value] });
+    }
+    return [
+      ...this.log.check('list.', lists),
+      ...this.judgeSteps(),
+      ...this.judgeIndex(),
+      ...this.judgeWatch(last),
+    ];
+  }
+
+  private judgeSteps(): string[] {
+    const history = new ItemHistory();
+    const notes = [...this.decisions.values(), ...this.readings];
+    const operations = notes.map(({ keys, beganUs }) =>
+      history.begin(keys.map(recordKeyOf), beganUs),
+    );
+    const numbers = new Map([...this.decisions.keys()].map((id, at) => [id, at]));
+    const foundIds = new Set(notes.flatMap(({ found }) => found?.map((value) => value?.id)));
+    const foundOf = (value: Found) =>
+      value === null
+        ? { ticket: 0, writer: -1 }
+        : { ticket: value.ticket, writer: numbers.get(value.id)! };
+    for (const [at, note] of notes.entries()) {
+      const operation = operations[at]!;
+      if (note.type === 'read') operation.end('done', note.endedUs);
+      else this.endChange(operation, note);
+      // An attempt may begin with an old value. Only its write shows that the item still had it.
+      const isSure = note.type === 'read' || operation.outcome === 'done' || foundIds.has(note.id);
+      if (isSure) operation.found = note.found?.map(foundOf) ?? null;
+    }
+    const verdict = history.judge(() => true);
+    if (verdict === null) return [];
+    const named = [...verdict.problem.matchAll(/\bo(\d+)/g)];
+    const stories = named.map(([name, at]) => `${name} is ${JSON.stringify(notes[Number(at)])}`);
+    return [[`${verdict.checker}: ${verdict.problem}`, ...stories].join('; ')];
+  }
+
+  /** A change that was not acknowledged has no end: its request may come late. */
+  private endChange(operation: ItemOperation, { id, ticket, writes, deletes }: Decision): void {
+    const outcome = outcomes[this.log.outcomeOf(id)];
+    operation.writes = writes.map(recordKeyOf);
+    operation.deletes = deletes.map(recordKeyOf);
+    const endedUs = this.acknowledgedUs.get(id) ?? Number.POSITIVE_INFINITY;
+    operation.end(outcome, endedUs, outcome === 'done' ? ticket : 0);
+  }
+
+  /**
+   * A write that knew nothing of a new index may arrive after the fill, since requests are later here than
+   * `indexDelayMs` allows. Its writer adds the entry then, so that is only due once the write is acknowledged.
+   */
+  private judgeIndex(): string[] {
+    const knownUs = this.declaredUs + (1000 * INDEX_DELAY_MS) / 2;
+    return this.misses.flatMap(({ key, value: { shadedBy }, beganUs }) => {
+      const isAware = this.decisions.get(shadedBy)!.ticket > knownUs;
+      if (isAware || (this.acknowledgedUs.get(shadedBy) ?? beganUs) < beganUs) {
+        return [`the index misses ${key} with the shade that ${shadedBy} gave it`];
+      }
+      this.count('entries missed after an open write from before the index');
+      return [];
+    });
+  }
+
+  private judgeWatch(last: ReadonlyMap<string, Found>): string[] {
+    if (this.told === null) return [];
+    this.count('told changes judged', this.told.length);
+    const problems: string[] = [];
+    const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
+    const judge = new ToldChanges(report, () => true);
+    const tell = (key: string, ticket: number, value: Found, before: Found) => {
+      const place = locationOf(key);
+      const change = { item: itemOf(ticket, value), before: bytesOf(before), isInitial: false };
+      judge.onChange({ ...change, recordKey: place.recordKey }, place);
+    };
+    for (const key of last.keys()) tell(key, 0, null, null);
+    /** The first and the last ticket that was told of each item. */
+    const spans = new Map<string, readonly [number, number]>();
+    for (const { key, value, before } of this.told) {
+      // A delete has no value that could hold its time.
+      const ticket = value?.ticket ?? (before?.ticket ?? 0) + 0.5;
+      tell(key, ticket, value, before);
+      spans.set(key, [spans.get(key)?.[0] ?? ticket, ticket]);
+    }
+    // An item that came and went would leave no gap between the told changes.
+    for (const { id, ticket, writes, deletes } of this.decisions.values()) {
+      for (const key of this.acknowledgedUs.has(id) ? writes : []) {
+        const [from, to] = spans.get(key) ?? [0, 0];
+        const isDue = ticket > from && ticket < to && !deletes.includes(key);
+        if (isDue) judge.onChanged(recordKeyOf(key), ticket);
+      }
+    }
+    for (const [key, value] of last) judge.onRead(locationOf(key), itemOf(0, value));
+    return problems;
+  }
+}
+
+function recordKeyOf(key: string): RecordKey {
+  return (mapPrefix('items') + key) as RecordKey;
+}
+
+function locationOf(key: string) {
+  return { partition: 0 as PartitionId, recordKey: recordKeyOf(key) };
+}
+
+function itemOf(ticket: number, value: Found) {
+  return { ticket, value: bytesOf(value), expiresMs: NO_EXPIRY };
+}
+
+function bytesOf(value: Found): Uint8Array | null {
+  return value && Buffer.from(`${value.id} ${value.ticket}`);
+}

@@ -1,0 +1,138 @@
+/**
+ * A process that shares a table with others and writes, until it is killed. Arguments: its name, a seed, and the kind of
+ * server.
+ *
+ * | command | answer | |
+ * | --- | --- | --- |
+ * | `go URL` | `going` | opens the table of a server, and begins to write |
+ * | `declare` | `declared` | declares an index |
+ * | `query`, `watch` | `querying`, `watching` | from now on it also asks the index, or has a watch |
+ * | `pause` | `paused` | no request of it is under way any more that could change an item |
+ * | `read` | `read JSON` | all that there is; then it closes the table |
+ *
+ * Beside the lines of a `ListWriter` and an `ItemWriter` it prints `met NAME` for each fault and each error.
+ */
+
+import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
+import { Prng } from '../../../lib/base/prng.ts';
+import { isRingletError, type RingletError } from '../../../lib/errors.ts';
+import { openTable } from '../../../lib/table/table-store.ts';
+import { printLine } from '../crash/print-line.ts';
+import { settingsOf } from '../serve/client-settings.ts';
+import { ListWriter } from '../shared/list-writer.ts';
+import { FaultyHandler, type RequestHandler } from './faulty-handler.ts';
+import { INDEX_DELAY_MS } from './item-notes.ts';
+import { ItemWriter } from './item-writer.ts';
+
+/** Changes and reads that are under way at the same time. */
+const WRITER_COUNT = 6;
+
+/** A request without an answer is sent again after a third of its time. */
+const options = {
+  table: 'kills',
+  create: true,
+  indexDelayMs: INDEX_DELAY_MS,
+  requestTimeoutMs: 3000,
+  pollMs: 100,
+};
+
+/** Faults, impatience and other writers explain these. */
+const expectedCodes = [
+  'RINGLET_ABORTED',
+  'RINGLET_CONTEXT_STALE',
+  'RINGLET_OVERLOADED',
+  'RINGLET_TIMEOUT',
+  'RINGLET_UNAVAILABLE',
+] as const;
+
+const [name, seed, server] = process.argv.slice(2) as [string, string, string];
+const hasTransactions = server !== 'dynalite';
+const random = new Prng(Number(seed));
+process.on('disconnect', () => process.exit());
+
+/** Ends the process unless the error is an expected one. */
+function noteError(error: unknown): RingletError {
+  if (!isRingletError(error) || !expectedCodes.some((code) => code === error.code)) throw error;
+  printLine(`met ${error.code}${error.definite ? '' : ', indefinite'}`);
+  return error;
+}
+
+async function insist<Result>(work: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      noteError(error);
+    }
+  }
+}
+
+/** Opens the table and begins to write. @returns the other commands, each of which returns its answer */
+async function go(url: string): Promise<Record<string, () => Promise<string> | string>> {
+  const plain = new DynamoDBClient(settingsOf(url));
+  const handler = new FaultyHandler(
+    plain.config.requestHandler as RequestHandler,
+    new Prng(random.uint32()),
+    (fault) => printLine(`met ${fault}`),
+  );
+  const client = new DynamoDBClient({ ...settingsOf(url), requestHandler: handler as never });
+  const store = await insist(() => openTable({ client, ...options }));
+  const lists = new ListWriter(store, name, random, (error) =>
+    noteError(error).definite ? 'refused' : 'unknown',
+  );
+  const items = new ItemWriter(store, lists, random);
+  let isGoing = true;
+  let isQuerying = false;
+  let addedCount = 0;
+
+  function step(writer: number): Promise<unknown> {
+    const draw = random.int(100);
+    if (draw < 5 && hasTransactions) return lists.appendTwice('list');
+    if (draw < 15) return lists.append('list');
+    if (draw < 25 && hasTransactions) return items.transact(2 + random.int(2));
+    if (draw < 45) return items.transact(1);
+    if (draw < 65) return items.update();
+    if (draw < 71) return items.replace();
+    if (draw < 82) return items.set(`set ${name}.${writer}`);
+    if (draw < 84) return items.add(`added ${name}.${addedCount++}`);
+    return draw < 93 && isQuerying ? items.query() : items.read();
+  }
+
+  const running = Array.from({ length: WRITER_COUNT }, async (_, writer) => {
+    while (isGoing) await step(writer).catch(noteError);
+  });
+  return {
+    async declare() {
+      await insist(() => items.declare());
+      return 'declared';
+    },
+    query() {
+      isQuerying = true;
+      return 'querying';
+    },
+    watch() {
+      void insist(() => items.watch());
+      return 'watching';
+    },
+    async pause() {
+      isGoing = false;
+      await Promise.all([...running, handler.heal()]);
+      return 'paused';
+    },
+    async read() {
+      const read = async () => ({ lists: await lists.read('list'), items: await items.list() });
+      const state = await insist(read);
+      await store.close();
+      plain.destroy();
+      return `read ${JSON.stringify(state)}`;
+    },
+  };
+}
+
+let commands: Awaited<ReturnType<typeof go>>;
+process.on('message', async (message: string) => {
+  const [command, url] = message.split(' ') as [string, string];
+  if (command === 'go') commands = await go(url);
+  printLine(command === 'go' ? 'going' : await commands[command]!());
+});
+printLine('loaded');

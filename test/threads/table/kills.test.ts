@@ -1,0 +1,14 @@
+/** Maps in a table keep their promises while a process is killed and requests meet faults. `npm run table-kills` has more rounds. */
+import test from 'ava';
+import { Prng } from '../../../lib/base/prng.ts';
+import { seed } from '../../helpers/runner/seed.ts';
+import { TableKills } from '../../helpers/table/table-kills.ts';
+
+test('changes of a table by several processes count once and in order, despite a kill and lost answers', async (t) => {
+  t.log(`RINGLET_SEED=${seed}`);
+  await using kills = new TableKills('ringlet', new Prng(seed));
+  const { problems, counts } = await kills.runRound(400);
+  t.deepEqual(problems, []);
+  for (const name of ['kills', 'lostAnswers', 'told changes judged'])
+    t.truthy(counts.get(name), name);
+});
