@@ -80,7 +80,10 @@ export class FaultyHandler implements RequestHandler {
     }
     await this.send(request, sending);
     this.onMet(fault);
-    return fault === 'silentAnswers' ? silence(sending) : cut();
+    if (fault === 'silentAnswers') return silence(sending);
+    // Others should get to write the item before the sender tries again.
+    if (isWrite) await setTimeout(this.random.int(LATE_MS_MAX));
+    return cut();
   }
 
   private async send(request: Request, sending: Sending = {}): Promise<Answer> {

@@ -7,8 +7,8 @@
  */
 import { printLine } from '../crash/print-line.ts';
 
-/** The option of the table. */
-export const INDEX_DELAY_MS = 400;
+/** The option of the table. If requests take half as long, as on a busy machine, each write reads the indexes again. */
+export const INDEX_DELAY_MS = 2000;
 
 export interface Value {
   /** The change that wrote it. */

@@ -159,6 +159,10 @@ export class ItemWriter {
     printNote({ type: 'declared', endedUs: nowUs() });
   }
 
+  async awaitIndex(): Promise<void> {
+    await this.items.count({ index: 'shade', limit: 1 });
+  }
+
   /** Looks for an item in the index. */
   async query(): Promise<void> {
     const [key] = this.drawKeys(1) as [string];

@@ -13,7 +13,7 @@ const options = new Command('npm run table-kills --')
     'Kill processes that share a table, disturb their requests, and judge what they find.',
   )
   .option('--changes <count>', 'that have to be acknowledged', Number, 50_000)
-  .option('--round <count>', 'changes for each kill', Number, 2500)
+  .option('--round <count>', 'changes for each kill', Number, 5000)
   .option('--seed <number>', 'decides when, and what is written', Number, Date.now() % 1e9)
   .addOption(
     new Option('--server <name>', 'with the table').choices(serverKinds).default('ringlet'),

@@ -107,7 +107,12 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
       return 'declared';
     },
     query() {
-      isQuerying = true;
+      // The first query waits for the fill, during which the writers must go on.
+      running.push(
+        insist(() => items.awaitIndex()).then(() => {
+          isQuerying = true;
+        }),
+      );
       return 'querying';
     },
     watch() {
