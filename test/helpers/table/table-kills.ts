@@ -119,7 +119,7 @@ export class TableKills implements AsyncDisposable {
     const watch = () => ask(random.pick(writers.slice(0, -1)), 'watch', 'watching');
     // dynalite has no streams.
     const events = [replace, declare, ...(this.kind === 'ringlet' ? [watch] : [])]
-      .map((run) => ({ run, count: random.int(Math.ceil(0.7 * changeCount)) }))
+      .map((run) => ({ run, count: random.int(Math.ceil(changeCount / 2)) }))
       .sort((a, b) => a.count - b.count);
     await askAll(writers, `go ${url}`, 'going');
     for (const { run, count } of events) {

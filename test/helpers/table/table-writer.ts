@@ -86,6 +86,8 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
   let addedCount = 0;
 
   function step(writer: number): Promise<unknown> {
+    // Entries are written apart there. One that is missing comes back with the item's next shade.
+    if (!hasTransactions && isQuerying && random.chance(0.3)) return items.query();
     const draw = random.int(100);
     if (draw < 5 && hasTransactions) return lists.appendTwice('list');
     if (draw < 15) return lists.append('list');

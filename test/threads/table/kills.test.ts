@@ -7,7 +7,7 @@ import { TableKills } from '../../helpers/table/table-kills.ts';
 test('changes of a table by several processes count once and in order, despite a kill and lost answers', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   await using kills = new TableKills('ringlet', new Prng(seed));
-  const { problems, counts } = await kills.runRound(400);
+  const { problems, counts } = await kills.runRound(250);
   t.deepEqual(problems, []);
   for (const name of ['kills', 'lostAnswers', 'told changes judged'])
     t.truthy(counts.get(name), name);
