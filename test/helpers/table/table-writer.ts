@@ -27,12 +27,12 @@ import { ItemWriter } from './item-writer.ts';
 /** Changes and reads that are under way at the same time. */
 const WRITER_COUNT = 6;
 
-/** A request without an answer is sent again after a third of its time. */
+/** A request without an answer is sent again after a third of its time. With less, fills time out on a busy machine. */
 const options = {
   table: 'kills',
   create: true,
   indexDelayMs: INDEX_DELAY_MS,
-  requestTimeoutMs: 3000,
+  requestTimeoutMs: 7500,
   pollMs: 100,
 };
 
@@ -83,6 +83,7 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
   const items = new ItemWriter(store, lists, random);
   let isGoing = true;
   let isQuerying = false;
+  let filling: Promise<void> | undefined;
   let addedCount = 0;
 
   function step(writer: number): Promise<unknown> {
@@ -110,11 +111,9 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
     },
     query() {
       // The first query waits for the fill, during which the writers must go on.
-      running.push(
-        insist(() => items.awaitIndex()).then(() => {
-          isQuerying = true;
-        }),
-      );
+      filling = insist(() => items.awaitIndex()).then(() => {
+        isQuerying = true;
+      });
       return 'querying';
     },
     watch() {
@@ -127,6 +126,7 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
       return 'paused';
     },
     async read() {
+      await filling;
       const read = async () => ({ lists: await lists.read('list'), items: await items.list() });
       const state = await insist(read);
       await store.close();
