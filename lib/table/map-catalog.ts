@@ -69,14 +69,18 @@ export class MapCatalog {
     this.leaseMs = leaseMs;
   }
 
-  /** The record as it was read lately; `null` if it has to be read. */
-  recent(name: string): KnownMap | null {
+  /** The record if it may still be used at a moment; `null` if it has to be read. */
+  recent(name: string, timeMs = hostTime.nowMs): KnownMap | null {
     const known = this.known.get(name);
-    return known !== undefined && known.untilMs > hostTime.nowMs ? known : null;
+    return known !== undefined && known.untilMs > timeMs ? known : null;
   }
 
+  /** Reads the record as it is now. Callers that wait at the same time share a request. */
   read(name: string, call: Call): Promise<KnownMap> {
-    return this.queue.run([name], call, () => this.changeAlone(name, call, (map) => map));
+    const untilMs = hostTime.nowMs + this.leaseMs;
+    const ask = async () =>
+      this.recent(name, untilMs) ?? this.changeAlone(name, call, (map) => map);
+    return this.queue.run([name], call, ask);
   }
 
   /** Changes the record, or makes it. @param change Returns the same object to leave it. It may be called again. */
@@ -88,8 +92,10 @@ export class MapCatalog {
   async prepare(name: string, hasEnd: boolean, call: Call): Promise<KnownMap> {
     const complete = (map: MapRecord) =>
       map === NO_MAP || (hasEnd && !map.hasEnds) ? { ...map, hasEnds: hasEnd } : map;
+    // If reads take longer than a lease, none would be recent when it arrives.
+    const { nowMs } = hostTime;
     const usable = () => {
-      const known = this.recent(name);
+      const known = this.recent(name, nowMs);
       return known !== null && complete(known.map) === known.map ? known : null;
     };
     // Of many writes at the same time only the first has to ask.

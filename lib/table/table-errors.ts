@@ -106,3 +106,9 @@ function verdictOn(error: ServiceError | null): Verdict {
   }
   return ['RINGLET_TABLE', 'refuses the request', "check the table and the client's settings"];
 }
+
+/** True for an error of {@link tableError} after which a later call may succeed. */
+export function isPassing(error: unknown): boolean {
+  const codes = ['RINGLET_TIMEOUT', 'RINGLET_UNAVAILABLE', 'RINGLET_OVERLOADED'] as const;
+  return codes.some((code) => isRingletError(error, code));
+}

@@ -12,7 +12,11 @@ import { withIndexes, withoutIndex, withWholeIndexes } from '../map/index/map-in
 import type { ItemLocation } from '../map/item-requests.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
+import { isPassing } from './table-errors.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
+
+/** For each item of a fill. One that fails begins anew, and on a busy table would never end. */
+const FILL_ATTEMPT_COUNT_MAX = 12;
 
 export function openTableIndexes(
   requests: TableRequests,
@@ -67,8 +71,16 @@ export function openTableIndexes(
       return (await lacking()).length === 0 ? null : { ids, unknownCount: 0 };
     },
     async fill(item, indexer, settings) {
-      const lacking = (await indexesOf(item, settings)).filter(({ isWhole }) => !isWhole);
-      if (lacking.length > 0) await entries.fill(item, lacking, indexer, callOf('map', settings));
+      for (let count = 1; ; count++) {
+        try {
+          const lacking = (await indexesOf(item, settings)).filter(({ isWhole }) => !isWhole);
+          if (lacking.length > 0)
+            await entries.fill(item, lacking, indexer, callOf('map', settings));
+          return;
+        } catch (error) {
+          if (!isPassing(error) || count === FILL_ATTEMPT_COUNT_MAX) throw error;
+        }
+      }
     },
     async endFill(name, { ids }, settings) {
       await change(name, settings, (map) => withWholeIndexes(map, ids));

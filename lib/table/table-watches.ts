@@ -10,7 +10,7 @@ import { type RecordKey, splitRecordKey } from '../base/address.ts';
 import { afterOf } from '../base/time.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
-import { isRingletError, problemOf, RingletError } from '../errors.ts';
+import { problemOf, RingletError } from '../errors.ts';
 import type { Item } from '../map/item.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
 import { ChangeQueue } from '../map/watch/change-queue.ts';
@@ -18,6 +18,7 @@ import type { ChangeSource, WatchRequest } from '../map/watch/change-source.ts';
 import { ItemEnds } from '../map/watch/item-ends.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
+import { isPassing } from './table-errors.ts';
 import type { TableLists } from './table-lists.ts';
 import { type Call, callOf, type TableRequests } from './table-requests.ts';
 import { TableWatch } from './table-watch.ts';
@@ -255,9 +256,4 @@ export class TableWatches {
       () => this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS),
     );
   }
-}
-
-function isPassing(error: unknown): boolean {
-  const codes = ['RINGLET_TIMEOUT', 'RINGLET_UNAVAILABLE', 'RINGLET_OVERLOADED'] as const;
-  return codes.some((code) => isRingletError(error, code));
 }

@@ -1,5 +1,6 @@
 /** Answers of a table get lost, and requests come late, at the worst moments. */
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import {
@@ -9,6 +10,7 @@ import {
 } from '../../helpers/table/intercepted-client.ts';
 import {
   clientOf,
+  quickTable,
   startDynalite,
   startOwnServer,
   storeOn,
@@ -154,4 +156,18 @@ test('without transactions a query leaves an entry whose item is still on its wa
   };
   await map.set('tea', { color: 'green' });
   t.deepEqual(await query(), ['earlier', 'tea']);
+});
+
+test('writes share the reads of their map, also if these take longer than they may be used', async (t) => {
+  const { own, first } = await openBoth(servers.dynalite, 'sluggish');
+  let readCount = 0;
+  own.intercept = async (operation, body, send) => {
+    if (operation !== 'GetItem' || !body.includes('"maps"')) return send();
+    readCount++;
+    const lateMs = performance.now() + 2 * quickTable.indexDelayMs;
+    await askUntil(() => performance.now() > lateMs);
+    return send();
+  };
+  await first.map('m').setMany(Array.from({ length: 40 }, (_, at) => [`k${at}`, at]));
+  t.true(readCount < 20, `${readCount} reads`);
 });
