@@ -7,7 +7,7 @@
  */
 import { printLine } from '../crash/print-line.ts';
 
-/** The option of the table. If requests take half as long, as on a busy machine, each write reads the indexes again. */
+/** The option of the table. Late requests arrive within half of it, mostly. */
 export const INDEX_DELAY_MS = 2000;
 
 export interface Value {

@@ -8,7 +8,6 @@ import type { ListWriter } from '../shared/list-writer.ts';
 import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
 
 /** Items that all processes change. Steps with several take them from one row, so that they meet. */
-const ROW_COUNT = 16;
 const COLUMN_COUNT = 3;
 
 /** So few that an item often gets an entry again that is still being deleted. */
@@ -20,23 +19,25 @@ const IMPATIENT_MS_MAX = 150;
 /** The judge tells what is missing if a watch has not caught up by then. */
 const CATCH_UP_MS_MAX = 30_000;
 
-/** Notes an attempt of a change, and returns its values. `keep` leaves an item as it is. */
+/** Notes an attempt of a change, and returns its values. `keep` leaves an item as it is, `renew` its shade. */
 type Decide = (
   found: readonly (Value | undefined)[] | null,
-  fates: readonly ('write' | 'delete' | 'keep')[],
+  fates: readonly ('write' | 'renew' | 'delete' | 'keep')[],
 ) => (Value | undefined)[];
 
 export class ItemWriter {
   private readonly store: MapStore;
   private readonly lists: ListWriter;
   private readonly random: Prng;
+  private readonly rowCount: number;
   private readonly items;
   /** The items as the watch has told them. */
   private readonly watched = new Map<string, Value>();
   private isWatching = false;
 
   /** @param lists Names the changes, and prints their outcomes. */
-  constructor(store: MapStore, lists: ListWriter, random: Prng) {
+  constructor(store: MapStore, lists: ListWriter, random: Prng, rowCount: number) {
+    this.rowCount = rowCount;
     this.store = store;
     this.lists = lists;
     this.random = random;
@@ -44,7 +45,7 @@ export class ItemWriter {
   }
 
   private drawKeys(count: number): string[] {
-    const row = this.random.int(ROW_COUNT);
+    const row = this.random.int(this.rowCount);
     const keys = Array.from({ length: COLUMN_COUNT }, (_, column) => `${row}.${column}`);
     return this.random.shuffle(keys).slice(0, count);
   }
@@ -75,7 +76,8 @@ export class ItemWriter {
         printNote({ type: 'decided', id, beganUs, ticket, keys, found: seen, writes, deletes });
         return fates.map((fate, at) => {
           const old = found?.[at];
-          if (fate !== 'write') return fate === 'keep' ? old : undefined;
+          if (fate === 'keep' || fate === 'delete') return fate === 'keep' ? old : undefined;
+          if (fate === 'renew' && old !== undefined) return { ...old, id, ticket };
           const shade = found === null ? id : `${keys[at]} ${this.random.int(SHADE_COUNT)}`;
           return { id, ticket, shade, shadedBy: old?.shade === shade ? old.shadedBy : id };
         });
@@ -85,10 +87,11 @@ export class ItemWriter {
     });
   }
 
-  update(): Promise<void> {
+  update(keepsShade = false): Promise<void> {
+    const fate = keepsShade ? 'renew' : 'write';
     const keys = this.drawKeys(1);
     return this.change(keys, (decide, options) =>
-      this.items.update(keys[0]!, (value) => decide([value], ['write'])[0]!, options),
+      this.items.update(keys[0]!, (value) => decide([value], [fate])[0]!, options),
     );
   }
 

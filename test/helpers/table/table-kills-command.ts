@@ -15,17 +15,21 @@ const options = new Command('npm run table-kills --')
   .option('--changes <count>', 'that have to be acknowledged', Number, 50_000)
   .option('--round <count>', 'changes for each kill', Number, 5000)
   .option('--seed <number>', 'decides when, and what is written', Number, Date.now() % 1e9)
+  .option(
+    '--light',
+    "for long runs: mostly updates, more items, and a client without the SDK's steps",
+  )
   .addOption(
     new Option('--server <name>', 'with the table').choices(serverKinds).default('ringlet'),
   )
   .parse()
-  .opts<{ changes: number; round: number; seed: number; server: ServerKind }>();
+  .opts<{ changes: number; round: number; seed: number; server: ServerKind; light?: true }>();
 
 // Each new process would compile the same sources again.
 process.env.NODE_COMPILE_CACHE ??= enableCompileCache().directory;
 
 console.log(`seed ${options.seed}, server ${options.server}`);
-await using kills = new TableKills(options.server, new Prng(options.seed));
+await using kills = new TableKills(options.server, new Prng(options.seed), options.light);
 const totals = new Map<string, number>();
 let [changeCount, problemCount] = [0, 0];
 for (let round = 0; changeCount < options.changes; round++) {

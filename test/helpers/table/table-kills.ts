@@ -41,6 +41,7 @@ export interface TableRound {
 export class TableKills implements AsyncDisposable {
   private readonly kind: ServerKind;
   private readonly random: Prng;
+  private readonly isLight: boolean;
   /** Those that take part in the round, and the one that waits for the kill. */
   private readonly alive = new Set<WriterProcess>();
   private readonly problems: string[] = [];
@@ -49,14 +50,16 @@ export class TableKills implements AsyncDisposable {
   private progress = new Seen<number>();
   private writerCount = 0;
 
-  constructor(kind: ServerKind, random: Prng) {
+  /** @param isLight Changes cost a fraction: see `table-writer.ts`. */
+  constructor(kind: ServerKind, random: Prng, isLight = false) {
+    this.isLight = isLight;
     this.kind = kind;
     this.random = random;
   }
 
   private load(): Promise<WriterProcess> {
     const name = `p${this.writerCount++}`;
-    const parameters = [name, String(this.random.uint32()), this.kind];
+    const parameters = [name, String(this.random.uint32()), this.kind, String(this.isLight)];
     return loadWriter(childFile, name, parameters, {
       note: (line) => {
         if (line.startsWith('stored ')) this.progress.add(this.ledger.log.storedCount + 1);

@@ -1,6 +1,6 @@
 /**
- * A process that shares a table with others and writes, until it is killed. Arguments: its name, a seed, and the kind of
- * server.
+ * A process that shares a table with others and writes, until it is killed. Arguments: its name, a seed, the kind of
+ * server, and whether the load is light. That has more items, and mostly updates that leave the index as it is.
  *
  * | command | answer | |
  * | --- | --- | --- |
@@ -23,9 +23,7 @@ import { ListWriter } from '../shared/list-writer.ts';
 import { FaultyHandler, type RequestHandler } from './faulty-handler.ts';
 import { INDEX_DELAY_MS } from './item-notes.ts';
 import { ItemWriter } from './item-writer.ts';
-
-/** Changes and reads that are under way at the same time. */
-const WRITER_COUNT = 6;
+import { plainClient } from './plain-client.ts';
 
 /** A request without an answer is sent again after a third of its time. With less, fills time out on a busy machine. */
 const options = {
@@ -45,7 +43,10 @@ const expectedCodes = [
   'RINGLET_UNAVAILABLE',
 ] as const;
 
-const [name, seed, server] = process.argv.slice(2) as [string, string, string];
+const [name, seed, server, light] = process.argv.slice(2) as [string, string, string, string];
+const isLight = light === 'true';
+/** Changes and reads that are under way at the same time. */
+const writerCount = isLight ? 40 : 6;
 const hasTransactions = server !== 'dynalite';
 const random = new Prng(Number(seed));
 process.on('disconnect', () => process.exit());
@@ -75,12 +76,15 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
     new Prng(random.uint32()),
     (fault) => printLine(`met ${fault}`),
   );
-  const client = new DynamoDBClient({ ...settingsOf(url), requestHandler: handler as never });
-  const store = await insist(() => openTable({ client, ...options }));
+  const quick = plainClient(url, handler) as never;
+  const clients = isLight
+    ? { client: quick, streams: quick }
+    : { client: new DynamoDBClient({ ...settingsOf(url), requestHandler: handler as never }) };
+  const store = await insist(() => openTable({ ...clients, ...options }));
   const lists = new ListWriter(store, name, random, (error) =>
     noteError(error).definite ? 'refused' : 'unknown',
   );
-  const items = new ItemWriter(store, lists, random);
+  const items = new ItemWriter(store, lists, random, isLight ? 256 : 16);
   let isGoing = true;
   let isQuerying = false;
   let filling: Promise<void> | undefined;
@@ -89,6 +93,7 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
   function step(writer: number): Promise<unknown> {
     // Entries are written apart there. One that is missing comes back with the item's next shade.
     if (!hasTransactions && isQuerying && random.chance(0.3)) return items.query();
+    if (isLight && random.chance(0.9)) return items.update(true);
     const draw = random.int(100);
     if (draw < 5 && hasTransactions) return lists.appendTwice('list');
     if (draw < 15) return lists.append('list');
@@ -101,7 +106,7 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
     return draw < 93 && isQuerying ? items.query() : items.read();
   }
 
-  const running = Array.from({ length: WRITER_COUNT }, async (_, writer) => {
+  const running = Array.from({ length: writerCount }, async (_, writer) => {
     while (isGoing) await step(writer).catch(noteError);
   });
   return {
