@@ -1,10 +1,12 @@
 /** Lists and reads of maps whose items are in a table. A read of a single `copy` is one that may be old. */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { keyAfter, type RecordKey } from '../base/address.ts';
+import { checkEach } from '../base/lists.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { itemAt } from '../map/item.ts';
 import type { ItemReader, ItemReads, ItemScan } from '../map/item-reads.ts';
 import type { CopyChoice } from '../map/single-copies.ts';
+import { keyOf } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { TableRecords } from './table-records.ts';
 import { callOf } from './table-requests.ts';
@@ -38,8 +40,9 @@ export function openTableReads(
         await watches.awaitBeginning(location.recordKey, keyAfter(location.recordKey), call);
         return itemAt(await records.get(location, call, isLatest), hostTime.wallMs);
       },
-      async readMany(locations) {
+      async readMany(locations, name) {
         if (locations.length === 0) return [];
+        if (name !== null) checkEach(name, locations, keyOf);
         const keys: RecordKey[] = locations.map(({ recordKey }) => recordKey).sort();
         await watches.awaitBeginning(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
         const found = await records.getMany(locations, nextCall, isLatest);
