@@ -132,8 +132,10 @@ export class IndexEntries {
   ): Promise<void> {
     const record = await this.records.get(location, call);
     if (record.expiresMs <= hostTime.wallMs) return;
-    const places = await this.oldPlacesOf(location, record, indexes, indexer);
-    const added = [...places.values()].map((place) => ({ location: place, record }));
+    // A value that cannot be in one index still belongs into the others.
+    const each = indexes.map((index) => this.oldPlacesOf(location, record, [index], indexer));
+    const places = (await Promise.all(each)).flatMap((own) => [...own.values()]);
+    const added = places.map((place) => ({ location: place, record }));
     await this.addApart({ added, removed: [] }, call);
   }
 

@@ -179,7 +179,7 @@ export class ItemIndexes {
 
   /**
    * Stores the entries that an item lacks. The caller must have the item. One that is older than the index may
-   * have values without an order, and then has none.
+   * have values without an order, and then has none in that index.
    */
   *fill(
     location: ItemLocation,
@@ -188,12 +188,16 @@ export class ItemIndexes {
     settings: TimedSettings,
   ): Steps<void> {
     const map = this.of(location.recordKey);
-    const isThere = map !== null && found.expiresMs > this.options.time.wallMs;
-    const places = isThere ? yield* this.locateOld(map, location, found, indexer) : null;
-    if (places === null) return;
+    if (map === null || found.expiresMs <= this.options.time.wallMs) return;
+    const whole = yield* this.locateOld(map, location, found, indexer);
+    const places = [...(whole?.values() ?? [])];
+    for (const index of whole === null ? map.indexes : []) {
+      const own = yield* this.locateOld({ ...map, indexes: [index] }, location, found, indexer);
+      places.push(...(own?.values() ?? []));
+    }
     const entry = { ticket: found.ticket, value: NO_BYTES, expiresMs: found.expiresMs };
     const { requests } = this.options;
-    yield* all([...places.values()].map((place) => requests.complete(place, entry, settings)));
+    yield* all(places.map((place) => requests.complete(place, entry, settings)));
   }
 
   /** Removes an entry unless it is one of the item's. The caller must have the item. */
