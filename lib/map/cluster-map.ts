@@ -463,7 +463,9 @@ export class ClusterMap<T> {
    * @throws {RingletError} as {@link get}
    * @example if ((await jobs.indexNames()).includes('state')) console.log(await jobs.count({ index: 'state' }));
    */
-  indexNames(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<string[]> {
+  async indexNames(
+    options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
+  ): Promise<string[]> {
     const given = readOptions('indexNames option', options, { timeoutMs: true, signal: true });
     return this.indexes.names(this.reads.settingsOf(given));
   }
@@ -475,7 +477,7 @@ export class ClusterMap<T> {
    * @throws {RingletError} as {@link clear}; call it again then
    * @example await jobs.removeIndex('state');
    */
-  removeIndex(
+  async removeIndex(
     name: string,
     options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
   ): Promise<boolean> {

@@ -1,5 +1,6 @@
 /** The calls by which maps reach the keeper of their indexes: see {@link ItemIndexes}. */
 import type { RequestSettings } from '../../client/client.ts';
+import { checkAborted, RingletError } from '../../errors.ts';
 import type { ItemKeeper } from '../item-keeper.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { Steps } from '../steps.ts';
@@ -54,6 +55,10 @@ export function openIndexes(
     define: (map, wanted, settings) =>
       promised(
         (function* () {
+          // The answer may come from memory, where no request would notice these two.
+          checkAborted('map', settings.signal);
+          if (keeper.isClosed)
+            throw new RingletError('RINGLET_CLOSED', 'map: the cluster is closed');
           yield* keeper.ready(settings);
           // Each question asks for the indexes, and need not wait for others then.
           if (wanted.length > 0) {
