@@ -113,7 +113,7 @@ export interface ClientMethods {
     readonly indexer: number;
     readonly value: Uint8Array;
     readonly indexes: readonly MapIndex[];
-  }): Promise<ItemEntries>;
+  }): Promise<ItemEntries | null>;
   /** Takes reads that have ended before the others of their batch. */
   endReads(request: { readonly batch: number; readonly ends: ReadEnds }): Promise<null>;
 }

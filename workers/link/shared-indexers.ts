@@ -46,7 +46,8 @@ export class SharedIndexers {
     number: number,
     value: Uint8Array,
     indexes: readonly MapIndex[],
-  ): Promise<ItemEntries> {
-    return (await this.indexers.get(number)?.(value, indexes)) ?? indexes.map(() => []);
+  ): Promise<ItemEntries | null> {
+    const indexer = this.indexers.get(number);
+    return indexer === undefined ? indexes.map(() => []) : indexer(value, indexes);
   }
 }

@@ -49,7 +49,7 @@ const sentValue = struct({
 /** What the client answers when it is asked. */
 const answerShapes: Readonly<Record<keyof ClientMethods, Shape>> = {
   decide: listOf(either(oneOf(null), sentValue)),
-  readIndexed: listOf(listOf(text)),
+  readIndexed: either(oneOf(null), listOf(listOf(text))),
   endReads: oneOf(null),
 };
 
