@@ -123,11 +123,12 @@ export class SharedItems implements ClusterItems {
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
     const { source } = this;
     const items = source.items;
-    const begun = (
+    const begin = async (found: ItemAccess) => ({ found, changes: found.watch(wanted, settings) });
+    // With a keeper it begins at once, or a write that follows the call would be there first.
+    const begun =
       items === null
-        ? source.nextItems('watch', { ...settings, timeoutMs: WATCH_MS_MAX })
-        : Promise.resolve(items)
-    ).then((found) => ({ found, changes: found.watch(wanted, settings) }));
+        ? source.nextItems('watch', { ...settings, timeoutMs: WATCH_MS_MAX }).then(begin)
+        : begin(items);
     begun.catch(() => {});
     let isClosed = false;
     /** Ends the {@link take} that waits. */
