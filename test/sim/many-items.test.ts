@@ -32,20 +32,6 @@ test('many items are written, read and counted', async (t) => {
   t.deepEqual(await cluster.settle(map.getMany([])), []);
 });
 
-test('of two entries of a key the later one stays, and the next change finds it', async (t) => {
-  const { cluster, map } = open();
-  await cluster.settle(map.set('a', 0));
-  await cluster.settle(
-    map.setMany([
-      ['a', 1],
-      ['b', 1],
-      ['a', 2],
-      ['a', 3],
-    ]),
-  );
-  t.is(await cluster.settle(map.update('a', (value) => (value as number) + 1)), 4);
-});
-
 test('an error names the entry, and ends the rest', async (t) => {
   const { cluster, map } = open();
   const cases: [string, () => Promise<unknown>][] = [
@@ -114,21 +100,4 @@ test('an error is definite only if nothing of the call may be done', async (t) =
   t.false(await certaintyOf(map.setMany(numbered(200))));
   for (const node of ['c', 'd', 'e']) cluster.node(node).crash();
   t.true(await certaintyOf(map.setMany([['a', 1]])));
-});
-
-test('`setMany` closes a generator that it does not read to its end', async (t) => {
-  const cluster = SimulatedCluster.open({ seed: 1, nodes: 1 });
-  const map = cluster.map<unknown>('m');
-  let isClosed = false;
-  function* entries() {
-    try {
-      yield ['a', 1] as const;
-      yield ['b', undefined] as const;
-      yield ['c', 1] as const;
-    } finally {
-      isClosed = true;
-    }
-  }
-  await t.throwsAsync(cluster.settle(map.setMany(entries())), { message: /^entries\[1\]/ });
-  t.true(isClosed);
 });

@@ -219,28 +219,3 @@ for (const [call, options] of Object.entries(effects)) {
     }
   });
 }
-
-test('clear deletes nothing if the variable for a group or a bound was not set', async (t) => {
-  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
-  const map = cluster.map<number>('m');
-  await cluster.settle(map.set(['ann', '1'], 1));
-  for (const options of [{ group: undefined }, { group: 'ann', prefix: undefined }]) {
-    const clearing = cluster.settle(map.clear(options));
-    await t.throwsAsync(clearing, { code: 'RINGLET_OPTION_INVALID' });
-  }
-  t.is(await cluster.settle(map.clear({ timeoutMs: undefined, signal: undefined })), 1);
-});
-
-test('the name of a group is no option of a list', async (t) => {
-  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
-  const map = cluster.map<number>('m');
-  const group: object = 'ann' as never;
-  const refused = {
-    code: 'RINGLET_OPTION_INVALID',
-    message: /options: got "ann", expected a plain/,
-  };
-  for (const list of [map.entries(group), map.items(group), map.keys(group), map.values(group)]) {
-    await t.throwsAsync(cluster.settle(listOf<unknown>(list)), refused);
-  }
-  await t.throwsAsync(cluster.settle(map.count(group)), refused);
-});

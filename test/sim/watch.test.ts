@@ -73,29 +73,6 @@ test('a delete in the first millisecond of a watch is told', async (t) => {
   t.like(value, { key: 'a', before: 1, value: undefined });
 });
 
-test('a key, a group and a prefix are watched alone', async (t) => {
-  const cluster = open();
-  const map = cluster.map<number>('m');
-  const wanted = [
-    { key: 'ann' },
-    { key: ['ann', 'x1'] },
-    { group: 'ann' },
-    { group: 'ann', prefix: 'x' },
-    { prefix: 'an' },
-  ] as const;
-  const all = wanted.map(() => [] as Change[]);
-  for (const [index, options] of wanted.entries()) void collect(map.watch(options), all[index]!);
-  const keys: ItemKey[] = ['ann', ['ann', 'x1'], ['ann', 'y'], 'bob', ['bob', 'x1'], 'anna'];
-  for (const key of keys) await cluster.settle(map.set(key, 1));
-  t.deepEqual(
-    all.map((told) => told.map(({ key }) => String(key))),
-    [['ann'], ['ann,x1'], ['ann,x1', 'ann,y'], ['ann,x1'], ['ann', 'ann,x1', 'ann,y', 'anna']],
-  );
-  t.throws(() => map.watch({ key: 'a', group: 'b' }), { code: 'RINGLET_OPTION_INVALID' });
-  t.throws(() => map.watch({ key: 'a', prefix: 'b' }), { code: 'RINGLET_OPTION_INVALID' });
-  t.throws(() => map.watch({ initial: 1 as never }), { code: 'RINGLET_OPTION_INVALID' });
-});
-
 test('an item that expires is told once, at its end', async (t) => {
   const cluster = open();
   const map = cluster.map<number>('m');

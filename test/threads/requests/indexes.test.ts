@@ -15,18 +15,6 @@ async function openOnes(map: ClusterMap<Job>): Promise<string[]> {
   return keys;
 }
 
-test('a value that is not set does not list all items', async (t) => {
-  await using cluster = await Cluster.open({ nodes: 1, durability: 'memory' });
-  const jobs = cluster.map<Job>('jobs', { indexes: { state: 'state' } });
-  await jobs.set('a', { state: 'open' });
-  const { state } = {} as { state: string };
-  await t.throwsAsync(jobs.count({ index: 'state', equals: state }), {
-    code: 'RINGLET_OPTION_INVALID',
-    message: /^equals: got undefined, expected a value/,
-  });
-  t.is(await jobs.count({ index: 'state' }), 1);
-});
-
 test('indexes stay with their map: in a later process, for other threads and after an import', async (t) => {
   const options = { dataDir: temporaryFolder(t), nodes: 3 };
   const first = await Cluster.open(options);
@@ -94,27 +82,4 @@ test('indexes stay with their map: in a later process, for other threads and aft
   await raw.set('b', codec.encode({ state: 'open' }));
   await t.throwsAsync(openOnes(raw as never), { code: 'RINGLET_VALUE_UNREADABLE' });
   t.deepEqual(await openOnes(dates), ['a', 'b']);
-});
-
-test('an index counts from the first transaction on, finds beginnings, and stays away once removed', async (t) => {
-  await using cluster = await Cluster.open({ nodes: 1 });
-  const jobs = cluster.map<Job>('jobs', { indexes: { state: 'state' } });
-  const write = (state: unknown) =>
-    cluster.transaction([[jobs, 'a']], () => [{ state: state as string }]);
-  await t.throwsAsync(write({}), { code: 'RINGLET_VALUE_TYPE' });
-  await write('open');
-  await jobs.set('b', { state: 'done' });
-  await jobs.set('c', { state: 'opened' });
-  const found = async (query: object) => {
-    const keys: unknown[] = [];
-    for await (const key of jobs.keys({ index: 'state', ...query })) keys.push(key);
-    return keys;
-  };
-  t.deepEqual(await found({ prefix: 'op' }), ['a', 'c']);
-  t.deepEqual(await found({ prefix: 'op', gt: 'open' }), ['c']);
-  t.deepEqual(await found({ prefix: '', copy: 'any' }), ['b', 'a', 'c']);
-  await t.throwsAsync(found({ prefix: 7 }), { message: /prefix: got 7, expected text or bytes/ });
-  t.true(await jobs.removeIndex('state'));
-  await t.throwsAsync(found({}), { message: /the map has no index/ });
-  await write({});
 });

@@ -1,6 +1,6 @@
 /** Maps of clients in other threads: everybody's changes take effect one after the other. */
 
-import { connect, withExpiry } from '../../../lib/index.ts';
+import { connect } from '../../../lib/index.ts';
 import { ClientWorker } from '../../helpers/cluster/client-worker.ts';
 import {
   openThreads,
@@ -132,59 +132,6 @@ test('who reads one item after the other never finds half of a transaction', asy
   }
   await written;
   t.is(await remote.get('a'), 300);
-});
-
-test('a map of a client does what that of the cluster does', async (t) => {
-  const { cluster, host } = await openThreads(t, options);
-  using client = await connect(await host.openClientPort());
-  const [map, remote] = [cluster.map<unknown>('m'), client.map<unknown>('m')];
-  t.is(await remote.get('k'), undefined);
-  t.true(await remote.add('k', 1));
-  t.false(await remote.add('k', 2));
-  const { version } = await map.entry('k');
-  t.is((await remote.entry('k')).version, version);
-  const next = await remote.set('k', 'x'.repeat(100_000), { ifVersion: version });
-  const changed = { value: 'x'.repeat(100_000), version: next, expiresMs: null };
-  t.deepEqual(await map.entry('k'), changed);
-  t.is(
-    await outcomeOf(remote.set('k', 3, { ifVersion: version })),
-    'RINGLET_CONTEXT_STALE definite',
-  );
-  const refusal = { reason: 'taken' };
-  const refuse = () => {
-    throw refusal;
-  };
-  t.is(await remote.update('k', refuse).catch((error) => error), refusal);
-  t.is(await client.transaction([[remote, 'k']], refuse).catch((error) => error), refusal);
-  t.is(await remote.update('k', () => 4), 4);
-  const expiresMs = Date.now() + 3_600_000;
-  await client.transaction([[remote, 'short']], () => [withExpiry('x', { expiresMs })]);
-  t.is((await remote.entry('short')).expiresMs, expiresMs);
-  const keep = (_: unknown, entry: { expiresMs: number | null | undefined }) =>
-    withExpiry('y', { expiresMs: entry.expiresMs });
-  t.is(await remote.update('short', keep, { withEntry: true }), 'y');
-  t.is((await map.entry('short')).expiresMs, expiresMs);
-  const short = [[remote, 'short']] as const;
-  const versionIn = (_: unknown, [{ version }]: readonly [{ version: string }]): [string] => [
-    version,
-  ];
-  const before = await map.entry('short');
-  t.deepEqual(await client.transaction(short, versionIn, { withEntries: true }), [before.version]);
-  const second = (_: unknown, value = 'default') => value;
-  t.is(await remote.update('short', second), 'default');
-  const secondOf = (_: unknown, value = 'of all'): [string] => [value];
-  t.deepEqual(await client.transaction(short, secondOf), ['of all']);
-  t.is(await remote.clear({ prefix: 'short' }), 1);
-  await remote.set(['g', 'k'], 5, { ttlMs: 3_600_000 });
-  t.is(await map.get(['g', 'k']), 5);
-  const found = [];
-  for await (const entry of remote.entries()) found.push(entry);
-  t.deepEqual(found, [
-    [['g', 'k'], 5],
-    ['k', 4],
-  ]);
-  t.true(await remote.delete('k'));
-  t.false(await remote.has('k'));
 });
 
 test('a change ends when its signal is aborted or its client closes', async (t) => {

@@ -1,0 +1,14 @@
+/** The promises of maps, in the thread that has opened their cluster. */
+import { Cluster, connect } from '../../lib/index.ts';
+import { traitsOf } from './exceptions.ts';
+import { clusterOptions } from './suite/fixture.ts';
+import { openSuite } from './suite/open-suite.ts';
+
+const cluster = await Cluster.open(clusterOptions);
+
+openSuite({
+  traits: traitsOf.cluster,
+  one: cluster,
+  other: await connect(await cluster.client()),
+  openSpare: () => Cluster.open({ ...clusterOptions, nodes: 1 }),
+});

@@ -1,0 +1,7 @@
+/** The promises of maps, in a table on a server of other authors. */
+import { startDynalite } from '../helpers/table/table-servers.ts';
+import { traitsOf } from './exceptions.ts';
+import { openSuite } from './suite/open-suite.ts';
+import { tableFixture } from './suite/table-fixture.ts';
+
+openSuite(await tableFixture(await startDynalite(), traitsOf.dynalite));

@@ -1,0 +1,98 @@
+/** Items that end, by the real clock. No test needs an item that ends soon to be still there. */
+import { withExpiry } from '../../../lib/index.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { HOUR_MS, invalid, itemsOf, type Suite } from './fixture.ts';
+
+export function testEnds(test: Suite): void {
+  test('an item that has ended is like one that never was', async (t, { other, both }) => {
+    const [mine, theirs] = both<number>();
+    const keys = ['add', 'delete', 'update', 'version'];
+    await mine.set('stays', 1, { ttlMs: HOUR_MS });
+    const versions = await Promise.all(keys.map((key) => mine.set(key, 1, { ttlMs: 20 })));
+    await askUntil(async () => !(await theirs.getMany(keys)).some(Boolean));
+    const none = await theirs.entry('never');
+    t.deepEqual(await theirs.entry('add'), none);
+    t.deepEqual(await listOf(theirs.keys({ limit: 1 })), ['stays']);
+    t.deepEqual(await listOf(theirs.entries()), [['stays', 1]]);
+    t.deepEqual(await other.transaction(itemsOf(theirs, ['add', 'stays'])), [undefined, 1]);
+    t.true(await mine.add('add', 2));
+    t.false(await mine.delete('delete'));
+    t.is(await mine.update('update', (count = 10) => count + 1), 11);
+    const old = mine.set('version', 2, { ifVersion: versions[3] });
+    await t.throwsAsync(old, { code: 'RINGLET_CONTEXT_STALE' });
+    await mine.set('version', 3, { ifVersion: none.version });
+    t.deepEqual(await theirs.getMany(keys), [2, undefined, 11, 3]);
+  });
+
+  test('each write gives its item the end that it names, or that of the map', async (t, stores) => {
+    const [mine, theirs] = stores.both<number>({ ttlMs: HOUR_MS });
+    const startMs = Date.now();
+    const hoursAfter = async (write: Promise<unknown>) => {
+      await write;
+      const { expiresMs } = await theirs.entry('k');
+      return expiresMs && Math.round((expiresMs - startMs) / HOUR_MS);
+    };
+    t.is(await hoursAfter(mine.add('k', 1, { ttlMs: 2 * HOUR_MS })), 2);
+    t.is(await hoursAfter(mine.set('k', 1)), 1);
+    t.is(await hoursAfter(mine.set('k', 1, { ttlMs: Number.POSITIVE_INFINITY })), null);
+    t.is(await hoursAfter(mine.update('k', () => 1, { expiresMs: startMs + 3 * HOUR_MS })), 3);
+    t.is(await hoursAfter(mine.update('k', () => withExpiry(1, { ttlMs: 4 * HOUR_MS }))), 4);
+    t.is(await hoursAfter(mine.setMany([['k', 1]], { expiresMs: null })), null);
+    t.is(await hoursAfter(mine.set('k', 1, { expiresMs: startMs - 1 })), undefined);
+    await mine.set('k', 1, { expiresMs: 8.64e15 });
+    t.is((await theirs.entry('k')).expiresMs, 8.64e15);
+  });
+
+  test('a change finds the end of an item, and can keep or move it', async (t, { one, both }) => {
+    const [mine, theirs] = both<number>({ ttlMs: HOUR_MS });
+    const count = (map: typeof mine) =>
+      map.update('a', (count = 0, { expiresMs }) => withExpiry(count + 1, { expiresMs }), {
+        withEntry: true,
+      });
+    await count(mine);
+    const { expiresMs: first } = await theirs.entry('a');
+    t.true(first! > Date.now(), 'an item that is new has the usual end');
+    await count(mine);
+    await count(theirs);
+    t.like(await mine.entry('a'), { value: 3, expiresMs: first });
+    const moveTo = async (expiresMs: number | null) => {
+      await one.transaction([[mine, 'a']], ([value]) => [withExpiry(value!, { expiresMs })]);
+      return theirs.entry('a');
+    };
+    // The same value with another end is another item.
+    const moved = await moveTo(first! + 1);
+    t.like(moved, { value: 3, expiresMs: first! + 1 });
+    t.deepEqual(await moveTo(first! + 1), moved, 'it was not written again');
+    t.like(await moveTo(null), { value: 3, expiresMs: null });
+  });
+
+  test.needing('transactions')('each item of a transaction has its own end', async (t, stores) => {
+    const [mine, theirs] = stores.both<number>({ ttlMs: HOUR_MS });
+    const keys = ['usual', 'never', 'moment', 'past'];
+    const expiresMs = Date.now() + 2 * HOUR_MS;
+    await stores.one.transaction(itemsOf(mine, keys), () => [
+      1,
+      withExpiry(2, { expiresMs: null }),
+      withExpiry(3, { expiresMs }),
+      withExpiry(4, { expiresMs: Date.now() - 1000 }),
+    ]);
+    const entries = await Promise.all(keys.map((key) => theirs.entry(key)));
+    const [usual, ...others] = entries.map((entry) => entry.expiresMs);
+    t.is(Math.round((expiresMs - usual!) / HOUR_MS), 1);
+    t.deepEqual(others, [null, expiresMs, undefined]);
+  });
+
+  test('an end that cannot be meant is refused', async (t, { both }) => {
+    const [map] = both<number>();
+    const message = /^expiresMs: got .*, expected null, or milliseconds since 1970/;
+    for (const expiresMs of [Math.floor(Date.now() / 1000), Number.NaN, '2030', new Date()]) {
+      const write = map.set('a', 1, { expiresMs: expiresMs as number });
+      await t.throwsAsync(write, { ...invalid, message });
+    }
+    const two = { ttlMs: 1000, expiresMs: Date.now() + 1000 };
+    await t.throwsAsync(map.set('a', 1, two), { message: /nothing beside `expiresMs`/ });
+    t.throws(() => withExpiry(1, two), { message: /nothing beside `expiresMs`/ });
+    t.throws(() => withExpiry(1, { ttl: 1 } as never), { message: /did you mean `ttlMs`/ });
+  });
+}

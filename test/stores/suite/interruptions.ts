@@ -1,0 +1,140 @@
+/** Calls that end early: by a signal, at their deadline, or because their store closes. */
+import {
+  type ClusterMap,
+  type ItemOptions,
+  isRingletError,
+  type MapStore,
+} from '../../../lib/index.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';
+import { nextOf } from './watches.ts';
+
+/** Each call of a store and of a map with the index `v`. */
+function callsOf(
+  store: MapStore,
+  map: ClusterMap<object>,
+  options: Pick<ItemOptions, 'timeoutMs' | 'signal'>,
+): Record<string, () => Promise<unknown>> {
+  return {
+    get: () => map.get('k', options),
+    copy: () => map.get('k', { ...options, copy: 'any' }),
+    getMany: () => map.getMany(['k'], options),
+    has: () => map.has('k', options),
+    entry: () => map.entry('k', options),
+    set: () => map.set('k', {}, options),
+    setMany: () => map.setMany([['k', {}]], options),
+    add: () => map.add('new', {}, options),
+    update: () => map.update('k', () => ({}), options),
+    delete: () => map.delete('k', options),
+    entries: () => listOf(map.entries(options)),
+    query: () => listOf(map.keys({ ...options, index: 'v' })),
+    count: () => map.count(options),
+    clear: () => map.clear(options),
+    indexNames: () => map.indexNames(options),
+    removeIndex: () => map.removeIndex('v', options),
+    transaction: () => store.transaction(itemsOf(map, ['k', 'new']), () => [{}, {}], options),
+    maps: () => store.maps(options),
+  };
+}
+
+export function testInterruptions(test: Suite): void {
+  const indexes = { v: 'v' };
+
+  test('no call begins with an aborted signal or a wrong deadline', async (t, { one, name }) => {
+    const map = one.map<object>(name, { indexes });
+    const version = await map.set('k', { v: 1 });
+    const aborted = { name: 'AbortError', code: 'RINGLET_ABORTED', definite: true };
+    for (const [what, call] of Object.entries(callsOf(one, map, { signal: AbortSignal.abort() }))) {
+      t.like(await t.throwsAsync(call, undefined, what), aborted, what);
+    }
+    for (const [what, call] of Object.entries(callsOf(one, map, { timeoutMs: -1 }))) {
+      await t.throwsAsync(call, { code: 'RINGLET_OPTION_DEADLINE' }, what);
+    }
+    t.like(await listOf(map.items({ index: 'v' })), [{ key: 'k', version }]);
+    t.is(await map.count(), 1);
+  });
+
+  test('a change that is aborted while it decides writes nothing', async (t, { both }) => {
+    const [mine, theirs] = both<number>();
+    const aborter = new AbortController();
+    const { signal } = aborter;
+    const abort = () => {
+      aborter.abort();
+      return 1;
+    };
+    const aborted = [mine.update('k', abort, { signal }), mine.update('k', () => 2, { signal })];
+    const next = mine.update('k', (value = 10) => value + 1);
+    for (const error of await Promise.all(aborted.map((change) => t.throwsAsync(change)))) {
+      t.like(error, { code: 'RINGLET_ABORTED', definite: true });
+    }
+    t.deepEqual([await next, await theirs.get('k')], [11, 11]);
+  });
+
+  test('a signal ends a list between two items', async (t, { both }) => {
+    const [map] = both<number>();
+    await map.setMany(numbered(3));
+    const aborter = new AbortController();
+    const list = async () => {
+      for await (const _ of map.keys({ signal: aborter.signal })) aborter.abort();
+    };
+    await t.throwsAsync(list(), { code: 'RINGLET_ABORTED' });
+  });
+
+  test('a change that decides beyond its deadline writes nothing', async (t, { both }) => {
+    const [mine, theirs] = both<number>();
+    const timeoutMs = 50;
+    const slowly = () => {
+      for (const endMs = performance.now() + timeoutMs + 20; performance.now() < endMs; );
+      return 1;
+    };
+    const error = await t.throwsAsync(mine.update('k', slowly, { timeoutMs }));
+    t.like(error, { code: 'RINGLET_TIMEOUT', definite: true });
+    t.true(await theirs.add('k', 2));
+  });
+
+  test('a write with little time is there, or its error says if it may be', async (t, { both }) => {
+    const [mine, theirs] = both<number>();
+    const keys = upTo(24).map(keyAt);
+    const writes = keys.map((key, index) => mine.set(key, 1, { timeoutMs: 2 + 2 * index }));
+    const outcomes = await Promise.allSettled(writes);
+    const values = await theirs.getMany(keys);
+    for (const [index, outcome] of outcomes.entries()) {
+      if (outcome.status === 'fulfilled') t.is(values[index], 1);
+      else if (!isRingletError(outcome.reason)) throw outcome.reason;
+      else t.false(outcome.reason.definite && values[index] === 1, outcome.reason.message);
+    }
+  });
+
+  test('a store that is closed refuses each call, and others go on', async (t, stores) => {
+    const spare = await stores.openSpare();
+    const map = spare.map<object>(stores.name, { indexes });
+    await map.set('k', { v: 1 });
+    const underWay = map.update('k', () => ({ v: 2 })).catch(({ code }) => code);
+    await spare.close();
+    t.regex(JSON.stringify(await underWay), /^(\{"v":2\}|"RINGLET_(CLOSED|INTERRUPTED)")$/);
+    for (const [what, call] of Object.entries(callsOf(spare, map, {}))) {
+      const error = await t.throwsAsync(call, undefined, what);
+      t.like(error, { code: 'RINGLET_CLOSED', definite: true }, what);
+    }
+    await spare.close();
+    await t.notThrowsAsync(stores.both()[0].set('k', { v: 3 }));
+  });
+
+  test.needing('watches')('watches end with their store, without an error', async (t, stores) => {
+    const spare = await stores.openSpare();
+    t.teardown(() => spare.close());
+    const map = spare.map<number>(stores.name);
+    const changes = map.watch();
+    await map.set('k', 1);
+    await nextOf(changes);
+    const waiting = [changes.next(), map.watch().next()];
+    await spare.close();
+    const end = { done: true, value: undefined };
+    t.deepEqual(await Promise.all(waiting), [end, end]);
+    const late = await map
+      .watch()
+      .next()
+      .catch(({ code }) => code);
+    t.deepEqual(late, stores.traits.refusesLateWatches ? 'RINGLET_CLOSED' : end);
+  });
+}

@@ -1,0 +1,69 @@
+/** `ringlet/jobs`, which rests on maps alone. */
+import { type JobHandler, JobQueue } from '../../../lib/adapters/jobs.ts';
+import { within } from '../../helpers/runner/ask-until.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { type Suite, upTo } from './fixture.ts';
+
+/** Lets each queue work until something has happened. @throws what ends a worker before */
+async function workUntil<Task, Result>(
+  queues: readonly JobQueue<Task>[],
+  handle: JobHandler<Task>,
+  happening: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const stop = new AbortController();
+  const { signal } = stop;
+  const workers = queues.map((queue) => queue.work(handle, { concurrency: 2, signal }));
+  try {
+    const ended = Promise.race([happening(signal), ...workers]);
+    return (await within(ended, () => 'the workers have begun')) as Result;
+  } finally {
+    stop.abort();
+    await Promise.allSettled(workers);
+  }
+}
+
+export function testJobs(suite: Suite): void {
+  const test = suite.needing('transactions', 'watches');
+
+  test('workers of two stores do each job once', async (t, { one, other, name }) => {
+    const queues = [one, other].map((store) => new JobQueue<number>(store, name));
+    const done: number[] = [];
+    await Promise.all(upTo(8).map((task) => queues[task % 2]!.add(task)));
+    await workUntil(
+      queues,
+      (task) => done.push(task),
+      (signal) => queues[0]!.drain({ signal }),
+    );
+    t.deepEqual(done.sort(), upTo(8));
+  });
+
+  test('a job is added in one step with an item, and its result is kept', async (t, stores) => {
+    const { one, other, name } = stores;
+    const [mine, theirs] = [new JobQueue<string>(one, name), new JobQueue<string>(other, name)];
+    const orders = one.map<string>(`${name}orders`);
+    const mail = mine.prepare({ id: 'mail', keepMs: 60_000 });
+    await one.transaction([[orders, '7'], mail.item], ([, job]) => ['paid', mail.add('7', job)]);
+    t.false(await theirs.add('again', { id: 'mail' }));
+    const send = async (order: string) => `${await other.map(orders.name).get(order)}, sent`;
+    t.is(
+      await workUntil([theirs], send, (signal) => mine.result('mail', { signal })),
+      'paid, sent',
+    );
+  });
+
+  test('a job that fails is tried again, and is dead in the end', async (t, stores) => {
+    const options = { attemptsMax: 2, retryMs: 1 };
+    const queue = new JobQueue<string>(stores.one, stores.name, options);
+    const attempts: number[] = [];
+    const fail: JobHandler<string> = (_, { attempt }) => {
+      attempts.push(attempt);
+      throw new Error('no luck');
+    };
+    await queue.add('task', { id: 'job' });
+    await workUntil([queue], fail, (signal) => queue.drain({ signal }));
+    t.deepEqual(attempts, [1, 2]);
+    const theirs = new JobQueue<string>(stores.other, stores.name, options);
+    t.like(await listOf(theirs.list({ state: 'dead' })), [{ id: 'job', state: 'dead' }]);
+    t.is(await theirs.remove({ state: 'dead' }), 1);
+  });
+}

@@ -1,0 +1,58 @@
+/**
+ * One suite of promises for all stores of maps. A test file opens it with a fixture, whose two stores all tests share. What
+ * a kind of store does otherwise is in `test/stores/exceptions.ts`.
+ */
+import test from 'ava';
+import type { Ability } from '../exceptions.ts';
+import { testEnds } from './ends.ts';
+import type { Declare, Fixture, Stores } from './fixture.ts';
+import { testIndexChanges } from './index-changes.ts';
+import { testIndexes } from './indexes.ts';
+import { testInterruptions } from './interruptions.ts';
+import { testItems } from './items.ts';
+import { testJobs } from './jobs.ts';
+import { testLists } from './lists.ts';
+import { testManyItems } from './many-items.ts';
+import { testTransactions } from './transactions.ts';
+import { testWatches } from './watches.ts';
+
+/** Watches come while there are few items: each first one describes its table, for which Ringlet's server counts them all. */
+const topics = [
+  testItems,
+  testWatches,
+  testInterruptions,
+  testJobs,
+  testEnds,
+  testLists,
+  testManyItems,
+  testIndexes,
+  testIndexChanges,
+  testTransactions,
+];
+
+export function openSuite(fixture: Fixture): void {
+  const { one, other, traits } = fixture;
+  let count = 0;
+  const needing =
+    (...abilities: Ability[]): Declare =>
+    (title, run) => {
+      const name = `map ${++count}.`;
+      const both: Stores['both'] = (options) => [one.map(name, options), other.map(name, options)];
+      const stores = { ...fixture, name, both };
+      const lacking = abilities.filter((ability) => traits.lacks.includes(ability));
+      if (lacking.length === 0) {
+        test.serial(title, (t) => run(t, stores));
+        return;
+      }
+      test.serial(`unsupported without ${lacking.join(' and ')}: ${title}`, async (t) => {
+        const error = await t.throwsAsync(run(t, stores));
+        t.like(error, { code: 'RINGLET_UNSUPPORTED', definite: true });
+      });
+    };
+  for (const topic of topics) topic(Object.assign(needing(), { needing }));
+  test.after.always(async () => {
+    await other.close();
+    await one.close();
+    await fixture.end?.();
+  });
+}

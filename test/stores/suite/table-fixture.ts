@@ -1,0 +1,10 @@
+/** Stores on one table, each with a client of its own. */
+import { storeOn, type TableServer } from '../../helpers/table/table-servers.ts';
+import type { Traits } from '../exceptions.ts';
+import type { Fixture } from './fixture.ts';
+
+export async function tableFixture(server: TableServer, traits: Traits): Promise<Fixture> {
+  const open = () => storeOn(server, 'maps');
+  const [one, other] = await Promise.all([open(), open()]);
+  return { traits, one, other, openSpare: open, end: () => server[Symbol.asyncDispose]() };
+}

@@ -1,0 +1,156 @@
+/** Several items in one step. */
+import { string } from '../../../lib/index.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
+import { invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
+
+export function testTransactions(test: Suite): void {
+  const writing = test.needing('transactions');
+
+  writing('a transaction writes, deletes and leaves items of several maps', async (t, stores) => {
+    const { one, other, name } = stores;
+    const [stock, theirs] = stores.both<number>();
+    const orders = one.map<string>(`${name}orders`);
+    const version = await theirs.set('price', 3);
+    await theirs.set('tea', 1);
+    const items = [
+      [stock, 'tea'],
+      [stock, 'price'],
+      [stock, 'none'],
+      [orders, ['ann', '7']],
+    ] as const;
+    const order = one.transaction(items, ([, price]) => [
+      undefined,
+      price,
+      undefined,
+      `${price} €`,
+    ]);
+    t.deepEqual(await order, [undefined, 3, undefined, '3 €']);
+    t.deepEqual(await listOf(theirs.items()), [
+      { key: 'price', value: 3, version, expiresMs: null },
+    ]);
+    t.is(await other.map(orders.name).get(['ann', '7']), '3 €');
+  });
+
+  writing('nobody finds money on its way between accounts', async (t, { one, other, both }) => {
+    const [stores, maps] = [[one, other], both<number>()];
+    const ids = upTo(4).map(keyAt);
+    await maps[0].setMany(ids.map((id) => [id, 10] as const));
+    const pay = (index: number) => {
+      const items = itemsOf(maps[index % 2]!, [ids[index % 3]!, ids[(index % 3) + 1]!]);
+      return stores[index % 2]!.transaction(items, ([from, to]) => [from! - 1, to! + 1]);
+    };
+    const look = async (index: number) => {
+      for (let count = 0; count < 5; count++) {
+        const values = await stores[index]!.transaction(itemsOf(maps[index]!, ids));
+        t.is(
+          values.reduce<number>((sum, value) => sum + value!, 0),
+          40,
+        );
+      }
+    };
+    await Promise.all([...upTo(18).map(pay), look(0), look(1)]);
+    t.deepEqual(await maps[1].getMany(ids), [4, 10, 10, 16]);
+  });
+
+  writing('what a transaction only reads is still so when it writes', async (t, stores) => {
+    const { one, other } = stores;
+    const [mine, theirs] = stores.both<string>();
+    // Each writes its own item, and only if the other one is missing.
+    const claim = (store: typeof one, map: typeof mine, keys: string[]) =>
+      store.transaction(itemsOf(map, keys), ([, rival]) => [rival ? undefined : 'mine', rival]);
+    for (const round of upTo(5)) {
+      const [a, b] = [`a${round}`, `b${round}`];
+      await Promise.all([claim(one, mine, [a, b]), claim(other, theirs, [b, a])]);
+      t.is((await mine.getMany([a, b])).filter(Boolean).length, 1);
+    }
+  });
+
+  writing('who reads one item after the other never finds half of one', async (t, stores) => {
+    const [mine, theirs] = stores.both<number>();
+    const keys = ['a', 'b'];
+    const write = async () => {
+      for (const count of upTo(20)) {
+        await stores.one.transaction(itemsOf(mine, ['a', 'b']), () => [count, count]);
+      }
+    };
+    const read = async () => {
+      for (const _ of upTo(20)) {
+        const [first = 0, second = 0] = [await theirs.get(keys[0]!), await theirs.get(keys[1]!)];
+        t.true(second >= first, `${keys} had ${first} and ${second}`);
+        keys.reverse();
+        // Reads from shared memory leave the event loop no time.
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    };
+    await Promise.all([write(), read()]);
+  });
+
+  test('a transaction that only reads has its items as of one moment', async (t, stores) => {
+    const [mine, theirs] = stores.both<number>();
+    const keys = upTo(4).map(keyAt);
+    // At each moment the numbers fall from the first item to the last, by one at most.
+    const write = async () => {
+      for (const count of upTo(8)) for (const key of keys) await theirs.set(key, count + 1);
+    };
+    const read = async () => {
+      for (const _ of upTo(12)) {
+        const found = await stores.one.transaction(itemsOf(mine, keys));
+        const values = found.map((value) => value ?? 0);
+        t.deepEqual(values, values.toSorted().reverse());
+        t.true(values[0]! - values[3]! <= 1, String(values));
+      }
+    };
+    await Promise.all([write(), read()]);
+  });
+
+  writing('a transaction takes its greatest number of items, and no more', async (t, stores) => {
+    const [mine, theirs] = stores.both<number>();
+    const countMax = stores.traits.transactionItemCountMax;
+    const write = (count: number) =>
+      stores.one.transaction(itemsOf(mine, upTo(count).map(keyAt)), () => upTo(count));
+    const message = new RegExp(`^items: got ${countMax + 1}, .*${countMax}`);
+    await t.throwsAsync(write(countMax + 1), { ...invalid, message });
+    await t.throwsAsync(write(0), invalid);
+    await write(countMax);
+    t.deepEqual(await listOf(theirs.values()), upTo(countMax));
+  });
+
+  test('items of more than 4 MB together are read at once, and listed', async (t, stores) => {
+    const { one, other, traits } = stores;
+    const [mine, theirs] = stores.both({ codec: string });
+    const keys = upTo(11).map((index) => ['g', keyAt(index)] as const);
+    const large = 'v'.repeat(390 * 1024);
+    const write = () => one.transaction(itemsOf(mine, keys), () => keys.map(() => large));
+    if (keys.length * large.length <= traits.transactionBytesMax) await write();
+    else {
+      const code = traits.lacks.includes('transactions') ? 'UNSUPPORTED' : 'VALUE_TOO_LARGE';
+      t.like(await t.throwsAsync(write()), { code: `RINGLET_${code}`, definite: true });
+      await mine.setMany(keys.map((key) => [key, large] as const));
+    }
+    const countIn = (values: unknown[]) => values.filter((value) => value === large).length;
+    t.is(countIn(await other.transaction(itemsOf(theirs, keys))), keys.length);
+    // A page of DynamoDB ends after 1 MB.
+    t.is(countIn(await listOf(theirs.values({ group: 'g', limit: 4 }))), 4);
+  });
+
+  test('a transaction says what is wrong with its items or values', async (t, stores) => {
+    const { one, name } = stores;
+    const [counts] = stores.both<number>();
+    const two = itemsOf(counts, ['a', 'b']);
+    const spare = await stores.openSpare();
+    t.teardown(() => spare.close());
+    const cases: [RegExp, unknown, (() => unknown)?][] = [
+      [/items\[0\]: got "a", expected \[map, key\]/, ['a']],
+      [/items\[1\]: got \["counts", "b"\], expected \[map, key\]/, [two[0], ['counts', 'b']]],
+      [/items\[2\]: it is the same item as items\[1\]/, [...two, [counts, 'b']]],
+      [/items\[1\]: its map is of another cluster/, [two[0], [spare.map(name), 'b']]],
+      [/it returned a list of 1, expected a list of 2/, two, () => [1]],
+      [/it returned undefined, expected a list of 2/, two, () => {}],
+      [/^values\[1\]: value: NaN has no JSON/, two, () => [1, Number.NaN]],
+    ];
+    for (const [message, items, change] of cases) {
+      await t.throwsAsync(one.transaction(items as never, change as never), { message });
+    }
+    t.is(await counts.get('a'), undefined);
+  });
+}
