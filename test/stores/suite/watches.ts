@@ -20,7 +20,7 @@ async function told<T>(changes: ItemChanges<T>, count: number): Promise<string[]
 }
 
 /**
- * Waits until the watches of a whole map have begun, on any store. A table needs a read of their items, and a client an
+ * Waits until the watches of some items have begun, on any store. A table needs a read of their items, and a client an
  * answer of the thread with the nodes, which its reads may go past.
  */
 async function untilBegun<T>(
@@ -204,7 +204,7 @@ export function testWatches(suite: Suite): void {
     for (const changes of [own, others]) t.deepEqual(await told(changes, 3), expected);
   });
 
-  test('the end of an item that is older than its watch is told', async (t, { one, both }) => {
+  test('the end of an item that is older than its watch is told', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     for (const initial of [false, true]) {
       // On a busy machine the item may end before the watch begins. Then the next one gets more time.
@@ -212,8 +212,8 @@ export function testWatches(suite: Suite): void {
         const key = `${initial} ${ttlMs}`;
         await theirs.set(key, 1, { ttlMs });
         await using changes = mine.watch({ key, initial });
-        const [value] = await one.transaction([[mine, key]]);
-        if (value === undefined) continue;
+        await untilBegun(mine, () => mine.has(key));
+        if (!(await mine.has(key))) continue;
         const expected = [`${key} ->1`, `${key} 1>-`].slice(initial ? 0 : 1);
         t.deepEqual(await told(changes, expected.length), expected);
         break;
