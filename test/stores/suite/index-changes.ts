@@ -16,8 +16,9 @@ export function testIndexChanges(test: Suite): void {
     const change = async () => {
       while (isAsking) {
         const [key, v] = [keyAt(random.int(count)), random.int(4)];
+        // A fill has soon gone past these keys.
+        await plain.add(`a${count++}`, { v });
         const changes = [
-          () => plain.add(keyAt(count++), { v }),
           () => plain.set(key, { v }, { ttlMs: HOUR_MS }),
           () => plain.update(key, (old) => ({ v: ((old?.v ?? 0) + 1) % 4 })),
           () => plain.delete(key),
@@ -25,6 +26,7 @@ export function testIndexChanges(test: Suite): void {
         await random.pick(changes)();
       }
     };
+    t.deepEqual(await plain.indexNames(), []);
     const map = one.map<{ v: number }>(name, { indexes: { v: 'v' } });
     const asked = map.count({ index: 'v', limit: 1 }).finally(() => {
       isAsking = false;

@@ -4,7 +4,8 @@ import type { Traits } from '../exceptions.ts';
 import type { Fixture } from './fixture.ts';
 
 export async function tableFixture(server: TableServer, traits: Traits): Promise<Fixture> {
-  const open = () => storeOn(server, 'maps');
+  // Long enough for a store to write by what it knew before a new index.
+  const open = () => storeOn(server, 'maps', { indexDelayMs: 200 });
   const [one, other] = await Promise.all([open(), open()]);
   return { traits, one, other, openSpare: open, end: () => server[Symbol.asyncDispose]() };
 }
