@@ -41,6 +41,8 @@ export interface Suite extends Declare {
 export const clusterOptions = {
   nodes: 3,
   threads: 1,
+  // A list of a whole map asks each of them.
+  partitions: 8,
   requestTimeoutMs: 30_000,
   limits: { valueBytesMax: traitsOf.cluster.valueBytesMax },
 } satisfies ClusterOptions;
