@@ -1,4 +1,4 @@
-/** `ringlet move`: copies tables from one server of DynamoDB's API to another, and says what differs. */
+/** `ringlet move`: copies tables from one server of DynamoDB's API to another, or maps between stores, and says what differs. */
 
 import { realpathSync } from 'node:fs';
 import { untilAborted } from '../base/until-aborted.ts';
@@ -10,32 +10,22 @@ import { ProgressFile, ProgressFileError } from '../serve/move/progress-file.ts'
 import { RefusedMoveError, type TableMove } from '../serve/move/table-move.ts';
 import { openOwnCluster, serve } from '../serve/own-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
+import { environmentOptions, type MoveArguments } from './move/arguments.ts';
+import { moveBetween } from './move/maps.ts';
+import { sayOutcome } from './move/outcome.ts';
+import { isSamePlace, placeOf } from './move/places.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';
 import { remarkOnLostData } from './terminal/lost-data.ts';
-import { formatCount, type Output, plural, round } from './terminal/output.ts';
+import { type Output, round } from './terminal/output.ts';
 import { showProgress } from './terminal/progress.ts';
 import type { Terminal } from './terminal/with-cluster.ts';
-
-/** The options, as commander parses them. */
-export interface MoveArguments {
-  readonly all?: boolean;
-  readonly from: string;
-  readonly data?: string;
-  readonly to: string;
-  readonly quiet: number;
-  readonly replace?: boolean;
-  readonly progress: string;
-  readonly json?: boolean;
-}
-
-/** Items that are listed for people. With `--json` all are. */
-const LISTED_COUNT_MAX = 100;
 
 export async function move(
   names: readonly string[],
   given: MoveArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
+  if (given.maps === true) return moveOfMaps(names, given, terminal);
   if (names.length > 0 === (given.all === true)) {
     throw new InputError('name the tables to move, or use --all');
   }
@@ -53,6 +43,21 @@ export async function move(
   const work = run({ names, from: server.url, source, to }, given, terminal);
   // Without `await` the server would close at once.
   return await untilAborted(work, terminal.signal);
+}
+
+function moveOfMaps(
+  names: readonly string[],
+  given: MoveArguments,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  if (names.length > 0 && given.all === true) {
+    throw new InputError('name the maps to move, or use --all');
+  }
+  const from = placeOf('--from', given.data ?? given.from);
+  const to = placeOf('--to', given.to);
+  if (isSamePlace(from, to)) throw new InputError(`--from and --to are the same ${to.kind}`);
+  if (from.kind === 'folder') surveyFolder(from.name);
+  return moveBetween(names, { from, to }, given, terminal);
 }
 
 function addressOf(option: string, text: string): string {
@@ -125,19 +130,6 @@ async function run(
   }
 }
 
-/** The variables that all SDKs of AWS read. Servers on one's own machine take any credentials. */
-function environmentOptions() {
-  const { env } = process;
-  return {
-    credentials: {
-      keyId: env.AWS_ACCESS_KEY_ID ?? 'any',
-      secret: env.AWS_SECRET_ACCESS_KEY ?? 'any',
-      sessionToken: env.AWS_SESSION_TOKEN,
-    },
-    region: env.AWS_REGION ?? env.AWS_DEFAULT_REGION ?? 'us-east-1',
-  };
-}
-
 function remarkOnStreams(moves: readonly TableMove[], output: Output): void {
   const names = moves.filter(({ hasStream }) => !hasStream).map(({ name }) => name);
   if (names.length === 0) return;
@@ -146,20 +138,8 @@ function remarkOnStreams(moves: readonly TableMove[], output: Output): void {
 
 function report(results: readonly TableResult[], seconds: number, output: Output): ExitStatus {
   for (const result of results) {
-    const { table, itemCount, byteCount, differences, isComplete, missingSettings } = result;
-    const size = `${plural(itemCount, 'item')}, ${formatCount(byteCount / 1000)} kB`;
-    if (differences.length === 0) {
-      const isAll = missingSettings.length === 0;
-      output.say(`${table}: ${isAll ? 'both sides are equal' : 'the items are equal'} (${size})`);
-      for (const what of missingSettings) output.say(`  missing there: ${what}`);
-      continue;
-    }
-    const more = isComplete ? '' : ' or more';
-    output.say(`${table}: ${plural(differences.length, 'item')}${more} of ${size} differ:`);
-    for (const { key, problem } of differences.slice(0, LISTED_COUNT_MAX)) {
-      output.say(`  ${problem}: ${showKey(key)}`);
-    }
-    if (differences.length > LISTED_COUNT_MAX) output.say('  … (--json lists all)');
+    const lines = result.differences.map(({ key, problem }) => `${problem}: ${showKey(key)}`);
+    sayOutcome(result.table, result, lines, output);
   }
   const isEqual = results.every(({ differences }) => differences.length === 0);
   output.say(

@@ -196,9 +196,10 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
 
   program
     .command('move')
-    .description("Copy tables between any two servers of DynamoDB's API, and compare both sides.")
-    .argument('[tables...]', 'names of tables')
+    .description("Copy tables between servers of DynamoDB's API, or maps, and compare both sides.")
+    .argument('[names...]', 'names of tables, or of maps')
     .option('--all', 'move all tables')
+    .option('--maps', 'move maps: --from and --to are folders, or URL/TABLE')
     .requiredOption('--to <url>', 'the server that gets the tables')
     .option('--from <url>', 'the server that has them', `http://127.0.0.1:${DYNAMO_PORT}`)
     .addOption(
@@ -207,7 +208,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       ),
     )
     .option('--quiet <seconds>', 'compare once nothing changed for so long', number(0, 86_400), 5)
-    .option('--replace', 'tables there may have items, which are overwritten or deleted')
+    .option('--replace', 'the target may have items, which are overwritten or deleted')
     .option('--progress <file>', 'where a killed move goes on', 'ringlet-move.json')
     .option('--json', 'print one JSON object and nothing else')
     .addHelpText('after', moveHelp)
@@ -518,6 +519,25 @@ AWS_SESSION_TOKEN. AWS_REGION matters to servers without a region in their name.
   ringlet move --all --data ./tables --to http://scylla.example:8000 --quiet 15
 
 ScyllaDB and others whose streams are late need a longer --quiet as a source.
+
+With --maps it moves the maps of a program, all unless you name some, between
+data folders and tables of ringlet/dynamodb. The target is made if it is
+missing. Tables need the packages @aws-sdk/client-dynamodb and, as a source that
+is in use, @aws-sdk/client-dynamodb-streams.
+
+  ringlet move --maps --from ./data --to http://127.0.0.1:8000/shop
+  ringlet move --maps --from http://127.0.0.1:8000/shop --to ./data --replace
+
+- A program may go on writing to a folder that it has opened with shared: true.
+  If it ends and is not back after --quiet, the command runs the folder's nodes.
+- The command overwrites and deletes only items that it has written itself. With
+  --replace the maps there get exactly the items of the source; without names,
+  maps that the source lacks are emptied.
+- Items keep their ends. Their versions change, and buckets are not moved.
+- Indexes of JSON values come along. Others are named, and are built when the
+  program opens its map with them.
+- Job queues are maps. Jobs of a worker that was killed wait for its leaseMs.
+- A table takes values of up to 398 KiB, and 1,024 bytes for group and key.
 
 Exit status: 0 both sides are equal, 1 failed or items differ, 2 bad input,
 130 interrupted.`;

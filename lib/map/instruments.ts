@@ -1,9 +1,11 @@
-/** An inner entry, which the package does not export: what the job queue needs of maps, and no application does. */
+/** An inner entry, which the package does not export: what the job queue and `ringlet move` need of maps, and no application does. */
 import { noOptions } from '../base/check.ts';
 import type { ItemKey } from '../base/key.ts';
 import { type ClusterMap, environmentOfMap, partOf } from './cluster-map.ts';
+import type { WantedIndex } from './index/map-index.ts';
 import type { KeeperTerm } from './item-access.ts';
 import type { MapParts } from './map-environment.ts';
+import { MapFormat } from './map-format.ts';
 
 export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits'>;
 
@@ -27,4 +29,21 @@ export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promi
 export async function awaitTold<T>(map: ClusterMap<T>): Promise<void> {
   const { items, settingsOf } = partOf(map, map.name);
   await (items.awaitTold?.(settingsOf(noOptions)) ?? map.indexNames());
+}
+
+/** Gives each key, however long, a text of its own. The lists of all stores come in the order of these texts. */
+export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
+  const format = formatOf(map);
+  return (key) => format.locate(key).recordKey;
+}
+
+/** The indexes that are stored with a map, whoever has declared them. @throws {RingletError} as `map.indexNames` */
+export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly WantedIndex[]> {
+  const { items, settingsOf } = partOf(map, 'k');
+  return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+}
+
+function formatOf<T>(map: ClusterMap<T>): MapFormat {
+  const { ring } = environmentOfMap(map);
+  return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });
 }

@@ -79,7 +79,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/jobs/', 'the job queue'],
     ['lib/serve/', "DynamoDB's API and Redis's protocol"],
     ['lib/table/', 'the entry `ringlet/dynamodb`: maps in a table'],
-    ['lib/serve/move/', "tables copied between servers of DynamoDB's API"],
+    ['lib/serve/move/', "tables copied between servers of DynamoDB's API, and maps between stores"],
   ],
   [
     ['lib/adapters/', 'the entries for other packages and for jobs, and a codec of Node.js'],
@@ -100,6 +100,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/cli/bench/', 'what `ringlet bench` measures, and its report'],
     ['lib/cli/paper/', "the paper's experiments"],
     ['lib/cli/carts/', 'the clients of `ringlet replay carts`'],
+    ['lib/cli/move/', 'the folders and tables between which maps move, and the report of a move'],
     ['lib/cli/tables/', 'tables that DynamoDB has exported'],
   ],
   [['lib/cli/', 'a file for each command of `ringlet`']],

@@ -1,0 +1,158 @@
+/** The folders and tables between which maps move: how the user names them, and how they are opened. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { isServed } from '../../../workers/instruments.ts';
+import { codeOf, isRingletError, problemOf, quote } from '../../errors.ts';
+import { Cluster, type MapStore } from '../../index.ts';
+import { endpointOf } from '../../serve/move/api-client.ts';
+import { InputError } from '../terminal/exit.ts';
+import { remarkOnLostData } from '../terminal/lost-data.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
+import { environmentOptions } from './arguments.ts';
+
+/** `name` stays the same when the command is repeated. */
+export type Place =
+  | { readonly kind: 'folder'; readonly name: string }
+  | { readonly kind: 'table'; readonly name: string; readonly url: string; readonly table: string };
+
+export interface OpenPlace extends AsyncDisposable {
+  readonly store: MapStore;
+  /** The code with which a program opens the store. */
+  readonly code: readonly string[];
+  /** Call this before the store is used. It may replace the store. */
+  prepare(): Promise<void>;
+  /** What a move from here leaves behind, in words. */
+  leftovers(): Promise<string[]>;
+}
+
+interface Opening extends Terminal {
+  readonly isTarget: boolean;
+  /** How long a program that has ended gets to come back. */
+  readonly returnMs: number;
+}
+
+/** The pause between two looks for a program that has ended. */
+const RETURN_PAUSE_MS = 20;
+
+/** A folder does not tell with which limits its program has written it. Keys cannot be longer than this. */
+const SOURCE_LIMITS = { keyBytesMax: 65_536 };
+
+/** @throws {InputError} */
+export function placeOf(option: string, text: string): Place {
+  // A host with a port is an address that lacks its protocol.
+  if (text !== '' && !/^[a-z][\w+.-]+:(?:\/\/|\d)|^[\d.]+:\d/i.test(text)) {
+    return { kind: 'folder', name: path.resolve(text) };
+  }
+  const url = URL.parse(text);
+  const table = /^\/([\w.-]{3,255})$/.exec(url?.pathname ?? '')?.[1];
+  if (url && table && /^https?:$/.test(url.protocol) && url.search + url.username === '') {
+    return { kind: 'table', name: `${url.origin}/${table}`, url: url.origin, table };
+  }
+  throw new InputError(
+    `${option}: got ${quote(text)}, expected a folder, or a server and a table such as http://127.0.0.1:8000/shop`,
+  );
+}
+
+export function isSamePlace(one: Place, other: Place): boolean {
+  const realName = ({ kind, name }: Place) =>
+    kind === 'folder' && fs.existsSync(name) ? fs.realpathSync(name) : name;
+  return realName(one) === realName(other);
+}
+
+/** @throws {InputError} {@link RingletError} */
+export function openPlace(place: Place, opening: Opening): Promise<OpenPlace> {
+  return place.kind === 'folder'
+    ? openFolder(place.name, opening)
+    : openTablePlace(place.url, place.table, opening);
+}
+
+/** The command is a guest of the program that has the folder, and runs the nodes only if no program does. */
+async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace> {
+  const { isTarget, returnMs, output, signal } = opening;
+  const open = async (host: boolean): Promise<Cluster> => {
+    const own = isTarget ? {} : { create: false, limits: SOURCE_LIMITS };
+    try {
+      const opened = await Cluster.open({ dataDir, shared: true, host, ...own });
+      remarkOnLostData(opened, output);
+      return opened;
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
+      throw new InputError(
+        `${problemOf(error)}: stop the program, or let it open the folder with \`shared: true\`, and it may go on writing`,
+      );
+    }
+  };
+  let isGuest = await isServed(dataDir);
+  let cluster = await open(!isGuest);
+  const hasProgram = async () => isGuest && (await isServed(dataDir));
+  return {
+    get store() {
+      return cluster;
+    },
+    code: [`const store = await Cluster.open({ dataDir: ${literal(dataDir)} });`],
+    async prepare() {
+      const endMs = performance.now() + returnMs;
+      while (isGuest && !(await hasProgram())) {
+        if (performance.now() < endMs) {
+          await setTimeout(RETURN_PAUSE_MS, undefined, { signal });
+          continue;
+        }
+        const guest = cluster;
+        cluster = await open(true);
+        isGuest = false;
+        await guest.close();
+      }
+    },
+    async leftovers() {
+      const buckets = await cluster.buckets({ r: cluster.config.replication.r });
+      const lines = buckets.length === 0 ? [] : [`Buckets are not moved: ${buckets.join(', ')}.`];
+      if (!(await hasProgram())) return lines;
+      return [...lines, 'A program still has the folder. What it writes from now on is not moved.'];
+    },
+    [Symbol.asyncDispose]: () => cluster.close(),
+  };
+}
+
+async function openTablePlace(
+  endpoint: string,
+  table: string,
+  { isTarget }: Opening,
+): Promise<OpenPlace> {
+  const { DynamoDBClient } = await import('@aws-sdk/client-dynamodb').catch((error: unknown) => {
+    if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') throw error;
+    throw new InputError('maps in a table need the SDK: npm install @aws-sdk/client-dynamodb');
+  });
+  const { openTable } = await import('../../table/table-store.ts');
+  const given = environmentOptions();
+  const { region } = endpointOf(endpoint, given.region);
+  const { keyId: accessKeyId, secret: secretAccessKey, sessionToken } = given.credentials;
+  const credentials = { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
+  const client = new DynamoDBClient({ endpoint, region, credentials });
+  const store = await openTable({ client, table, create: isTarget }).catch((error: unknown) => {
+    client.destroy();
+    if (!isRingletError(error, 'RINGLET_TABLE')) throw error;
+    // The library's advice for a missing table names an option that the command does not have.
+    const isMissing = (error.cause as Error | undefined)?.name === 'ResourceNotFoundException';
+    throw new InputError(isMissing ? `there is no table ${table} at ${endpoint}` : error.message);
+  });
+  return {
+    store,
+    code: [
+      "import { DynamoDBClient } from '@aws-sdk/client-dynamodb';",
+      "import { openTable } from 'ringlet/dynamodb';",
+      `const client = new DynamoDBClient({ endpoint: ${literal(endpoint)}, region: ${literal(region)} });`,
+      `const store = await openTable({ client, table: ${literal(table)} });`,
+    ],
+    prepare: async () => {},
+    leftovers: async () => [],
+    async [Symbol.asyncDispose]() {
+      await store.close();
+      client.destroy();
+    },
+  };
+}
+
+function literal(text: string): string {
+  return `'${text.replace(/['\\]/g, '\\$&')}'`;
+}
