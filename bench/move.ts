@@ -2,10 +2,10 @@
  * `npm run bench:move`: moves a table from Ringlet to dynalite and back into another Ringlet, while a program goes on writing
  * and the command is killed again and again. In the end all three servers must have the same items.
  *
+ * With `--maps` it moves ten maps from a folder in use to a table, and back into another folder.
+ *
  * What the command itself compares does not count here: this file reads all items and compares them in its own way.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -21,17 +21,18 @@ import type { Item } from '../lib/serve/move/items.ts';
 import type { TableProgress } from '../lib/serve/move/progress-file.ts';
 import { newSegments, TableAccess } from '../lib/serve/move/table-access.ts';
 import { readArguments } from './harness/command.ts';
+import { KilledMoves, ringlet, type Trip } from './move/killed-moves.ts';
+import { moveMapsAndBack } from './move/maps.ts';
 import { findAbsent } from './peers/presence.ts';
 import { freePorts, startServer, untilItWorks } from './peers/servers.ts';
 
 const TABLE = 'bench';
-const ringlet = fileURLToPath(import.meta.resolve('../lib/cli/main.ts'));
 const dynalite = fileURLToPath(import.meta.resolve('./peers/node_modules/dynalite/cli.js'));
-const POLL_MS = 5;
 
 type ServerName = 'ringlet' | 'dynalite';
 
 interface MoveArguments {
+  readonly maps?: boolean;
   readonly items: number;
   readonly kills: number;
   readonly rate: number;
@@ -43,6 +44,7 @@ interface MoveArguments {
 const given = readArguments<MoveArguments>(
   new Command('npm run bench:move --')
     .description('Does a table arrive if the command that moves it is killed while items change?')
+    .option('--maps', 'move ten maps of a folder instead')
     .option('--items <count>', 'number of items', whole(1, 10_000_000), 100_000)
     .option('--kills <count>', 'how often the command is killed on each way', whole(0, 100), 3)
     .option('--rate <count>', 'writes per second meanwhile', whole(1, 100_000), 100)
@@ -58,6 +60,7 @@ const given = readArguments<MoveArguments>(
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-move-'));
 process.on('exit', () => fs.rmSync(folder, { recursive: true, force: true }));
 const random = new Prng(given.seed);
+const moves = new KilledMoves(path.join(folder, 'progress.json'), given.kills, random);
 
 async function openServer(name: ServerName, port: number): Promise<TableAccess> {
   const words =
@@ -126,53 +129,6 @@ function shareDone(file: string): number {
   return all.filter(({ isDone }) => isDone).length / (3 * segments.length);
 }
 
-let killCount = 0;
-
-/** Runs the command until it succeeds, and kills it on the way. @returns seconds */
-async function move(from: TableAccess, to: TableAccess, onCopied: () => void): Promise<number> {
-  const startMs = performance.now();
-  const file = path.join(folder, 'progress.json');
-  const args = ['move', TABLE, '--from', from.client.url, '--to', to.client.url];
-  args.push('--progress', file, '--quiet', '1');
-  // Spread over the whole way.
-  const killShares = Array.from(
-    { length: given.kills },
-    (_, index) => (index + random.float()) / given.kills,
-  );
-  for (;;) {
-    const child = spawn(process.execPath, [ringlet, ...args], {
-      stdio: ['ignore', 'ignore', 'pipe'],
-    });
-    let remarks = '';
-    child.stderr!.on('data', (chunk) => {
-      remarks += chunk;
-      if (remarks.includes('Stop the programs that write')) onCopied();
-    });
-    const exited = once(child, 'close') as Promise<[number | null]>;
-    const killed = killAt(child, file, killShares[0]);
-    const [status] = await exited;
-    const wasKilled = await killed;
-    if (status === 0) return (performance.now() - startMs) / 1000;
-    if (!wasKilled) throw new Error(`the move has failed: ${remarks}`);
-    killShares.shift();
-    killCount++;
-  }
-}
-
-/** @param share `undefined`: it is not killed. @returns whether it was killed */
-async function killAt(
-  child: ChildProcess,
-  file: string,
-  share: number | undefined,
-): Promise<boolean> {
-  if (share === undefined) return false;
-  while (child.exitCode === null && child.signalCode === null) {
-    if (shareDone(file) >= share) return child.kill('SIGKILL');
-    await setTimeout(POLL_MS);
-  }
-  return false;
-}
-
 async function readAll(table: TableAccess): Promise<Map<string, object>> {
   const found = new Map<string, object>();
   await table.read(newSegments(8), (items, advance) => {
@@ -184,25 +140,41 @@ async function readAll(table: TableAccess): Promise<Map<string, object>> {
   return found;
 }
 
+async function moveTable(): Promise<Trip> {
+  const ports = await freePorts(3);
+  const [source, middle, target] = await Promise.all([
+    openServer('ringlet', ports[0]!),
+    openServer(given.through, ports[1]!),
+    openServer('ringlet', ports[2]!),
+  ]);
+  await load(source);
+  const writing = new AbortController();
+  const written = keepWriting(source, writing.signal);
+  const move = (from: TableAccess, to: TableAccess) => {
+    const words = [TABLE, '--from', from.client.url, '--to', to.client.url];
+    return moves.run(words, shareDone, () => writing.abort());
+  };
+  const awaySeconds = await move(source, middle);
+  const writeCount = await written;
+  const backSeconds = await move(middle, target);
+  const sides = [await readAll(source), await readAll(middle), await readAll(target)] as const;
+  return { sides, writeCount, awaySeconds, backSeconds };
+}
+
+async function moveMaps(): Promise<Trip> {
+  const [port] = await freePorts(1);
+  const { client } = await openServer(given.through, port!);
+  const { items: itemCount, rate } = given;
+  return moveMapsAndBack({ url: client.url, folder, itemCount, rate, random, moves });
+}
+
 if (given.through === 'dynalite') findAbsent(['dynalite'], (line) => console.error(line));
-const ports = await freePorts(3);
-const [source, middle, target] = await Promise.all([
-  openServer('ringlet', ports[0]!),
-  openServer(given.through, ports[1]!),
-  openServer('ringlet', ports[2]!),
-]);
-await load(source);
-const writing = new AbortController();
-const written = keepWriting(source, writing.signal);
-const awaySeconds = await move(source, middle, () => writing.abort());
-const writeCount = await written;
-const backSeconds = await move(middle, target, () => {});
-const [first, second, third] = [
-  await readAll(source),
-  await readAll(middle),
-  await readAll(target),
-];
+const { sides, writeCount, awaySeconds, backSeconds } = await (given.maps
+  ? moveMaps()
+  : moveTable());
+const [first, second, third] = sides;
 const isEqual = isDeepStrictEqual(first, second) && isDeepStrictEqual(second, third);
+const { killCount } = moves;
 const result = {
   isEqual,
   itemCount: first.size,

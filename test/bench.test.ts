@@ -347,6 +347,16 @@ if (turn === 1)
     t.true(killCount > 0);
   });
 
+if (turn === 0)
+  test('maps are moved away and back', async (t) => {
+    t.timeout(120_000);
+    const stdout = await run(
+      'move.ts',
+      ...['--maps', '--items', '100', '--kills', '0', '--through', 'ringlet', '--json'],
+    );
+    t.true(JSON.parse(stdout).isEqual);
+  });
+
 if (turn === 2)
   test('a ring grows, changes and shrinks: no error reaches a caller, and nothing is lost', async (t) => {
     t.timeout(120_000);
