@@ -102,6 +102,8 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
         cluster = await open(true);
         isGuest = false;
         await guest.close();
+        // An interrupted command has closed only the guest.
+        if (signal.aborted) await cluster.close();
       }
     },
     async leftovers() {

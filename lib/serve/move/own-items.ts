@@ -22,7 +22,8 @@ const READ_BYTES = 65_536 * DIGEST_BYTES;
 
 export class OwnItems implements Disposable {
   private readonly path: string;
-  private readonly file: number;
+  /** -1 once it is closed: an interrupted move may still write, and the number may be another file's by then. */
+  private file: number;
   private readonly sets = new Map<number, Set<number>>();
   private size = 0;
 
@@ -67,6 +68,7 @@ export class OwnItems implements Disposable {
   /** Closes the file, and deletes it if it is empty. */
   [Symbol.dispose](): void {
     fs.closeSync(this.file);
+    this.file = -1;
     if (this.size === 0) this.remove();
   }
 
