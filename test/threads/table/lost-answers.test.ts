@@ -1,10 +1,12 @@
 /** Answers of a table get lost, and requests come late, at the worst moments. */
+import { json } from 'node:stream/consumers';
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import {
   type Answer,
+  answerOf,
   InterceptedClient,
   withoutAnswer,
 } from '../../helpers/table/intercepted-client.ts';
@@ -24,6 +26,10 @@ test.after.always(async () => {
 
 interface Tea {
   readonly color: string;
+}
+
+interface Batch {
+  readonly Responses: { readonly together: readonly { readonly s: { readonly B: string } }[] };
 }
 
 const indexes = { color: 'color' };
@@ -170,4 +176,29 @@ test('writes share the reads of their map, also if these take longer than they m
   };
   await first.map('m').setMany(Array.from({ length: 40 }, (_, at) => [`k${at}`, at]));
   t.true(readCount < 20, `${readCount} reads`);
+});
+
+test('without transactions several items are still read as of one moment', async (t) => {
+  const { own, first, second } = await openBoth(servers.dynalite, 'together');
+  const [mine, theirs] = [first.map<number>('m'), second.map<number>('m')];
+  await theirs.setMany([
+    ['a', 0],
+    ['b', 0],
+  ]);
+  // A batch reads each item by itself: `a` before two writes, `b` after them.
+  own.once('BatchGetItem', async (send) => {
+    const itemsOf = async () => ((await json((await send()).body)) as Batch).Responses.together;
+    const before = await itemsOf();
+    for (const key of ['a', 'b']) await theirs.set(key, 1);
+    const isA = ({ s }: (typeof before)[number]) => s.B === btoa('a');
+    const together = [...before.filter(isA), ...(await itemsOf()).filter((item) => !isA(item))];
+    return answerOf(200, { Responses: { together } });
+  });
+  t.deepEqual(
+    await first.transaction([
+      [mine, 'a'],
+      [mine, 'b'],
+    ]),
+    [1, 1],
+  );
 });
