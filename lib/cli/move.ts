@@ -27,7 +27,7 @@ export async function move(
 ): Promise<ExitStatus> {
   if (given.maps === true) return moveOfMaps(names, given, terminal);
   if (names.length > 0 === (given.all === true)) {
-    throw new InputError('name the tables to move, or use --all');
+    throw new InputError('name the tables to move, or use --all; for maps use --maps');
   }
   const to = addressOf('--to', given.to);
   if (given.data === undefined) {

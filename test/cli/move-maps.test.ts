@@ -93,9 +93,13 @@ test.serial('a killed move of maps writes only what has changed, and the way bac
   t.deepEqual(await contentOf(table), await contentOf(home));
   t.deepEqual(await table.map('teas').entry('a'), before, 'an equal item keeps its version');
   t.is(await table.map('teas').count({ index: 'kind', equals: 'black', timeoutMs: 4000 }), 2);
-  t.regex(stdout, /Buckets are not moved: carts\.\nA program still has the folder/);
+  t.regex(stdout, /Buckets are not moved: carts\. Keyv.*\nA program still has the folder/);
   t.regex(stdout, /openTable\(\{ client, table: 'killed' \}\);\n$/);
-  t.false(fs.existsSync(file) || fs.existsSync(`${file}.items`));
+  const mistyped = await runBriefly([...args, 'tees']);
+  t.regex(mistyped.stderr, /there is no map tees/);
+  await teas.set('c', { kind: 'white' });
+  t.is((await runBriefly(args)).status, 0, 'it goes on as long as the program may write');
+  t.deepEqual(await contentOf(table), await contentOf(home));
 
   await table.map('teas').delete('a');
   await table.map('new').delete('first');
@@ -106,8 +110,9 @@ test.serial('a killed move of maps writes only what has changed, and the way bac
   t.regex(refused.stderr, /has items there that this move has not written.*--replace/);
   t.deepEqual(await contentOf(home), old);
   const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
-  t.regex(back.stdout, /Cluster\.open\(\{ dataDir: '.*data' \}\);\n$/, back.stderr);
+  t.regex(back.stdout, /Cluster\.open\(\{ dataDir: '.*data', shared: true \}\);\n$/, back.stderr);
   t.deepEqual(await contentOf(home), wanted);
+  t.false(fs.existsSync(file) || fs.existsSync(`${file}.items`));
 });
 
 test.serial('items that a program writes to the target of maps are left alone', async (t) => {
@@ -208,6 +213,7 @@ test.serial('a move of maps that cannot begin says what to do', async (t) => {
   await refuses([...args, '--replace'], /there is no map to move/);
   await home.map('teas').set('a', 1);
   await refuses([...args, 'tees', '--replace'], /there is no map tees/);
+  await refuses(argsOf(dataDir, path.dirname(file)), /has other files/);
   const nodeOptions = ['--import', import.meta.resolve('../helpers/move/without-sdk.ts')];
   const { stderr } = await runCommand(args, { nodeOptions });
   t.regex(stderr, /npm install @aws-sdk\/client-dynamodb\n$/);

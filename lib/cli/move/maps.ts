@@ -1,5 +1,4 @@
 /** `ringlet move --maps`: copies maps between folders and tables, and says when a program can change over. */
-import fs from 'node:fs';
 import { formatItemKey } from '../../base/json-form.ts';
 import { untilAborted } from '../../base/until-aborted.ts';
 import type { Sides } from '../../serve/move/comparison.ts';
@@ -40,12 +39,11 @@ async function run(
   const { output, signal } = terminal;
   const startMs = performance.now();
   const quietMs = quiet * 1000;
-  const isGoingOn = fs.existsSync(file);
   const progress = ProgressFile.open(file, places.from.name, places.to.name);
-  using ownItems = new OwnItems(`${file}.items`, isGoingOn);
+  using ownItems = new OwnItems(`${file}.items`, progress.isGoingOn);
   const opening = { ...terminal, returnMs: quietMs };
   await using from = await openPlace(places.from, { ...opening, isTarget: false });
-  if (!isGoingOn) await checkNames(names, from);
+  await checkNames(names, from);
   await using to = await openPlace(places.to, { ...opening, isTarget: true });
   using display = createDisplay(quiet, output);
   const work = moveMaps({
@@ -65,6 +63,11 @@ async function run(
   const seconds = round((performance.now() - startMs) / 1000, 1);
   const status = report({ results, seconds, leftovers: await from.leftovers() }, to, output);
   if (status !== ExitStatus.Ok) return status;
+  if (await from.hasProgram()) {
+    // With the files a later run takes along what the program still writes.
+    await progress.finish();
+    return status;
+  }
   await progress.remove();
   ownItems.remove();
   return status;

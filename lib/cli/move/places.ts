@@ -22,6 +22,8 @@ export interface OpenPlace extends AsyncDisposable {
   readonly code: readonly string[];
   /** Call this before the store is used. It may replace the store. */
   prepare(): Promise<void>;
+  /** True if it is known that a program has the store open. */
+  hasProgram(): Promise<boolean>;
   /** What a move from here leaves behind, in words. */
   leftovers(): Promise<string[]>;
 }
@@ -34,6 +36,9 @@ interface Opening extends Terminal {
 
 /** The pause between two looks for a program that has ended. */
 const RETURN_PAUSE_MS = 20;
+
+/** A data folder has one of these from its first moment on. */
+const OWN_FILE = /^(?:cluster\.json|ringlet\.lock)/;
 
 /** A folder does not tell with which limits its program has written it. Keys cannot be longer than this. */
 const SOURCE_LIMITS = { keyBytesMax: 65_536 };
@@ -70,6 +75,12 @@ export function openPlace(place: Place, opening: Opening): Promise<OpenPlace> {
 /** The command is a guest of the program that has the folder, and runs the nodes only if no program does. */
 async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace> {
   const { isTarget, returnMs, output, signal } = opening;
+  const names = isTarget && fs.existsSync(dataDir) ? fs.readdirSync(dataDir) : [];
+  if (names.some((name) => name !== 'lost+found') && !names.some((name) => OWN_FILE.test(name))) {
+    throw new InputError(
+      `--to: ${quote(dataDir)} has other files: name a new folder, or a data folder`,
+    );
+  }
   const open = async (host: boolean): Promise<Cluster> => {
     const own = isTarget ? {} : { create: false, limits: SOURCE_LIMITS };
     try {
@@ -90,7 +101,7 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
     get store() {
       return cluster;
     },
-    code: [`const store = await Cluster.open({ dataDir: ${literal(dataDir)} });`],
+    code: [`const store = await Cluster.open({ dataDir: ${literal(dataDir)}, shared: true });`],
     async prepare() {
       const endMs = performance.now() + returnMs;
       while (isGuest && !(await hasProgram())) {
@@ -106,11 +117,16 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
         if (signal.aborted) await cluster.close();
       }
     },
+    hasProgram,
     async leftovers() {
       const buckets = await cluster.buckets({ r: cluster.config.replication.r });
-      const lines = buckets.length === 0 ? [] : [`Buckets are not moved: ${buckets.join(', ')}.`];
+      const line = `Buckets are not moved: ${buckets.join(', ')}. Keyv has one, unless its store has \`inMap: true\`.`;
+      const lines = buckets.length === 0 ? [] : [line];
       if (!(await hasProgram())) return lines;
-      return [...lines, 'A program still has the folder. What it writes from now on is not moved.'];
+      return [
+        ...lines,
+        'A program still has the folder. Stop it, and run this command again for what it writes until then.',
+      ];
     },
     [Symbol.asyncDispose]: () => cluster.close(),
   };
@@ -127,10 +143,12 @@ async function openTablePlace(
   });
   const { openTable } = await import('../../table/table-store.ts');
   const given = environmentOptions();
-  const { region } = endpointOf(endpoint, given.region);
+  const { region, root, streamsRoot } = endpointOf(endpoint, given.region);
   const { keyId: accessKeyId, secret: secretAccessKey, sessionToken } = given.credentials;
   const credentials = { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
-  const client = new DynamoDBClient({ endpoint, region, credentials });
+  // For AWS the SDK also finds profiles and roles.
+  const isAws = root.hostname !== streamsRoot.hostname;
+  const client = new DynamoDBClient({ endpoint, region, ...(!isAws && { credentials }) });
   const store = await openTable({ client, table, create: isTarget }).catch((error: unknown) => {
     client.destroy();
     if (!isRingletError(error, 'RINGLET_TABLE')) throw error;
@@ -147,6 +165,7 @@ async function openTablePlace(
       `const store = await openTable({ client, table: ${literal(table)} });`,
     ],
     prepare: async () => {},
+    hasProgram: async () => false,
     leftovers: async () => [],
     async [Symbol.asyncDispose]() {
       await store.close();

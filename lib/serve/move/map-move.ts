@@ -126,7 +126,7 @@ export class MapMove {
     for await (const item of this.maps.to.items()) {
       if (this.context.ownItems.has(this.textOf(item.key), item)) continue;
       throw new RefusedMoveError(
-        `map ${this.name} has items there that this move has not written, such as ${formatItemKey(item.key)}: choose another target, or name only other maps. With --replace the items of the source take their place`,
+        `map ${this.name} has items there that this move has not written, such as ${formatItemKey(item.key)}: choose another target, or name only other maps. With --replace they are overwritten, or deleted if the source lacks them`,
       );
     }
   }

@@ -47,6 +47,8 @@ interface Content {
   readonly from: string;
   readonly to: string;
   readonly tables: Record<string, TableProgress>;
+  /** The move may go on, but need not: another one replaces the file. */
+  isDone?: boolean;
 }
 
 /** The file cannot be used for this move. */
@@ -56,6 +58,8 @@ export class ProgressFileError extends Error {
 
 export class ProgressFile {
   readonly path: string;
+  /** An earlier run of this move has left the file. */
+  readonly isGoingOn: boolean;
   private readonly content: Content;
   private isStale = false;
   /** The file would be found after a loss of power. Without it the target's items would look like those of somebody else. */
@@ -69,15 +73,21 @@ export class ProgressFile {
    * @throws {ProgressFileError} if the file belongs to another move, or is something else
    */
   static open(path: string, from: string, to: string): ProgressFile {
-    const content = readContent(path) ?? { format: FORMAT, from, to, tables: {} };
-    if (content.from === from && content.to === to) return new ProgressFile(path, content);
+    const content = readContent(path);
+    if (content?.from === from && content.to === to) {
+      return new ProgressFile(path, { ...content, isDone: false }, true);
+    }
+    if (content === null || content.isDone === true) {
+      return new ProgressFile(path, { format: FORMAT, from, to, tables: {} }, false);
+    }
     throw new ProgressFileError(
       `${path} belongs to a move from ${content.from} to ${content.to}: finish that one, delete the file, or choose another with --progress`,
     );
   }
 
-  private constructor(path: string, content: Content) {
+  private constructor(path: string, content: Content, isGoingOn: boolean) {
     this.path = path;
+    this.isGoingOn = isGoingOn;
     this.content = content;
   }
 
@@ -106,6 +116,12 @@ export class ProgressFile {
   /** Waits until nothing is being written, whether that succeeds or not. */
   async ended(): Promise<void> {
     await this.writing?.catch(() => {});
+  }
+
+  /** Keeps the file for a further run of this move, without barring other moves. */
+  finish(): Promise<void> {
+    this.content.isDone = true;
+    return this.save();
   }
 
   async remove(): Promise<void> {
