@@ -22,15 +22,18 @@ const mails = new JobQueue<string>(store, 'mails');
 /** The stock, the order and its mail change in one step. */
 async function sell(customer: string, tea: string): Promise<void> {
   const mail = mails.prepare();
-  await store.transaction([[stock, tea], [orders, customer], mail.item], ([left = 0, , job]) => {
-    if (left === 0) throw new Error(`there is no ${tea} tea`);
-    return [left - 1, { tea }, mail.add(customer, job)];
-  });
+  await store.transaction(
+    [[stock, tea], [orders, customer], mail.item],
+    ([left = 0, order, job]) => {
+      if (left === 0) return [left, order, job]; // Sold out: all stays as it is.
+      return [left - 1, { tea }, mail.add(customer, job)];
+    },
+  );
 }
 
 await orders.clear();
 await stock.set('green', 2);
-await Promise.allSettled(['ann', 'bob', 'cem'].map((customer) => sell(customer, 'green')));
+await Promise.all(['ann', 'bob', 'cem'].map((customer) => sell(customer, 'green')));
 console.log(await stock.get('green'), await orders.count({ index: 'tea', equals: 'green' })); // 0 2
 
 const sent: string[] = [];

@@ -3,22 +3,19 @@
  *
  * Run it with `npx node examples/checkout.ts`.
  */
-import { Cluster, type ItemOf } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ItemOf, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
 
 /** How many there are of each product. */
 type Cart = Readonly<Record<string, number>>;
 
-await using cluster = await Cluster.open({ nodes: 3 });
-const stock = cluster.map<number>('stock');
-const carts = cluster.map<Cart>('carts');
-
 /** Takes the products of a cart out of the stock, and empties the cart: all of it or nothing. */
-export async function checkOut(customer: string): Promise<void> {
+export async function checkOut(store: MapStore, customer: string): Promise<void> {
+  const [stock, carts] = [store.map<number>('stock'), store.map<Cart>('carts')];
   // A transaction names its items first, so the cart is read before, and looked at again.
   const { value: cart = {}, version } = await carts.entry(customer);
   const products = Object.keys(cart);
   const items: ItemOf[] = [[carts, customer], ...products.map((name): ItemOf => [stock, name])];
-  await cluster.transaction(
+  await store.transaction(
     items,
     ([_, ...counts], entries) => {
       if (entries[0]!.version !== version) throw new Error('the cart was changed meanwhile');
@@ -31,13 +28,16 @@ export async function checkOut(customer: string): Promise<void> {
   );
 }
 
+await using cluster = await Cluster.open({ nodes: 3 });
+const stock = cluster.map<number>('stock');
+const carts = cluster.map<Cart>('carts');
 await stock.setMany([
   ['tea', 5],
   ['ink', 100],
 ]);
 const customers = Array.from({ length: 8 }, (_, index) => `customer ${index}`);
 await carts.setMany(customers.map((customer) => [customer, { tea: 1, ink: 2 }]));
-const ends = await Promise.allSettled(customers.map(checkOut));
+const ends = await Promise.allSettled(customers.map((customer) => checkOut(cluster, customer)));
 console.log(ends.filter(({ status }) => status === 'fulfilled').length); // 5
 console.log(await stock.getMany(['tea', 'ink'])); // [ 0, 90 ]
 console.log(await carts.count()); // 3

@@ -100,7 +100,8 @@ export class Additions<Task> {
   }
 
   private async storeWaiting(): Promise<void> {
-    const parts = partsOf(this.waiting).reverse();
+    const { stepCountMax = COUNT_MAX } = this.store.surroundings;
+    const parts = partsOf(this.waiting, stepCountMax).reverse();
     this.waiting = [];
     try {
       for (; parts.length > 0; parts.pop()) await this.storePart(parts.at(-1)!);
@@ -155,13 +156,13 @@ export class Additions<Task> {
 }
 
 /** Divides additions into transactions, none of which has an id twice. */
-function partsOf<Task>(additions: readonly Addition<Task>[]): Addition<Task>[][] {
+function partsOf<Task>(additions: readonly Addition<Task>[], countMax: number): Addition<Task>[][] {
   const parts: Addition<Task>[][] = [];
   const ids = new Set<string>();
   let byteCount = Number.POSITIVE_INFINITY;
   for (const addition of additions) {
     byteCount += addition.byteCount;
-    if (ids.size === COUNT_MAX || byteCount > BYTES_MAX || ids.has(addition.id)) {
+    if (ids.size === countMax || byteCount > BYTES_MAX || ids.has(addition.id)) {
       parts.push([]);
       ids.clear();
       byteCount = addition.byteCount;

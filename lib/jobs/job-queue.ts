@@ -106,7 +106,7 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Adds a job. Jobs that are added without an `await` between them keep their order, and up to 256 share a write.
+   * Adds a job. Jobs that are added without an `await` between them keep their order, and up to 256 share a write, in a table 50.
    *
    * @returns `false` if there is a job of this id, which stays as it is
    * @throws {RingletError} as `map.add`

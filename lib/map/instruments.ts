@@ -7,7 +7,7 @@ import type { KeeperTerm } from './item-access.ts';
 import type { MapParts } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 
-export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits'>;
+export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits' | 'stepCountMax'>;
 
 /** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
 export function surroundingsOf<T>(map: ClusterMap<T>): Surroundings {

@@ -13,6 +13,8 @@ export interface MapParts {
   readonly ring: Ring;
   readonly items: ItemAccess;
   readonly limits: Limits;
+  /** The items that one transaction should take. @default 256 */
+  readonly stepCountMax?: number;
   readonly random: Prng;
   readonly time: HostTime;
 }

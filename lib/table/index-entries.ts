@@ -13,12 +13,13 @@ import { hostTime } from '../../workers/system/host-time.ts';
 import { type RecordKey, splitRecordKey } from '../base/address.ts';
 import { NO_BYTES } from '../base/bytes.ts';
 import { show } from '../base/check.ts';
-import { asDefinite, RingletError } from '../errors.ts';
+import { publicItemKey } from '../base/key.ts';
+import { asDefinite, problemOf, RingletError } from '../errors.ts';
 import type { Indexer } from '../map/index/item-indexes.ts';
 import { entryPlaces, type MapIndex } from '../map/index/map-index.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
 import type { Ring } from '../ring/ring.ts';
-import { keyOf, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
+import { fits, keyOf, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
@@ -49,6 +50,7 @@ export class IndexEntries {
     strays: readonly ItemLocation[],
   ): Promise<EntryChanges> {
     const next = await this.placesOf(location, record.value, indexes, indexer);
+    for (const place of next.values()) keyOf(place);
     const old = await this.oldPlacesOf(location, before, indexes, indexer);
     const isLonger = record.expiresMs > before.expiresMs;
     const entry = { ...record, value: NO_BYTES, writers: NO_BYTES, followsEnd: false };
@@ -56,7 +58,7 @@ export class IndexEntries {
     for (const place of strays) old.set(place.recordKey, place);
     return {
       added: added.map((place) => ({ location: place, record: entry })),
-      removed: [...old.values()].filter(({ recordKey }) => !next.has(recordKey)),
+      removed: [...old.values()].filter((place) => !next.has(place.recordKey) && fits(place)),
     };
   }
 
@@ -73,9 +75,7 @@ export class IndexEntries {
       const problem = `value: the indexes of ${show(splitRecordKey(recordKey).name)} are for the codec ${indexes[0]!.codec}`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem);
     }
-    const places = entryPlaces(this.ring, recordKey, indexes, entries);
-    for (const place of places.values()) keyOf(place);
-    return places;
+    return entryPlaces(this.ring, recordKey, indexes, entries);
   }
 
   /** An item that is older than an index may have values that cannot be in it. Then it has no entries. */
@@ -123,7 +123,7 @@ export class IndexEntries {
     }
   }
 
-  /** Writes the entries that an item has in some indexes. */
+  /** Writes the entries that an item has in some indexes. @throws {RingletError} RINGLET_KEY_TOO_LARGE */
   async fill(
     location: ItemLocation,
     indexes: readonly MapIndex[],
@@ -136,6 +136,16 @@ export class IndexEntries {
     const each = indexes.map((index) => this.oldPlacesOf(location, record, [index], indexer));
     const places = (await Promise.all(each)).flatMap((own) => [...own.values()]);
     const added = places.map((place) => ({ location: place, record }));
+    try {
+      for (const place of places) keyOf(place);
+    } catch (error) {
+      // A cluster would find the item, so this index must not count as whole without it.
+      const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
+      const advice = 'shorten or delete that item, and ask the index again';
+      throw new RingletError('RINGLET_KEY_TOO_LARGE', `item ${key}: ${problemOf(error)}`, {
+        advice,
+      });
+    }
     await this.addApart({ added, removed: [] }, call);
   }
 

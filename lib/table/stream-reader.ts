@@ -7,6 +7,7 @@
 import { DescribeTableCommand, type DescribeTableCommandOutput } from '@aws-sdk/client-dynamodb';
 import type * as Streams from '@aws-sdk/client-dynamodb-streams';
 import { hostTime } from '../../workers/system/host-time.ts';
+import type { RecordKey } from '../base/address.ts';
 import { inParallel } from '../base/parallel.ts';
 import { RingletError } from '../errors.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
@@ -51,6 +52,11 @@ export class StreamReader {
   private readonly arn: string;
   /** The place in each shard that is being read. */
   private readonly iterators = new Map<string, string>();
+  /**
+   * By shard, removals of items that had not ended. No store removes such an item, but ScyllaDB tells of a write as a
+   * removal and a new item. So each waits for one more page, and is told only if nothing follows it.
+   */
+  private readonly removals = new Map<string, Map<RecordKey, StreamedWrite>>();
   private ended = new Set<string>();
   private listedMs = 0;
   private endedMs = Number.NEGATIVE_INFINITY;
@@ -108,6 +114,8 @@ export class StreamReader {
     const command = new this.access.commands.GetRecordsCommand(input);
     const page = await this.ask<Streams.GetRecordsCommandOutput>(command, call);
     const { Records = [], NextShardIterator: next } = page;
+    const removals = this.removals.get(shard) ?? new Map<RecordKey, StreamedWrite>();
+    const earlier = [...removals];
     let bytes = 0;
     for (const { dynamodb: { Keys, OldImage, NewImage, SizeBytes = 0 } = {} } of Records) {
       // Some servers send an empty image for an item that is not there.
@@ -117,8 +125,18 @@ export class StreamReader {
       const location = itemLocationOf(Keys as Attributes);
       bytes += SizeBytes;
       if (location === null || !isRecord(before) || !isRecord(record)) continue;
-      onWrite({ location, before: recordOf(before), record: recordOf(record) });
+      const write = { location, before: recordOf(before), record: recordOf(record) };
+      const removal = removals.get(location.recordKey);
+      removals.delete(location.recordKey);
+      if (record === undefined && write.before.expiresMs > hostTime.wallMs) {
+        removals.set(location.recordKey, write);
+      } else onWrite({ ...write, before: removal?.before ?? write.before });
     }
+    for (const [key, write] of next ? earlier : [...removals]) {
+      if (removals.get(key) === write && removals.delete(key)) onWrite(write);
+    }
+    if (removals.size > 0) this.removals.set(shard, removals);
+    else this.removals.delete(shard);
     if (next) {
       this.iterators.set(shard, next);
       return Records.length < FULL_COUNT && bytes < FULL_BYTES;

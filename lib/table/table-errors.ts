@@ -59,6 +59,13 @@ export function mayPass(error: ServiceError): boolean {
   return reasonsOf(error).every((reason) => throttlings.has(reason) || conflicts.has(reason));
 }
 
+/** True if the client's credentials were fine and may be so again: they are renewed, or a signature has become old. */
+export function mayRenew({ name, message }: ServiceError): boolean {
+  return /ExpiredToken|CredentialsProvider|RequestExpired|Signature expired/.test(
+    `${name} ${message}`,
+  );
+}
+
 /** @param cause The error of the last attempt; `null` if that had no answer. */
 export function tableError(
   operation: string,

@@ -88,6 +88,11 @@ export function partitionKeyOf(start: string, partition: PartitionId): Attribute
   return { S: `${publicKey(name)}/${partition}${index}` };
 }
 
+/** False if a table can have no such record. */
+export function fits({ recordKey }: ItemLocation): boolean {
+  return recordKey.length - startOf(recordKey).length <= SORT_BYTES_MAX;
+}
+
 /** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
 export function keyOf({ partition, recordKey }: ItemLocation): Attributes {
   const start = startOf(recordKey);

@@ -14,7 +14,7 @@ import { KeyQueue } from '../base/key-queue.ts';
 import { afterOf } from '../base/time.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
-import { indefinite, RingletError } from '../errors.ts';
+import { indefinite, isRingletError, RingletError } from '../errors.ts';
 import type { Indexer } from '../map/index/item-indexes.ts';
 import { type Item, itemAt } from '../map/item.ts';
 import type { Decide, Decision, NewValue } from '../map/item-keeper.ts';
@@ -189,8 +189,15 @@ export class TableItems {
       if (next === null) checks.push(item);
       else writes.push(this.writeOf(item, next, ticket, wallMs));
     }
-    if (writes.length > 0) return (await this.store(change, writes, checks)) ? tickets : null;
-    if (await isConfirmed()) return tickets;
+    try {
+      if (writes.length > 0) return (await this.store(change, writes, checks)) ? tickets : null;
+    } catch (error) {
+      // An index may refuse a value that was made from a wrong guess.
+      const isOfValue =
+        isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
+      if (!isOfValue || (await isConfirmed())) throw error;
+    }
+    if (writes.length === 0 && (await isConfirmed())) return tickets;
     change.guess = undefined;
     return null;
   }

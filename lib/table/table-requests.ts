@@ -10,7 +10,14 @@ import { clearTimeout, hostTime, setDeadline } from '../../workers/system/host-t
 import type { Prng } from '../base/prng.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { abortError, RingletError } from '../errors.ts';
-import { clockAdvice, isRefusal, mayPass, type ServiceError, tableError } from './table-errors.ts';
+import {
+  clockAdvice,
+  isRefusal,
+  mayPass,
+  mayRenew,
+  type ServiceError,
+  tableError,
+} from './table-errors.ts';
 
 /** A call of the application, which may take several requests. */
 export interface Call {
@@ -81,6 +88,7 @@ export class TableRequests {
   private readonly interruptions = new Set<() => void>();
   /** The same by signals: a listener for each wait would make Node.js warn of a leak. */
   private readonly listeners = new WeakMap<AbortSignal, Set<() => void>>();
+  private hasAnswered = false;
   private underWayCount = 0;
   /** Each lets a request begin, the oldest first. */
   private readonly waiting = new Set<() => void>();
@@ -155,12 +163,14 @@ export class TableRequests {
           abort.abort();
         };
         const output = await this.wait(answer, waitMs, call, doubt, giveUp);
+        this.hasAnswered ||= output !== LATE;
         if (output !== LATE) return output as Output;
       } catch (error) {
         if (abort.signal.aborted) throw error;
         failure = error as ServiceError;
-        if (!mayPass(failure)) break;
-        if (doubt !== null && !isRefusal(failure)) doubt.isRaised = true;
+        const isPassing = mayPass(failure);
+        if (!isPassing && !(this.hasAnswered && mayRenew(failure))) break;
+        if (doubt !== null && isPassing && !isRefusal(failure)) doubt.isRaised = true;
       } finally {
         this.endTurn();
       }

@@ -35,7 +35,7 @@ import {
   type TableOptions,
 } from './table-options.ts';
 import { openTableReads } from './table-reads.ts';
-import { TableRecords } from './table-records.ts';
+import { RECORD_COUNT_MAX, TableRecords } from './table-records.ts';
 import { callOf, TableRequests } from './table-requests.ts';
 import { setUpTable, type TableSettings } from './table-setup.ts';
 import { TableWatches } from './table-watches.ts';
@@ -43,6 +43,9 @@ import { TableWatches } from './table-watches.ts';
 export type { TableOptions } from './table-options.ts';
 
 const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
+
+/** Leaves room for an entry of an index beside each item. */
+const stepCountMax = RECORD_COUNT_MAX / 2;
 
 /** Maps in which `maps()` looks for an item at the same time. */
 const MAP_COUNT_MAX = 8;
@@ -129,7 +132,7 @@ export class TableStore extends MapAccess implements MapStore {
     this.requests = requests;
     this.reads = reads;
     this.watches = watches;
-    this.mapEnvironment = { ring, items, reads, limits, random, time: hostTime };
+    this.mapEnvironment = { ring, items, reads, limits, stepCountMax, random, time: hostTime };
   }
 
   /**

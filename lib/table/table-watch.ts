@@ -25,7 +25,7 @@ export class TableWatch {
   readonly request: WatchRequest;
   readonly queue: ChangeQueue;
   /** Items that have ended by then are no news, by the wall clock. */
-  private readonly sinceMs = hostTime.wallMs;
+  readonly sinceMs = hostTime.wallMs;
   private readonly bytesMax: number;
   /** The tickets of the listed items; `null` once the stream is past them all. */
   private listed: Map<RecordKey, number> | null;
@@ -40,6 +40,10 @@ export class TableWatch {
     this.bytesMax = bytesMax;
     this.listed = request.isInitial ? new Map() : null;
     this.held = request.isInitial ? [] : null;
+  }
+
+  has(key: RecordKey): boolean {
+    return key >= this.request.from && key < this.request.to;
   }
 
   /** Takes a record that a list has found, also that of a deleted item. */

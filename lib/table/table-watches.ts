@@ -39,6 +39,12 @@ interface TableWatchesOptions {
 /** Each look is tried until its deadline. After so many, a minute by default, watches end rather than stay silent. */
 const FAILED_COUNT_MAX = 12;
 
+/** Ended items that are deleted at the same time. More would keep the application's requests waiting. */
+const EXPIRING_COUNT_MAX = 8;
+
+/** A write is taken to be in the stream after so many pauses of the reader. */
+const DELAY_POLL_COUNT = 4;
+
 /** The pause after a failure that may pass. */
 const PAUSE_MS = 1000;
 /** The pause of a list while its reader has enough to do. */
@@ -50,6 +56,9 @@ export class TableWatches {
   private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
   private readonly begun = new Set<TableWatch>();
   private readonly ends: ItemEnds;
+  /** Items that have ended and wait to be deleted. */
+  private readonly due = new Map<RecordKey, ItemLocation>();
+  private expiringCount = 0;
   private isReading = false;
   /** Looks at the stream that have failed in a row. */
   private failedCount = 0;
@@ -102,7 +111,7 @@ export class TableWatches {
   /** See `ItemAccess.awaitTold`. A write takes a moment to get into the stream, so this waits for a later look. */
   async awaitTold(call: Call): Promise<void> {
     const { requests, pollMs } = this.options;
-    const untilMs = hostTime.nowMs + pollMs;
+    const untilMs = hostTime.nowMs + DELAY_POLL_COUNT * pollMs;
     do await requests.sleep(pollMs, call);
     while (this.isReading && this.readUntilMs < untilMs);
   }
@@ -113,6 +122,7 @@ export class TableWatches {
     this.begun.delete(watch);
     if (this.all.length > 0) return;
     this.ends.clear();
+    this.due.clear();
     this.wake.resolve();
   }
 
@@ -182,8 +192,7 @@ export class TableWatches {
   private onWrite(write: StreamedWrite): void {
     const { location, record } = write;
     for (const watch of this.begun) {
-      const { from, to } = watch.request;
-      if (location.recordKey < from || location.recordKey >= to) continue;
+      if (!watch.has(location.recordKey)) continue;
       this.noteEnd(location, record);
       watch.onWrite(write);
     }
@@ -222,7 +231,7 @@ export class TableWatches {
 
   /** Lists the records of a watch as long as it lasts, and notes their ends. */
   private async *recordsOf(
-    { request, queue }: TableWatch,
+    { request, queue, sinceMs }: TableWatch,
     keysOnly: boolean,
     settings: RequestSettings,
   ) {
@@ -232,7 +241,9 @@ export class TableWatches {
     const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isLatest: true } as const;
     for await (const found of this.options.lists.list({ ...range, ...all, keysOnly }, settings)) {
       if (queue.hasEnded) return;
-      this.noteEnd({ partition: found.partition, recordKey: found.key }, found.record, true);
+      const { key: recordKey, partition, record } = found;
+      // Earlier ends are no news.
+      if (record.expiresMs > sinceMs) this.noteEnd({ partition, recordKey }, record, true);
       yield found;
     }
   }
@@ -250,10 +261,21 @@ export class TableWatches {
   }
 
   private expire(location: ItemLocation): void {
-    if (this.begun.size === 0) return;
-    this.options.expire(location).then(
-      (item) => this.noteEnd(location, item, true),
-      () => this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS),
-    );
+    this.due.set(location.recordKey, location);
+    if (this.expiringCount < EXPIRING_COUNT_MAX) void this.expireDue();
+  }
+
+  private async expireDue(): Promise<void> {
+    this.expiringCount++;
+    for (const [key, location] of this.due) {
+      this.due.delete(key);
+      try {
+        this.noteEnd(location, await this.options.expire(location), true);
+      } catch (error) {
+        if (isPassing(error)) this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS);
+        else for (const watch of this.begun) if (watch.has(key)) watch.queue.close(error);
+      }
+    }
+    this.expiringCount--;
   }
 }

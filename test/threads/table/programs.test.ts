@@ -6,6 +6,7 @@ import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 import { loadRecipe } from '../../helpers/project/recipes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import { InterceptedClient } from '../../helpers/table/intercepted-client.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
@@ -27,7 +28,7 @@ test('the example for both stores prints on a table what it does on a folder, an
   t.is(stdout, '0 2\n2\n');
 });
 
-test('a limit, a cache and sessions are shared by the stores of a table', async (t) => {
+test('a limit, a shop, a cache and sessions are shared by the stores of a table', async (t) => {
   const stores = [await storeOn(server, 'recipes'), await storeOn(server, 'recipes')];
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
@@ -38,6 +39,15 @@ test('a limit, a cache and sessions are shared by the stores of a table', async 
     Array.from({ length: 12 }, (_, at) => limits[at % 2]!.allows('ann')),
   );
   t.is(answers.filter(Boolean).length, 5);
+
+  const { checkOut } = await loadRecipe<typeof import('../../../examples/checkout.ts')>(
+    t,
+    'checkout',
+  );
+  await stores[0]!.map('stock').set('tea', 1);
+  await stores[0]!.map('carts').setMany(stores.map((_, at) => [`c${at}`, { tea: 1 }]));
+  const ends = await Promise.allSettled(stores.map((store, at) => checkOut(store, `c${at}`)));
+  t.deepEqual(ends.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
 
   const { cached } = await loadRecipe<typeof import('../../../examples/cache.ts')>(t, 'cache');
   const [first, second] = stores.map((store, at) => cached(store.map('cache'), async () => at));
@@ -83,4 +93,15 @@ test('`drain` waits for a job that another has added while it listed them', asyn
   t.false(isDrained);
   await queue.remove('second');
   await drained;
+});
+
+test('more jobs than a transaction takes are added at once, in their order', async (t) => {
+  await using store = await storeOn(server, 'additions');
+  const queue = new JobQueue<number>(store, 'steps');
+  const tasks = Array.from({ length: 130 }, (_, at) => at);
+  await Promise.all(tasks.map((task) => queue.add(task)));
+  t.deepEqual(
+    (await listOf(queue.jobs.values())).map(({ task }) => task),
+    tasks,
+  );
 });

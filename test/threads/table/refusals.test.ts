@@ -200,3 +200,24 @@ test('what is beyond the limits of the service is refused with limit and size', 
   await t.throwsAsync(heavy, { code: 'RINGLET_VALUE_TOO_LARGE', message: /max 4194304/ });
   t.is(await map.count(), 1);
 });
+
+test('a new index is refused as long as an older item is too long for it', async (t) => {
+  await using store = await storeOn(server, 'older');
+  const key = 'k'.repeat(600);
+  await store.map('m').set(key, { name: 'n'.repeat(500) });
+  const map = store.map('m', { indexes: { name: 'name' } });
+  await t.throwsAsync(map.count({ index: 'name' }), { message: /^item "kkk.*max 1024/ });
+  await map.set(key, { name: 'n' });
+  t.is(await map.count({ index: 'name' }), 1);
+});
+
+test('neither credentials that are being renewed nor an outdated item refuse a change', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'renewed', { client: own.client });
+  await using other = await storeOn(server, 'renewed');
+  const map = store.map<{ n: unknown; next?: unknown }>('m', { indexes: { n: 'n' } });
+  await map.set('k', { n: 1, next: {} });
+  await other.map('m').set('k', { n: 1, next: 2 });
+  own.once('GetItem', async () => refusal('ExpiredTokenException', 'expired'));
+  t.deepEqual(await map.update('k', (value) => ({ n: value!.next })), { n: 2 });
+});

@@ -2,6 +2,7 @@
 import { RingletError } from '../../../lib/errors.ts';
 import type { TableRequests } from '../../../lib/table/table-requests.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import { answerOf, InterceptedClient, refusal } from '../../helpers/table/intercepted-client.ts';
 import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
@@ -118,4 +119,60 @@ test('a watch outlasts some looks at the stream that fail, and then says so', as
   }
   leftCount = 12;
   await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND', message: /no network/ });
+});
+
+test('a write that the stream tells as a removal and a new item is one change', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'twofold', { client: own.client });
+  const pages: object[][] = [];
+  own.intercept = async (operation, _body, send) =>
+    operation === 'GetRecords'
+      ? answerOf(200, { Records: pages.shift() ?? [], NextShardIterator: 'next' })
+      : send();
+  const changes = store.map<number>('m').watch();
+  await store.map('m').has('k');
+  const removal = (value: number) => ({
+    dynamodb: { Keys: imageOf(value), OldImage: imageOf(value) },
+  });
+  const addition = (value: number) => ({
+    dynamodb: { Keys: imageOf(value), NewImage: imageOf(value) },
+  });
+  pages.push([removal(1), addition(2), removal(2)], [addition(3), removal(3)]);
+  for (const [before, value] of [
+    [1, 2],
+    [2, 3],
+    [3, undefined],
+  ]) {
+    t.like((await changes.next()).value, { before, value });
+  }
+});
+
+test('items that end together are deleted a few at a time, or the watch says why not', async (t) => {
+  const own = new InterceptedClient(server.url);
+  await using store = await storeOn(server, 'ending', { client: own.client });
+  await using other = await storeOn(server, 'ending');
+  const changes = store.map('m').watch();
+  await store.map('m').has('k');
+  let [count, countMax] = [0, 0];
+  const written = Promise.withResolvers<void>();
+  own.intercept = async (operation, body, send) => {
+    if (operation !== 'GetItem' || body.includes('"maps"')) return send();
+    countMax = Math.max(countMax, ++count);
+    await written.promise;
+    return send().finally(() => count--);
+  };
+  const keys = Array.from({ length: 30 }, (_, at) => `k${at}`);
+  await other.map('m').setMany(
+    keys.map((key) => [key, 1]),
+    { ttlMs: 1 },
+  );
+  for (const _ of keys) await changes.next();
+  await askUntil(() => count >= 8);
+  written.resolve();
+  for (const _ of keys) t.like((await changes.next()).value, { before: 1, value: undefined });
+  t.is(countMax, 8);
+  own.intercept = async (operation, _body, send) =>
+    operation === 'PutItem' ? refusal('AccessDeniedException', 'not authorized') : send();
+  await other.map('m').set('last', 1, { ttlMs: 1 });
+  await t.throwsAsync(listOf(changes), { code: 'RINGLET_TABLE', message: /may not be used/ });
 });
