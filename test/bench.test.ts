@@ -118,7 +118,7 @@ test.serial('points of the macro matrix run, and their results become a page', a
 test('nonsense is named, and nothing is measured', async (t) => {
   const cases: [string, string[], RegExp][] = [
     ['main.ts', ['--keys', '10'], /--keys belongs to --suite macro/],
-    ['main.ts', ['--only', 'sqlite,x'], /Expected some of sqlite, full,/],
+    ['main.ts', ['--only', 'sqlite,x'], /Expected some of web, sqlite,/],
     ['compare.ts', [path.join(folder, 'none'), 'x'], /cannot read .*none/],
     ['report.ts', [import.meta.filename], /test\.ts:1 is no result/],
     ['peers/main.ts', ['--peers', 'none'], /There is no peer 'none', but better-sqlite3, /],
