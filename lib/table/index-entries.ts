@@ -19,7 +19,7 @@ import type { Indexer } from '../map/index/item-indexes.ts';
 import { entryPlaces, type MapIndex } from '../map/index/map-index.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
 import type { Ring } from '../ring/ring.ts';
-import { fits, keyOf, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
+import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
@@ -50,7 +50,7 @@ export class IndexEntries {
     strays: readonly ItemLocation[],
   ): Promise<EntryChanges> {
     const next = await this.placesOf(location, record.value, indexes, indexer);
-    for (const place of next.values()) keyOf(place);
+    for (const place of next.values()) checkFits(place);
     const old = await this.oldPlacesOf(location, before, indexes, indexer);
     const isLonger = record.expiresMs > before.expiresMs;
     const entry = { ...record, value: NO_BYTES, writers: NO_BYTES, followsEnd: false };
@@ -137,7 +137,7 @@ export class IndexEntries {
     const places = (await Promise.all(each)).flatMap((own) => [...own.values()]);
     const added = places.map((place) => ({ location: place, record }));
     try {
-      for (const place of places) keyOf(place);
+      for (const place of places) checkFits(place);
     } catch (error) {
       // A cluster would find the item, so this index must not count as whole without it.
       const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());

@@ -88,21 +88,30 @@ export function partitionKeyOf(start: string, partition: PartitionId): Attribute
   return { S: `${publicKey(name)}/${partition}${index}` };
 }
 
+function sortBytesOf({ recordKey }: ItemLocation): number {
+  return recordKey.length - startOf(recordKey).length;
+}
+
 /** False if a table can have no such record. */
-export function fits({ recordKey }: ItemLocation): boolean {
-  return recordKey.length - startOf(recordKey).length <= SORT_BYTES_MAX;
+export function fits(location: ItemLocation): boolean {
+  return sortBytesOf(location) <= SORT_BYTES_MAX;
 }
 
 /** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
-export function keyOf({ partition, recordKey }: ItemLocation): Attributes {
+export function checkFits(location: ItemLocation): void {
+  if (fits(location)) return;
+  const isEntry = splitRecordKey(location.recordKey).kind === 'index';
+  const others = isEntry ? 'the values of an index' : 'its group';
+  const problem = `key: with ${others} it has ${sortBytesOf(location)} bytes, max ${SORT_BYTES_MAX} in a table`;
+  throw new RingletError('RINGLET_KEY_TOO_LARGE', problem);
+}
+
+/** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
+export function keyOf(location: ItemLocation): Attributes {
+  checkFits(location);
+  const { partition, recordKey } = location;
   const start = startOf(recordKey);
   const rest = recordKey.slice(start.length);
-  if (rest.length > SORT_BYTES_MAX) {
-    const isEntry = splitRecordKey(recordKey).kind === 'index';
-    const others = isEntry ? 'the values of an index' : 'its group';
-    const problem = `key: with ${others} it has ${rest.length} bytes, max ${SORT_BYTES_MAX} in a table`;
-    throw new RingletError('RINGLET_KEY_TOO_LARGE', problem);
-  }
   return { p: partitionKeyOf(start, partition), s: { B: bytesOfBinaryString(rest) } };
 }
 

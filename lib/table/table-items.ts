@@ -22,7 +22,7 @@ import type { ItemLocation } from '../map/item-requests.ts';
 import { type ItemWriter, type PlannedWrite, writeMany } from '../map/many-writes.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { KnownMap, MapCatalog } from './map-catalog.ts';
-import { keyOf, NO_RECORD, type TableRecord } from './table-format.ts';
+import { checkFits, NO_RECORD, type TableRecord } from './table-format.ts';
 import {
   type FoundRecord,
   isWithinLimits,
@@ -130,7 +130,7 @@ export class TableItems {
       const advice = 'change fewer items in one step';
       throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
     }
-    for (const location of locations) keyOf(location);
+    for (const location of locations) checkFits(location);
     const call = callOf(operation, settings);
     const keys = locations.map(({ recordKey }) => recordKey);
     requests.checkMayGoOn(call);
@@ -167,17 +167,13 @@ export class TableItems {
     const found = guess === undefined ? await records.getTogether(locations, call) : [guess];
     const { wallMs } = hostTime;
     // Without a write no condition shows whether a guess is right.
-    const isConfirmed = async () => {
-      if (guess === undefined) return true;
-      change.guess = await records.get(locations[0]!, call);
-      return change.guess.ticket === guess.ticket;
-    };
+    const isConfirmed = async () =>
+      guess === undefined || (await records.get(locations[0]!, call)).ticket === guess.ticket;
     let decision: Decision;
     try {
       decision = await change.decide(found.map((record) => itemOf(record, wallMs)));
     } catch (error) {
       if (await isConfirmed()) throw error;
-      change.guess = undefined;
       return null;
     }
     const ticket = records.takeTicket();
@@ -197,9 +193,7 @@ export class TableItems {
         isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
       if (!isOfValue || (await isConfirmed())) throw error;
     }
-    if (writes.length === 0 && (await isConfirmed())) return tickets;
-    change.guess = undefined;
-    return null;
+    return writes.length === 0 && (await isConfirmed()) ? tickets : null;
   }
 
   private writeOf(item: FoundRecord, next: NewValue, ticket: number, wallMs: number): IndexedWrite {
