@@ -98,7 +98,7 @@ export class MapCatalog {
       const known = this.recent(name, nowMs);
       return known !== null && complete(known.map) === known.map ? known : null;
     };
-    // Of many writes at the same time only the first has to ask.
+    // Writes that wait in the queue use the record that the first one has read.
     const ask = async () => usable() ?? this.changeAlone(name, call, complete);
     try {
       return usable() ?? (await this.queue.run([name], call, ask));

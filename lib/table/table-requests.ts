@@ -56,7 +56,7 @@ type Handler = (parts: { readonly request: HttpRequest }) => Promise<{
 interface Attempts {
   /** The last one has failed with this; `null` while one is under way. */
   failure: ServiceError | null;
-  /** By how much this machine's clock is ahead of the server's, at least; negative if behind. */
+  /** The least lead of this machine's clock over the server's; negative if it is behind. */
   aheadMs: number;
 }
 

@@ -1,4 +1,4 @@
-/** What `ringlet move` is given: its options, and the variables of the environment. */
+/** The options of `ringlet move`, and the variables of the environment that it reads. */
 
 /** The options, as commander parses them. */
 export interface MoveArguments {

@@ -24,7 +24,7 @@ export interface OpenPlace extends AsyncDisposable {
   prepare(): Promise<void>;
   /** True if it is known that a program has the store open. */
   hasProgram(): Promise<boolean>;
-  /** What a move from here leaves behind, in words. */
+  /** Lines for the user about data that a move from here leaves behind. */
   leftovers(): Promise<string[]>;
 }
 

@@ -8,7 +8,7 @@ import type { Sides } from './comparison.ts';
 export type ByteMap = ClusterMap<Uint8Array>;
 export type ByteItem = ListedItem<Uint8Array>;
 
-/** What both sides have under a key; `null`: nothing. */
+/** The items of a key in the source and in the target; `null` where there is none. */
 export interface ItemPair extends Sides<ByteItem | null> {
   readonly key: ItemKey;
   /** See `keyTextsOf`. */

@@ -29,7 +29,6 @@ const faults: FaultOptions = {
   staleReads: 0.5,
 };
 
-/** What a round has found. */
 export interface TableRound {
   readonly problems: readonly string[];
   readonly storedCount: number;

@@ -19,7 +19,7 @@ import {
   type Value,
 } from './item-notes.ts';
 
-/** What there is at the end of a round. */
+/** The lists and items at the end of a round. */
 export interface TableState {
   readonly lists: Lists;
   readonly items: Readonly<Record<string, Value>>;

@@ -1,4 +1,4 @@
-/** What the suite needs of a kind of store, and what it gives each of its tests. */
+/** The interface that each kind of store offers to the suite, and the fixture of each test. */
 import type { ExecutionContext } from 'ava';
 import type {
   ClusterMap,

@@ -1,4 +1,4 @@
-/** What `map.watch` tells. That nothing else is told shows by a last change, which must be the next one. */
+/** Tests of `map.watch`. To show that nothing more was told, a test makes a last change and expects that one next. */
 import { type ClusterMap, type ItemChanges, type ItemKey, string } from '../../../lib/index.ts';
 import { within } from '../../helpers/runner/ask-until.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';

@@ -156,7 +156,7 @@ test('without transactions a query leaves an entry whose item is still on its wa
   await map.set('earlier', { color: 'black' });
   own.intercept = async (operation, body, send) => {
     const isItem = operation === 'PutItem' && !body.includes('#');
-    // What a query sets going has ended when several more have.
+    // A query checks stray entries in the background. Several queries give that time to end.
     for (let count = 0; isItem && count < 5; count++) t.deepEqual(await query(), ['earlier']);
     return send();
   };
