@@ -33,6 +33,7 @@ export class PublishedCopies {
   constructor(options: PublishedCopiesOptions) {
     this.options = options;
     options.gate.close(options.self);
+    options.gate.setPaused(options.self, false);
     options.copies.clear();
   }
 

@@ -179,19 +179,45 @@ export class Client {
     else this.requests.open(new GetRequest(partition, key, fanout, settings, onDone, onFailed));
   }
 
+  /**
+   * Counts as a read whose answer the caller knows already. Faults must not be hidden by that, so it
+   * takes place only while all owners would answer.
+   *
+   * @param onDone Gets `false` if the caller has to ask the nodes.
+   */
+  recall(
+    partition: PartitionId,
+    settings: RequestSettings,
+    onDone: (isRecalled: boolean) => void,
+  ): void {
+    const owners = this.nodes.lists.of(partition, settings.replication.n);
+    if (this.directFor(settings)?.areAnswering(owners, this.ring.epoch) === true) {
+      this.options.onEnded?.('get', 0, false, NOT_SENT, null);
+      this.endDirectly(true, onDone);
+    } else onDone(false);
+  }
+
+  /** @returns `null` if a read with these settings has to be a message */
+  private directFor({ required, signal, coordinatorId }: RequestSettings): DirectReads | null {
+    if (this.nodes.downCount > 0 || this.isClosed) return null;
+    if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
+    return this.direct;
+  }
+
   /** @returns `null` if a coordinator must be asked: see {@link DirectReads} */
   private readDirectly(
     partition: PartitionId,
     key: RecordKey,
-    { replication, required, signal, reader, coordinatorId }: RequestSettings,
+    settings: RequestSettings,
   ): GetResult | null {
-    if (this.direct === null || this.nodes.downCount > 0 || this.isClosed) return null;
-    if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
+    const direct = this.directFor(settings);
+    if (direct === null) return null;
+    const { replication, reader } = settings;
     const { link, onEnded } = this.options;
     const beganMs = link.nowMs();
     const owners = reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];
     const disks = replication.strict ? this.nodes.disks : null;
-    const found = this.direct.read(partition, key, owners, replication.r, this.ring.epoch, disks);
+    const found = direct.read(partition, key, owners, replication.r, this.ring.epoch, disks);
     if (found === null) return null;
     onEnded?.('get', link.nowMs() - beganMs, false, NOT_SENT, null);
     return { record: found.record, preferred: found.owner, isWhole: true, isAgreed: true };
@@ -201,7 +227,7 @@ export class Client {
    * Yields after {@link DIRECT_COUNT_MAX} direct reads, so that a loop of reads cannot starve the
    * event loop.
    */
-  private endDirectly(found: GetResult, onDone: (result: GetResult) => void): void {
+  private endDirectly<Result>(found: Result, onDone: (result: Result) => void): void {
     if (this.directCount++ === 0) this.options.link.later(this.resetDirectCount);
     if (this.directCount <= DIRECT_COUNT_MAX) onDone(found);
     else this.options.link.later(() => onDone(found));

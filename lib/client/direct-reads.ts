@@ -38,6 +38,13 @@ export class DirectReads {
     this.copiesOf[node] = new SharedCopies(copies);
   }
 
+  /** True if these owners would answer a read at once, and nothing simulates or observes their links. */
+  areAnswering(owners: readonly ActorAddress[], ringEpoch: number): boolean {
+    const { gate } = this;
+    for (const node of owners) if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
+    return gate.isOpen;
+  }
+
   /**
    * @param needed Owners that must share the same record (R).
    * @param disks If there are several owners, they must not all be on one of these disks.

@@ -35,6 +35,11 @@ export class HostMemory {
     this.copies.delete(node);
   }
 
+  /** A node that starts is not paused, whatever it was before. */
+  setPaused(node: ActorAddress, isPaused: boolean): void {
+    this.gate.setPaused(node, isPaused);
+  }
+
   /** While links have faults or observers, direct reads are forbidden: they would bypass both. */
   setWatched(isWatched: boolean): void {
     if (isWatched) this.gate.close(HOST);

@@ -41,10 +41,12 @@ import { type Intent, type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed } from './watch/change-feed.ts';
 
 export interface KeeperEnvironment {
+  /** Without `recall` every read asks the nodes. */
   readonly client: Pick<
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
-  >;
+  > &
+    Partial<Pick<Client, 'recall'>>;
   readonly time: Clocks;
   readonly after: After;
   readonly ring: Ring;
@@ -166,6 +168,8 @@ export class ItemKeeper {
     const called = this.timed('get', settings);
     const timed = this.recovery.isDone ? called : yield* this.recovery.complete(called);
     if (!this.unfinished.has(location.recordKey)) {
+      const latest = this.latest.peek(location.recordKey);
+      if (latest !== null && (yield* this.recall(location, timed))) return this.itemOf(latest);
       const found = this.leftovers.mayBeIn(location.partition)
         ? yield* this.leftovers.look(location, timed)
         : yield* this.requests.ask(location, timed);
@@ -179,6 +183,14 @@ export class ItemKeeper {
     };
     yield* this.changeInTime([location], decide, timed);
     return item;
+  }
+
+  private recall({ partition }: ItemLocation, settings: TimedSettings): Steps<boolean> {
+    const { client } = this.environment;
+    return wait((onDone) => {
+      if (client.recall === undefined) onDone(false);
+      else client.recall(partition, settings, onDone);
+    });
   }
 
   /**

@@ -1,12 +1,12 @@
 /**
  * The last writes to items. They spare the next change of an item its read, because nobody else
- * writes items. A read still asks the nodes, so it fails when they cannot answer.
+ * writes items. A read is spared too, but only while the nodes would answer it: see `Client.recall`.
  *
  * Invariant: after a node was down nothing is left here. It may have lost what it had, and then the
  * nodes must say what there is.
  */
 import type { RecordKey } from '../base/address.ts';
-import { withOwnBuffer } from '../base/bytes.ts';
+import { copyBytes, withOwnBuffer } from '../base/bytes.ts';
 import type { FoundItem } from './item.ts';
 
 /** Half of what is kept at the most. */
@@ -95,11 +95,14 @@ class Half {
     return kept;
   }
 
-  takeWhole(key: RecordKey): FoundItem | null {
+  /** @param isTaken What becomes of the write. */
+  copy(key: RecordKey, isTaken: boolean): FoundItem | null {
     const kept = this.take(key);
     if (kept === null) return null;
+    kept.isTaken = isTaken;
     const { long, start, length, ticket, expiresMs, context, isAgreed } = kept;
-    const value = length < 0 ? null : (long ?? this.bytes.slice(start, start + length));
+    const value =
+      length < 0 ? null : (long ?? copyBytes(this.bytes.subarray(start, start + length)));
     return { value, ticket, expiresMs, context, isAgreed };
   }
 
@@ -133,7 +136,13 @@ export class LatestWrites {
   /** Removes and returns the last write; `null` if it is not known. */
   take(key: RecordKey): FoundItem | null {
     if (this.outages.outageCount !== this.outageCount) this.forget();
-    return this.young.takeWhole(key) ?? this.old.takeWhole(key);
+    return this.young.copy(key, true) ?? this.old.copy(key, true);
+  }
+
+  /** Returns the last write and keeps it; `null` if it is not known, or another one may be under way. */
+  peek(key: RecordKey): FoundItem | null {
+    if (this.outages.outageCount !== this.outageCount) this.forget();
+    return this.young.copy(key, false) ?? this.old.copy(key, false);
   }
 
   /** As {@link take}, without the value. */

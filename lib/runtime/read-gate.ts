@@ -22,8 +22,11 @@ const CLOSED = -1;
  */
 export const HOST = NODE_COUNT_MAX as ActorAddress;
 
+/** Behind the states is a word for each node, which is 1 while the node is paused. */
+const PAUSES = 2 + NODE_COUNT_MAX;
+
 export function createReadGate(): SharedArrayBuffer {
-  return shareMemory(4 * (2 + NODE_COUNT_MAX));
+  return shareMemory(4 * (PAUSES + NODE_COUNT_MAX));
 }
 
 export class ReadGate {
@@ -40,6 +43,14 @@ export class ReadGate {
   /** True if the node is open and uses the ring of this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
     return Atomics.load(this.words, 1 + node) === 1 + ringEpoch;
+  }
+
+  isPaused(node: ActorAddress): boolean {
+    return Atomics.load(this.words, PAUSES + node) === 1;
+  }
+
+  setPaused(node: ActorAddress, isPaused: boolean): void {
+    Atomics.store(this.words, PAUSES + node, Number(isPaused));
   }
 
   /** The node knows of a write that only a coordinator finds. */

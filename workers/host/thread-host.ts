@@ -373,10 +373,12 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async pauseNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('pauseNode', address);
+    this.memory.setPaused(address, true);
   }
 
   async resumeNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('resumeNode', address);
+    this.memory.setPaused(address, false);
   }
 
   async skewClock(address: ActorAddress, skewMs: number): Promise<void> {

@@ -451,6 +451,8 @@ class Process {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
+      recall: (partition, settings, onDone) =>
+        client.recall(partition, { ...settings, signal }, whileAlive(onDone)),
       startPut: (partition, key, write, settings, onDone, onFailed) =>
         client.startPut(
           partition,

@@ -587,12 +587,14 @@ export class World {
   /** Mail and timers wait, as in a long collection of garbage. */
   pause(node: ActorAddress): void {
     this.threadWith(node).runner.pause(node);
+    this.memory.setPaused(node, true);
   }
 
   /** Ends {@link pause}. */
   resume(node: ActorAddress): void {
     const thread = this.threadWith(node);
     thread.runner.resume(node);
+    this.memory.setPaused(node, false);
     thread.scheduleTurn();
   }
 

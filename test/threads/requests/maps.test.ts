@@ -15,6 +15,41 @@ test.serial('a bucket of the same name is something else', async (t) => {
   t.is(await cluster.map('users').get('bob'), undefined);
 });
 
+test.serial('a read after a write asks no node, unless a fault could meet it', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
+  const users = cluster.map<number>('users');
+  const askedCount = async () => {
+    const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
+    return nodes.reduce((sum, { counters }) => sum + counters.getCount, 0);
+  };
+  let value = 0;
+  const asksNodes = async (options = {}) => {
+    await users.set('ann', ++value);
+    const before = await askedCount();
+    t.is(await users.get('ann', options), value);
+    return (await askedCount()) > before;
+  };
+  // Nodes allow reads without a message soon after their start.
+  while (await asksNodes());
+  const { count } = cluster.latencies().get;
+  t.false(await asksNodes());
+  t.is(cluster.latencies().get.count, count + 1);
+  t.true(await asksNodes({ coordinator: 'a' }));
+
+  const unobserve = await cluster.network.observe({}, () => {});
+  t.true(await asksNodes());
+  await unobserve();
+
+  const owners = ['a', 'b'].map((id) => cluster.node(id));
+  await users.set('ann', ++value);
+  for (const node of owners) await node.pause();
+  await t.throwsAsync(users.get('ann', { timeoutMs: 50 }));
+  await owners[0]!.resume();
+  await owners[1]!.kill();
+  await owners[1]!.restart();
+  while (await asksNodes());
+});
+
 test.serial('a single copy may be behind, and can be read when the others are gone', async (t) => {
   const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
   const users = cluster.map<string>('users');

@@ -20,6 +20,17 @@ test('a write comes back once, with the bytes that it had', (t) => {
   t.is(latest.take(keyOf(1)), null);
 });
 
+test('readers find a write until the next change takes it, or a node goes down', (t) => {
+  const outages = { outageCount: 0 };
+  const latest = new LatestWrites(outages);
+  for (const index of [1, 2]) latest.keep(keyOf(index), write(5, null));
+  t.deepEqual(latest.peek(keyOf(1)), write(5, null));
+  t.is(latest.takeVersion(keyOf(1))?.ticket, 5);
+  t.is(latest.peek(keyOf(1)), null);
+  outages.outageCount++;
+  t.is(latest.peek(keyOf(2)), null);
+});
+
 test('a long value is not copied, unless it is part of a larger buffer', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const buffer = new Uint8Array(100_000).fill(1);
