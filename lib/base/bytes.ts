@@ -264,6 +264,13 @@ export class ByteWriter {
     return taken;
   }
 
+  /** Empties the writer. @returns a character for each byte */
+  takeBinaryString(): string {
+    const text = readBinaryString(this.bytes, 0, this.length);
+    this.length = 0;
+    return text;
+  }
+
   /** Empties the writer. */
   reset(): void {
     this.length = 0;

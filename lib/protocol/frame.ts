@@ -14,7 +14,14 @@
  * 2. One damaged or unknown message costs that message; the others of its frame are delivered.
  */
 import type { ActorAddress } from '../base/address.ts';
-import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../base/bytes.ts';
+import {
+  allocateBytes,
+  ByteReader,
+  ByteWriter,
+  copyBytes,
+  MalformedError,
+  writeBinaryString,
+} from '../base/bytes.ts';
 import { type Message, messageCodecs } from './messages.ts';
 
 /** Appends a message. */
@@ -76,16 +83,37 @@ export class FrameBuilder {
 
   /** The frame, whose buffer may be transferred. */
   take(acknowledgedBytes: number, firstMs = 0): Uint8Array<ArrayBuffer> {
+    return this.takeAs((writer) => writer.take(), acknowledgedBytes, firstMs);
+  }
+
+  /** The frame as a binary string: see {@link bytesOfFrame}. */
+  takeText(acknowledgedBytes: number, firstMs: number): string {
+    return this.takeAs((writer) => writer.takeBinaryString(), acknowledgedBytes, firstMs);
+  }
+
+  private takeAs<Frame>(
+    take: (writer: ByteWriter) => Frame,
+    acknowledgedBytes: number,
+    firstMs: number,
+  ): Frame {
     const { writer } = this;
     writer.patchUint32(0, FRAME_VERSION);
     writer.patchUint32(4, this.count);
     writer.patchUint32(8, acknowledgedBytes);
     writer.patchFloat64(12, firstMs);
-    const frame = writer.take();
+    const frame = take(writer);
     writer.skip(HEADER_SIZE);
     this.count = 0;
     return frame;
   }
+}
+
+/** The bytes of a frame in either of its forms. They may share their buffer. */
+export function bytesOfFrame(frame: Uint8Array | string): Uint8Array {
+  if (typeof frame !== 'string') return frame;
+  const bytes = allocateBytes(frame.length);
+  writeBinaryString(bytes, 0, frame);
+  return bytes;
 }
 
 /** Where a frame's messages go. */

@@ -1,5 +1,5 @@
 /**
- * Frames over a message port: one transferred buffer per peer and turn, and credits, because Node.js
+ * Frames over a message port: one for each peer and turn, and credits, because Node.js
  * itself has no back-pressure between threads. Shared memory would be faster only if the receiver slept in
  * `Atomics.wait`, which a thread with files, timers and ports cannot.
  *
@@ -9,8 +9,14 @@
  *    that much is left that they are asked for again.
  * 3. A peer that receives acknowledges before its sender runs out of credit, so nobody waits for ever.
  */
+import { MessagePort } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/base/address.ts';
-import { FrameBuilder, FrameReader, type FrameSink } from '../../lib/protocol/frame.ts';
+import {
+  bytesOfFrame,
+  FrameBuilder,
+  FrameReader,
+  type FrameSink,
+} from '../../lib/protocol/frame.ts';
 import type { Message } from '../../lib/protocol/messages.ts';
 import { mayWait, withoutRecords } from '../../lib/protocol/refusals.ts';
 import { performance } from '../system/host-time.ts';
@@ -26,6 +32,12 @@ const ACKNOWLEDGE_SHARE = 0.25;
 
 /** Messages that may wait leave with the next that may not, or after this time: each frame wakes its receiver. */
 const WAIT_MS_MAX = 4;
+
+/**
+ * Frames up to this size go to another thread as strings, longer ones as transferred buffers. A buffer is
+ * allocated outside the heap, which costs more than copying a short string twice.
+ */
+const TEXT_BYTES_MAX = 4096;
 
 export class FramePort {
   private readonly port: MessageLink;
@@ -93,20 +105,25 @@ export class FramePort {
 
   /** @returns the size of the frame */
   private post(builder: FrameBuilder, firstMs: number): number {
-    const frame = builder.take(this.owedBytes, firstMs);
-    const { length } = frame;
+    const { port, owedBytes } = this;
+    const { size } = builder;
     this.owedBytes = 0;
-    this.port.postMessage(frame, [frame.buffer]);
-    return length;
+    if (size <= TEXT_BYTES_MAX && port instanceof MessagePort) {
+      port.postMessage(builder.takeText(owedBytes, firstMs));
+    } else {
+      const frame = builder.take(owedBytes, firstMs);
+      port.postMessage(frame, [frame.buffer]);
+    }
+    return size;
   }
 
-  private readonly receive = (bytes: Uint8Array): void => {
-    const frame = new FrameReader(bytes);
+  private readonly receive = (sent: Uint8Array | string): void => {
+    const frame = new FrameReader(bytesOfFrame(sent));
     const hadCredit = this.creditBytes > 0;
     this.creditBytes += frame.acknowledgedBytes;
     // Frames of nothing but an acknowledgement are not acknowledged, or they would never end.
     if (frame.count > 0) {
-      this.owedBytes += bytes.length;
+      this.owedBytes += sent.length;
       const differenceMs = performance.now() - frame.firstMs;
       this.leastMs = Math.min(this.leastMs, differenceMs);
       this.delayMs = differenceMs - this.leastMs;

@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import { MessagePort, type Transferable } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/base/address.ts';
 import { RingletError } from '../../lib/errors.ts';
+import { bytesOfFrame } from '../../lib/protocol/frame.ts';
 import type { HostEvent } from '../../lib/runtime/host.ts';
 import { CORRUPT } from '../../lib/store/contract.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
@@ -256,7 +257,7 @@ class Relay implements MessageLink {
   private relay(port: MessagePort): number {
     const channel = ++this.lastChannel;
     const link = this.wire.open(channel, 'bytes');
-    port.on('message', (frame: Uint8Array) => link.postMessage(frame));
+    port.on('message', (frame: Uint8Array | string) => link.postMessage(bytesOfFrame(frame)));
     link.on('message', (frame: Uint8Array) => {
       checkClientFrame(frame, this.address);
       port.postMessage(frame, [frame.buffer as ArrayBuffer]);
