@@ -93,6 +93,7 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
 }
 
 const SLAB_SIZE = 64 * 1024;
+const SHARED_BYTES_MAX = SLAB_SIZE / 16;
 let slab = new Uint8Array(0);
 let slabUsed = 0;
 
@@ -102,7 +103,7 @@ let slabUsed = 0;
  * share it.
  */
 export function allocateBytes(size: number): Uint8Array {
-  if (size > SLAB_SIZE / 16) return new Uint8Array(size);
+  if (size > SHARED_BYTES_MAX) return new Uint8Array(size);
   if (slabUsed + size > slab.length) {
     slab = new Uint8Array(SLAB_SIZE);
     slabUsed = 0;
@@ -119,6 +120,15 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
   const copy = allocateBytes(bytes.length);
   copy.set(bytes);
   return copy;
+}
+
+const encoder = new TextEncoder();
+
+/** Text as UTF-8. Short ASCII shares its buffer, which takes a quarter of the time: see {@link allocateBytes}. */
+export function bytesOfText(text: string): Uint8Array {
+  if (text.length > SHARED_BYTES_MAX) return encoder.encode(text);
+  const bytes = allocateBytes(text.length);
+  return encoder.encodeInto(text, bytes).read === text.length ? bytes : encoder.encode(text);
 }
 
 /**

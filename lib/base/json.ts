@@ -5,7 +5,7 @@
  * buffers, which JSON turns into something else, come back as they were: see {@link mark}.
  */
 import { RingletError, typeName } from '../errors.ts';
-import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
+import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
 import { checkWhole, shorten } from './check.ts';
 import { type Codec, exclusiveEncode } from './codec.ts';
 
@@ -35,11 +35,13 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
   checkWhole('depthMax', depthMax, 1, DEPTH_MAX);
   return Object.freeze({
     name: 'json',
-    encode: exclusiveEncode((value: T, bytesMax = Number.POSITIVE_INFINITY): Uint8Array => {
-      const check = new JsonCheck(depthMax, bytesMax);
+    encode: exclusiveEncode((value: T, bytesMax?: number): Uint8Array => {
+      const check = new JsonCheck(depthMax, bytesMax ?? Number.POSITIVE_INFINITY);
       check.value(value);
       const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
-      return encoder.encode(JSON.stringify(marked, check.hasMarks ? mark : undefined));
+      const text = JSON.stringify(marked, check.hasMarks ? mark : undefined);
+      // An application that calls this itself may transfer the buffer.
+      return bytesMax === undefined ? encoder.encode(text) : bytesOfText(text);
     }),
     decode(encoded: Uint8Array): T {
       const text = decoder.decode(encoded);

@@ -316,9 +316,9 @@ export class ClusterMap<T> {
     const decide = ([item]: readonly Item[]) => {
       const code = 'RINGLET_VALUE_TYPE';
       const expected = 'the new value';
-      const entry = this.entryOf(key, item!);
+      const entry = withEntry ? this.entryOf(key, item!) : null;
       // Without the option a second parameter keeps its default.
-      const answer = withEntry ? change(entry.value, entry) : change(entry.value);
+      const answer = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
       const decided = refusePromise('change', answer, expected, code);
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) {

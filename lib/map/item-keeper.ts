@@ -87,6 +87,8 @@ interface WrittenItem {
   readonly seenMs: number;
 }
 
+type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
+
 /** The pause between attempts to finish what callers have given up, and how long one takes. */
 const FINISH_PAUSE_MS = 1000;
 const FINISH_TIMEOUT_MS = 5000;
@@ -274,31 +276,49 @@ export class ItemKeeper {
         yield* this.settle(locations, found, timed);
         throw error;
       }
-      const isAll = decision.every((next) => next !== null);
-      if (!isAll) yield* this.settle(locations, found, timed);
-      const tickets = items.map((item) => item.ticket);
-      if (decision.every((next) => next === null)) return tickets;
-      const ticket = this.takeTicket(Math.max(...tickets), timed);
-      const writes = decision.flatMap((next, index) => {
-        if (next === null) return [];
-        const [location, before] = [locations[index]!, found[index]!];
-        const { context } = before;
-        const { indexer } = next;
-        const write = this.writeOf(next, ticket);
-        return [{ location, write, context, before, seenMs, indexer }];
-      });
-      const tidy = yield* this.addEntries(writes, timed);
-      const [first] = writes;
+      if (decision.includes(null)) yield* this.settle(locations, found, timed);
+      const writes = this.writesOf(decision, locations, found, seenMs, timed);
+      const first = writes[0];
+      if (first === undefined) return items.map((item) => item.ticket);
+      const { ticket } = first.write;
+      const tidy = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
       if (writes.length > 1) yield* this.storeTogether(ticket, writes, timed);
-      else {
-        const stored = yield* this.store(first!, first!.context, timed);
-        this.latest.keep(first!.location.recordKey, stored);
-      }
+      else
+        this.latest.keep(first.location.recordKey, yield* this.store(first, first.context, timed));
       for (const remove of tidy) remove();
-      return decision.map((next, index) => (next === null ? tickets[index]! : ticket));
+      return items.map((item, index) => (decision[index] === null ? item.ticket : ticket));
     } finally {
       this.queue.free(keys);
     }
+  }
+
+  /** The writes that a decision asks for. They have the same ticket. */
+  private writesOf(
+    decision: Decision,
+    locations: readonly ItemLocation[],
+    found: readonly FoundItem[],
+    seenMs: number,
+    settings: TimedSettings,
+  ): DecidedWrite[] {
+    let above = 0;
+    for (const item of found) above = Math.max(above, item.ticket);
+    const writes: DecidedWrite[] = [];
+    for (let index = 0; index < decision.length; index++) {
+      const next = decision[index]!;
+      if (next === null) continue;
+      const write = this.writeOf(next, writes[0]?.write.ticket ?? this.takeTicket(above, settings));
+      const before = found[index]!;
+      const { context } = before;
+      writes.push({
+        location: locations[index]!,
+        write,
+        context,
+        before,
+        seenMs,
+        indexer: next.indexer,
+      });
+    }
+    return writes;
   }
 
   /** Stores the entries that indexes get for some writes. @returns what removes those that go */
@@ -306,7 +326,6 @@ export class ItemKeeper {
     writes: readonly (Omit<WrittenItem, 'seenMs'> & Pick<NewValue, 'indexer'>)[],
     settings: TimedSettings,
   ): Steps<readonly (() => void)[]> {
-    if (this.indexes.isEmpty) return [];
     const added = writes.flatMap(({ location, before, write, indexer = this.bytesIndexer }) => {
       const indexed = this.indexes.of(location.recordKey);
       return indexed === null

@@ -37,7 +37,8 @@ export function run<Result>(
 ): void {
   let state: 'running' | 'waiting' | 'ended' = 'running';
   /** How the last thing ended that the procedure has waited for. */
-  let [hasFailed, given]: [boolean, unknown] = [false, undefined];
+  let hasFailed = false;
+  let given: unknown;
   const goOn = (): void => {
     // Steps that end at once go on in this loop, so that long procedures do not fill the stack.
     do {
@@ -58,7 +59,8 @@ export function run<Result>(
     state = 'waiting';
   };
   const end = (isFailure: boolean, result: unknown): void => {
-    [hasFailed, given] = [isFailure, result];
+    hasFailed = isFailure;
+    given = result;
     if (state === 'running') state = 'ended';
     else if (resume === null) goOn();
     else resume(goOn);
