@@ -61,7 +61,9 @@ export interface HostMethods {
     readonly mayHost?: boolean;
     /** For how long it has had the folder open. */
     readonly ageMs?: number;
-  }): Promise<{ readonly takesBatches: boolean } | null>;
+    /** See `packed-values.ts`. Earlier builds read none, at either end. */
+    readonly readsPacked?: boolean;
+  }): Promise<{ readonly takesBatches: boolean; readonly readsPacked?: boolean } | null>;
   call(request: {
     readonly method: PassedMethod;
     readonly parameters: readonly unknown[];

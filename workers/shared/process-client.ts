@@ -73,10 +73,11 @@ export class ProcessClient {
     try {
       const joined = await client.call(
         'join',
-        { version: readVersion(), mayHost, ageMs },
+        { version: readVersion(), mayHost, ageMs, readsPacked: true },
         { timeoutMs, signal },
       );
       client.takesBatches = joined?.takesBatches ?? false;
+      client.wire.mayPack = joined?.readsPacked === true;
       // A burst of writes waits here until it has been read. Those that were given up count once more.
       client.wire.waitingBytesMax = 2 * client.open.config.limits.clientHeldBytesMax;
       return client;
@@ -91,7 +92,7 @@ export class ProcessClient {
     this.wire = wire;
     this.wait = { timeoutMs, signal: null };
     this.closed = wire.closed;
-    this.items = wire.open(ITEMS_CHANNEL, 'values');
+    this.items = wire.open(ITEMS_CHANNEL, 'plain');
     const port = wire.open(HOST_CHANNEL, 'values');
     this.calls = new CallPort(port, {});
     port.on('message', (message: CallMessage) => this.calls.receive(message));

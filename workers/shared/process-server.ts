@@ -131,7 +131,7 @@ export class ProcessServer {
     wire.frameBytesMax = JOIN_BYTES_MAX;
     this.wires.add(wire);
     wire.unref();
-    const items = wire.open(ITEMS_CHANNEL, 'values');
+    const items = wire.open(ITEMS_CHANNEL, 'plain');
     const news = wire.open(NEWS_CHANNEL, 'values');
     const port = wire.open(HOST_CHANNEL, 'values');
     let joined: ThreadHost | null = null;
@@ -140,7 +140,7 @@ export class ProcessServer {
       throw new RingletError('RINGLET_CLOSED', 'the process has not joined the cluster');
     };
     const calls = new CallPort<HostMethods, Record<never, never>>(port, {
-      join: async ({ version, mayHost = true, ageMs }) => {
+      join: async ({ version, mayHost = true, ageMs, readsPacked }) => {
         checkVersion(version);
         const openedMs = hostTime.nowMs - (amount(ageMs) ? ageMs! : 0);
         const started = await this.started.promise;
@@ -149,12 +149,13 @@ export class ProcessServer {
         if (!this.wires.has(wire)) throw new Error('the process has gone');
         joined = started;
         wire.frameBytesMax = FRAME_BYTES_MAX;
+        wire.mayPack = readsPacked === true;
         this.news.set(wire, news);
         if (mayHost) this.heirs.add(wire, openedMs);
         this.rankHeirs();
         news.postMessage({ type: 'view', view: viewOf(started) } satisfies HostNews);
         started.serveClient(new Relay(wire, items));
-        return { takesBatches: true };
+        return { takesBatches: true, readsPacked: true };
       },
       call: async ({ method, parameters }) => {
         checkPassed(method, parameters, host());

@@ -7,9 +7,11 @@
  */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import { DefaultSerializer, deserialize } from 'node:v8';
-import { queueMicrotask } from '../../lib/base/time.ts';
+import { deserialize, serialize } from 'node:v8';
+import { ByteWriter } from '../../lib/base/bytes.ts';
 import type { MessageLink } from '../link/message-link.ts';
+import { setImmediate } from '../system/host-time.ts';
+import { readPacked, writePacked } from './packed-values.ts';
 
 /** The length of the frame without this head in four bytes, and its channel in two. */
 const HEAD_BYTES = 6;
@@ -19,8 +21,14 @@ export const FRAME_BYTES_MAX = 1024 * 1024 * 1024;
 
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How a channel turns messages into bytes. */
-type Form = 'values' | 'bytes';
+/** Frames that wait leave when they have this many bytes, so that the other process can begin. */
+const ROUND_BYTES_MAX = 64 * 1024;
+
+/** The first byte of a value that Node.js has serialized. No packed one begins with it. */
+const SERIALIZED = 0xff;
+
+/** How a channel turns messages into bytes. `plain` values are packed if the other end reads that. */
+type Form = 'values' | 'plain' | 'bytes';
 
 export class Wire {
   private readonly socket: Socket;
@@ -29,7 +37,10 @@ export class Wire {
   private heldBytes = 0;
   /** Bytes that the next frame needs, as far as that is known. */
   private neededBytes = HEAD_BYTES;
-  private isCorked = false;
+  /** The frames of this round of the event loop, which travel together. */
+  private readonly round = new ByteWriter();
+  /** The other end reads packed values. */
+  mayPack = false;
   /** A longer frame ends the connection. */
   frameBytesMax = FRAME_BYTES_MAX;
   /** What may wait for a process that does not read, beside one frame. */
@@ -64,24 +75,38 @@ export class Wire {
 
   send(channel: number, form: Form, message: unknown): void {
     if (this.socket.destroyed) return;
-    const frame = form === 'values' ? valueFrame(message) : bytesFrame(message as Uint8Array);
-    frame.writeUInt32LE(frame.length - HEAD_BYTES, 0);
-    frame.writeUInt16LE(channel, 4);
     if (this.socket.writableLength > this.waitingBytesMax) {
       this.close();
       return;
     }
-    // All that is sent in one round of the event loop travels together.
-    if (!this.isCorked) {
-      this.isCorked = true;
-      this.socket.cork();
-      queueMicrotask(() => {
-        this.isCorked = false;
-        this.socket.uncork();
-      });
+    const { round } = this;
+    const start = round.length;
+    try {
+      round.uint32(0);
+      round.uint16(channel);
+      this.writeContent(form, message);
+    } catch (error) {
+      round.length = start;
+      throw error;
     }
-    this.socket.write(frame);
+    round.patchUint32(start, round.length - start - HEAD_BYTES);
+    if (round.length >= ROUND_BYTES_MAX) this.flush();
+    else if (start === 0) setImmediate(this.flush);
   }
+
+  private writeContent(form: Form, message: unknown): void {
+    const { round } = this;
+    const start = round.length;
+    if (form === 'plain' && this.mayPack && writePacked(round, message)) return;
+    round.length = start;
+    round.raw(form === 'bytes' ? (message as Uint8Array) : serialize(message));
+  }
+
+  private readonly flush = (): void => {
+    const { round, socket } = this;
+    if (round.length === 0 || socket.destroyed) return;
+    socket.write(round.length < ROUND_BYTES_MAX ? round.takeSmall() : round.take());
+  };
 
   private receive(chunk: Buffer): void {
     this.chunks.push(chunk);
@@ -107,13 +132,14 @@ export class Wire {
     const channel = this.channels.get(number);
     if (channel === undefined) return;
     try {
-      channel.emit('message', channel.form === 'values' ? deserialize(content) : ownBytes(content));
+      channel.emit('message', messageOf(channel.form, content));
     } catch {
       this.close();
     }
   }
 
   close(): void {
+    this.flush();
     this.socket.destroy();
   }
 
@@ -122,23 +148,11 @@ export class Wire {
   }
 }
 
-function valueFrame(message: unknown): Buffer {
-  const serializer = new DefaultSerializer();
-  serializer.writeRawBytes(Buffer.alloc(HEAD_BYTES));
-  serializer.writeHeader();
-  serializer.writeValue(message);
-  return serializer.releaseBuffer();
-}
-
-function bytesFrame(bytes: Uint8Array): Buffer {
-  const frame = Buffer.allocUnsafe(HEAD_BYTES + bytes.length);
-  frame.set(bytes, HEAD_BYTES);
-  return frame;
-}
-
-/** Whoever gets the bytes may transfer their buffer. */
-function ownBytes(content: Buffer): Uint8Array {
-  return new Uint8Array(content);
+function messageOf(form: Form, content: Buffer): unknown {
+  // Whoever gets the bytes may transfer their buffer.
+  if (form === 'bytes') return new Uint8Array(content);
+  if (form === 'values' || content[0] === SERIALIZED) return deserialize(content);
+  return readPacked(new Uint8Array(content.buffer, content.byteOffset, content.length));
 }
 
 class Channel extends EventEmitter implements MessageLink {

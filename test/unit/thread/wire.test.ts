@@ -1,0 +1,90 @@
+/** Messages between two processes: their forms as bytes, and how they share a socket. */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { setImmediate as nextRound } from 'node:timers/promises';
+import { deserialize } from 'node:v8';
+import test from 'ava';
+import { ByteWriter, MalformedError } from '../../../lib/base/bytes.ts';
+import { Prng } from '../../../lib/base/prng.ts';
+import { readPacked, writePacked } from '../../../workers/shared/packed-values.ts';
+import { Wire } from '../../../workers/shared/wire.ts';
+import { seed } from '../../helpers/runner/seed.ts';
+
+const leaves = [
+  ...[undefined, null, true, false, 0, -0, 127, 2 ** 32, -1, 0.5, Number.POSITIVE_INFINITY],
+  ...['', 'ann\0\xff', new Uint8Array(0), Uint8Array.of(0, 255)],
+];
+
+function drawValue(random: Prng, depth = 0): unknown {
+  const kind = depth > 3 ? 0 : random.int(3);
+  if (kind === 0) return leaves[random.int(leaves.length)];
+  const members = Array.from({ length: random.int(4) }, () => drawValue(random, depth + 1));
+  const names = ['type', 'failures', 'unusual'];
+  return kind === 1 ? members : Object.fromEntries(members.map((one, at) => [names[at], one]));
+}
+
+test('packed values come back as they were, and other bytes give a value or are refused', (t) => {
+  t.log(`RINGLET_SEED=${seed}`);
+  const random = new Prng(seed);
+  const writer = new ByteWriter();
+  for (let count = 0; count < 2000; count++) {
+    const value = drawValue(random);
+    t.true(writePacked(writer, value));
+    const bytes = writer.take();
+    t.deepEqual(readPacked(bytes), value);
+    t.throws(() => readPacked(bytes.subarray(0, -1)), { instanceOf: MalformedError });
+    bytes[random.int(bytes.length)] = random.int(256);
+    try {
+      readPacked(bytes);
+    } catch (error) {
+      t.true(error instanceof MalformedError);
+    }
+  }
+});
+
+test('packed bytes can neither fill the stack nor give an object a prototype', (t) => {
+  const nested = Uint8Array.from({ length: 200_000 }, (_, at) => (at % 2 === 0 ? 8 : 1));
+  const named = Uint8Array.of(9, 1, 0, 9, ...Buffer.from('__proto__'), 9, 0);
+  for (const bytes of [nested, named]) {
+    t.throws(() => readPacked(bytes), { instanceOf: MalformedError });
+  }
+});
+
+/** A wire whose socket brings back what is written to it. */
+function openLoop() {
+  const writes: Buffer[] = [];
+  const socket = Object.assign(new EventEmitter(), {
+    write: (bytes: Uint8Array) => {
+      writes.push(Buffer.from(bytes));
+      socket.emit('data', writes.at(-1));
+    },
+    destroy: () => {},
+  });
+  const wire = new Wire(socket as unknown as Socket);
+  const link = wire.open(0, 'plain');
+  const received: unknown[] = [];
+  link.on('message', (message) => received.push(message));
+  return { wire, link, writes, received };
+}
+
+test('the messages of a round travel together, also those that cannot be packed', async (t) => {
+  const { wire, link, writes, received } = openLoop();
+  wire.mayPack = true;
+  const messages = [{ id: 1 }, { id: 2, value: '€' }, [1, new Map([[1, 2]])], { id: 4 }];
+  for (const message of messages) {
+    link.postMessage(message);
+    t.throws(() => link.postMessage({ id: 0, value: () => {} }));
+    await null;
+  }
+  await nextRound();
+  t.deepEqual(received, messages);
+  t.is(writes.length, 1);
+  t.deepEqual(readPacked(writes[0]!.subarray(6, 6 + writes[0]!.readUInt32LE(0))), { id: 1 });
+});
+
+test('a process of an earlier build gets nothing packed, and the last message before a close', (t) => {
+  const { wire, link, writes } = openLoop();
+  link.postMessage({ id: 1 });
+  wire.close();
+  t.deepEqual(deserialize(writes[0]!.subarray(6)), { id: 1 });
+});

@@ -1,0 +1,144 @@
+/**
+ * A form as bytes for the values that requests about items consist of. For messages as small as these, the
+ * serializer of Node.js takes several times as long.
+ *
+ * A value is a byte for its kind, and then its content. A list has its length and its members, an object the
+ * number of its members and each one's name and value. A usual name is one byte.
+ *
+ * Invariant: {@link readPacked} returns what {@link writePacked} took, or throws {@link MalformedError}. Bytes
+ * are views of the input.
+ */
+import { ByteReader, type ByteWriter, MalformedError } from '../../lib/base/bytes.ts';
+
+const Kind = {
+  Undefined: 0,
+  Null: 1,
+  False: 2,
+  True: 3,
+  Whole: 4,
+  Number: 5,
+  Text: 6,
+  Bytes: 7,
+  List: 8,
+  Object: 9,
+} as const;
+
+/** Processes of other builds read these numbers, so names are added only at the end. */
+const names = [
+  ...['type', 'id', 'method', 'request', 'value', 'result', 'isSettled', 'operation', 'locations'],
+  ...['partition', 'recordKey', 'replication', 'n', 'r', 'w', 'pr', 'pw', 'strict', 'timeoutMs'],
+  ...['sentMs', 'coordinator', 'next', 'ttlMs', 'expiresMs', 'indexer', 'change', 'items'],
+  ...['ticket', 'batch', 'numbers', 'values', 'failures'],
+];
+const numberOfName = new Map(names.map((name, index) => [name, index + 1]));
+
+/** Stands before a name that is written out. */
+const OTHER_NAME = 0;
+
+const DEPTH_MAX = 16;
+const WIDE_PATTERN = /[\u0100-\uffff]/;
+
+/**
+ * Appends a value.
+ *
+ * @returns `false` if a part of it has no packed form. The writer then has the beginning of it.
+ */
+export function writePacked(writer: ByteWriter, value: unknown, depth = 0): boolean {
+  if (typeof value === 'number') {
+    const isWhole = value >>> 0 === value && !Object.is(value, -0);
+    writer.uint8(isWhole ? Kind.Whole : Kind.Number);
+    if (isWhole) writer.varint(value);
+    else writer.float64(value);
+  } else if (typeof value === 'string') {
+    writer.uint8(Kind.Text);
+    return writeText(writer, value);
+  } else if (value === undefined) writer.uint8(Kind.Undefined);
+  else if (value === null) writer.uint8(Kind.Null);
+  else if (typeof value === 'boolean') writer.uint8(value ? Kind.True : Kind.False);
+  else return depth < DEPTH_MAX && writeObject(writer, value, depth + 1);
+  return true;
+}
+
+function writeText(writer: ByteWriter, text: string): boolean {
+  if (WIDE_PATTERN.test(text)) return false;
+  writer.binaryString(text);
+  return true;
+}
+
+function writeObject(writer: ByteWriter, value: NonNullable<unknown>, depth: number): boolean {
+  if (Array.isArray(value)) {
+    writer.uint8(Kind.List);
+    writer.varint(value.length);
+    for (const member of value) if (!writePacked(writer, member, depth)) return false;
+    return true;
+  }
+  if (value instanceof Uint8Array) {
+    writer.uint8(Kind.Bytes);
+    writer.blob(value);
+    return true;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  const own = Object.keys(value);
+  writer.uint8(Kind.Object);
+  writer.varint(own.length);
+  for (const name of own) {
+    const number = numberOfName.get(name) ?? OTHER_NAME;
+    writer.uint8(number);
+    if (number === OTHER_NAME && (name === '__proto__' || !writeText(writer, name))) return false;
+    if (!writePacked(writer, (value as Record<string, unknown>)[name], depth)) return false;
+  }
+  return true;
+}
+
+/** @throws {MalformedError} unless the bytes are one value */
+export function readPacked(bytes: Uint8Array): unknown {
+  const reader = new ByteReader(bytes);
+  const value = readValue(reader, 0);
+  if (!reader.isAtEnd) throw new MalformedError('bytes after a value');
+  return value;
+}
+
+function readValue(reader: ByteReader, depth: number): unknown {
+  if (depth > DEPTH_MAX) throw new MalformedError('nested too deep');
+  switch (reader.uint8()) {
+    case Kind.Undefined:
+      return undefined;
+    case Kind.Null:
+      return null;
+    case Kind.False:
+      return false;
+    case Kind.True:
+      return true;
+    case Kind.Whole:
+      return reader.varint();
+    case Kind.Number:
+      return reader.float64();
+    case Kind.Text:
+      return reader.binaryString();
+    case Kind.Bytes:
+      return reader.blob();
+    case Kind.List:
+      return readList(reader, depth + 1);
+    case Kind.Object:
+      return readObject(reader, depth + 1);
+    default:
+      throw new MalformedError('the kind of a value');
+  }
+}
+
+function readList(reader: ByteReader, depth: number): unknown[] {
+  const list: unknown[] = [];
+  for (let count = reader.varint(); count > 0; count--) list.push(readValue(reader, depth));
+  return list;
+}
+
+function readObject(reader: ByteReader, depth: number): object {
+  const object: Record<string, unknown> = {};
+  for (let count = reader.varint(); count > 0; count--) {
+    const number = reader.uint8();
+    const name = number === OTHER_NAME ? reader.binaryString() : names[number - 1];
+    if (name === undefined || name === '__proto__') throw new MalformedError('a name');
+    object[name] = readValue(reader, depth);
+  }
+  return object;
+}
