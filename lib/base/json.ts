@@ -167,12 +167,12 @@ class JsonCheck {
       const problem = 'a bigint has no JSON, unless `BigInt.prototype.toJSON` says how';
       throw this.refuse(`${problem}: ${CURE}`);
     }
-    this.depth();
+    if (this.path.length >= this.depthMax) throw this.tooDeep();
     this.member('toJSON()', toJSON.call(value, this.name));
   }
 
   private object(value: object): void {
-    this.depth();
+    if (this.path.length >= this.depthMax) throw this.tooDeep();
     if (Array.isArray(value)) {
       for (const [index, item] of value.entries()) this.member(index, item);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
@@ -211,10 +211,9 @@ class JsonCheck {
     this.path.pop();
   }
 
-  private depth(): void {
-    if (this.path.length < this.depthMax) return;
+  private tooDeep(): RingletError {
     const problem = `nested deeper than ${this.depthMax}, or in a circle`;
-    throw new RingletError('RINGLET_VALUE_DEPTH', `${showPath(this.path)}: ${problem}`);
+    return new RingletError('RINGLET_VALUE_DEPTH', `${showPath(this.path)}: ${problem}`);
   }
 
   /** The name of the member that holds the value: `JSON.stringify` passes it to `toJSON`. */
@@ -225,16 +224,6 @@ class JsonCheck {
   private refuse(reason: string): RingletError {
     return new RingletError('RINGLET_VALUE_TYPE', `${showPath(this.path)}: ${reason}`);
   }
-}
-
-/**
- * Recognises plain objects of other JavaScript realms too. Each realm has its own
- * `Object.prototype`: the only object that has `isPrototypeOf` itself and no prototype.
- */
-function isPlainObject(value: object): boolean {
-  const prototype: object | null = Object.getPrototypeOf(value);
-  if (prototype === null || prototype === Object.prototype) return true;
-  return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf');
 }
 
 const PLAIN_NAME_PATTERN = /^[A-Za-z_$][\w$]{0,39}(\(\))?$/;
@@ -253,7 +242,11 @@ function showPath(path: readonly (string | number)[]): string {
  * can be told: it has none, or says that it is something else than an object.
  */
 export function hidesContent(value: object): boolean {
-  if (isPlainObject(value)) return false;
+  const prototype: object | null = Object.getPrototypeOf(value);
+  if (prototype === null || prototype === Object.prototype) return false;
+  // Each JavaScript realm has its own `Object.prototype`: the only object that has `isPrototypeOf` and no prototype.
+  if (Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf'))
+    return false;
   return typeName(value) !== 'Object' || Object.keys(value).length === 0;
 }
 

@@ -189,14 +189,14 @@ export class ClientRequests {
   }
 
   /** The reason why no request, or not this one, is taken; `null` if there is none. */
-  private refusalOf({ caller, settings }: ClientRequest): RingletError | null {
-    const { signal } = settings;
+  private refusalOf(request: ClientRequest): RingletError | null {
+    const { signal } = request.settings;
     if (this.isClosed) {
-      return new RingletError('RINGLET_CLOSED', `${caller}: the cluster is closed`);
+      return new RingletError('RINGLET_CLOSED', `${request.caller}: the cluster is closed`);
     }
-    if (signal?.aborted === true) return abortError(caller, signal, true);
+    if (signal?.aborted === true) return abortError(request.caller, signal, true);
     if (this.count >= this.options.limits.clientCountMax) {
-      const problem = `${caller}: ${this.count} requests are under way`;
+      const problem = `${request.caller}: ${this.count} requests are under way`;
       return new RingletError('RINGLET_OVERLOADED', problem);
     }
     return null;

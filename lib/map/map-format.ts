@@ -15,11 +15,12 @@ import { type PartitionId, type RecordKey, recordKey, splitRecordKey } from '../
 import { bytesOfBinaryString } from '../base/bytes.ts';
 import { invalidOption, show } from '../base/check.ts';
 import { binaryKey, GROUP_SEPARATOR, type ItemKey, type Key, publicItemKey } from '../base/key.ts';
-import { Located, mapKeyPrefix } from '../bucket/format.ts';
+import { mapKeyPrefix } from '../bucket/format.ts';
 import type { ScanOptions } from '../bucket/scan.ts';
 import type { Limits } from '../config.ts';
 import { RingletError } from '../errors.ts';
 import { partitionOf, type Ring } from '../ring/ring.ts';
+import type { ItemLocation } from './item-requests.ts';
 import type { ItemListOptions } from './options.ts';
 
 interface FormatEnvironment {
@@ -45,11 +46,11 @@ export class MapFormat {
   }
 
   /** @throws {RingletError} what is wrong with the key */
-  locate(key: ItemKey): Located {
+  locate(key: ItemKey): ItemLocation {
     const { ring, limits } = this.environment;
     if (!Array.isArray(key)) {
       const full = recordKey(this.prefix, this.escaped(key as Key));
-      return new Located(key as Key, full, partitionOf(ring, full), ring);
+      return { partition: partitionOf(ring, full), recordKey: full };
     }
     if (key.length !== 2) {
       const problem = `key: got a list of ${key.length}, expected a key or [group, key]`;
@@ -58,7 +59,7 @@ export class MapFormat {
     const [group, own] = key as readonly [Key, Key];
     const start = this.prefix + this.escaped(group);
     const full = recordKey(start, GROUP_SEPARATOR + binaryKey(own, limits.keyBytesMax));
-    return new Located(own, full, partitionOf(ring, start), ring);
+    return { partition: partitionOf(ring, start), recordKey: full };
   }
 
   /**

@@ -54,19 +54,21 @@ export function run<Result>(
         onDone(next.value);
         return;
       }
-      next.value(succeed, fail);
+      hasFailed = false;
+      next.value(end, fail);
     } while ((state as string) === 'ended');
     state = 'waiting';
   };
-  const end = (isFailure: boolean, result: unknown): void => {
-    hasFailed = isFailure;
+  const end = (result: unknown): void => {
     given = result;
     if (state === 'running') state = 'ended';
     else if (resume === null) goOn();
     else resume(goOn);
   };
-  const succeed = (result: unknown) => end(false, result);
-  const fail = (error: unknown) => end(true, error);
+  const fail = (error: unknown): void => {
+    hasFailed = true;
+    end(error);
+  };
   goOn();
 }
 

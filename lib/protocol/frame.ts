@@ -83,28 +83,27 @@ export class FrameBuilder {
 
   /** The frame, whose buffer may be transferred. */
   take(acknowledgedBytes: number, firstMs = 0): Uint8Array<ArrayBuffer> {
-    return this.takeAs((writer) => writer.take(), acknowledgedBytes, firstMs);
+    const frame = this.seal(acknowledgedBytes, firstMs).take();
+    this.writer.skip(HEADER_SIZE);
+    return frame;
   }
 
   /** The frame as a binary string: see {@link bytesOfFrame}. */
   takeText(acknowledgedBytes: number, firstMs: number): string {
-    return this.takeAs((writer) => writer.takeBinaryString(), acknowledgedBytes, firstMs);
+    const frame = this.seal(acknowledgedBytes, firstMs).takeBinaryString();
+    this.writer.skip(HEADER_SIZE);
+    return frame;
   }
 
-  private takeAs<Frame>(
-    take: (writer: ByteWriter) => Frame,
-    acknowledgedBytes: number,
-    firstMs: number,
-  ): Frame {
+  /** Writes the header, and counts the next frame's messages from here on. */
+  private seal(acknowledgedBytes: number, firstMs: number): ByteWriter {
     const { writer } = this;
     writer.patchUint32(0, FRAME_VERSION);
     writer.patchUint32(4, this.count);
     writer.patchUint32(8, acknowledgedBytes);
     writer.patchFloat64(12, firstMs);
-    const frame = take(writer);
-    writer.skip(HEADER_SIZE);
     this.count = 0;
-    return frame;
+    return writer;
   }
 }
 

@@ -36,6 +36,7 @@ import {
   statusOfCopy,
 } from '../../../lib/protocol/messages.ts';
 import { refusalOfPut } from '../../../lib/protocol/refusals.ts';
+import type { RingDisks } from '../../../lib/ring/disks.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
 import { RequestList } from '../../../lib/runtime/request-list.ts';
@@ -186,7 +187,7 @@ export class PutCoordinator {
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
       if (node === context.self) continue;
-      const isApart = this.isApart(node);
+      const isApart = ring.disks !== null && this.isApart(node);
       if (isApart ? peers.isAway(node, context.nowMs) : peers.isDown(node)) {
         giveUp(core.tally, owner);
         const isTaken = this.targets.handOff(context, request, owner, own);
@@ -258,13 +259,14 @@ export class PutCoordinator {
     if (message === null) return;
     if (!isLate) this.latency.add(context.nowMs - message.sentMs);
     const { askers } = message;
+    const { disks } = this.shared.ring;
     for (let index = 0; index < askers.length; index++) {
       const { request, slot } = askers[index]!;
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfCopy(reply, index);
       // If a collection has begun since the record was read, the node gets the present record.
       if (status === 'stale' && this.targets.sendAgain(context, request, slot, epoch)) continue;
-      if (this.insistsOn(context, request, slot, status)) continue;
+      if (disks !== null && this.insistsOn(context, disks, request, slot, status)) continue;
       // Each node counts once, although it may have been sent its copy again.
       if (!addAcknowledgement(request.core, slot, status === 'stored')) continue;
       if (status !== 'stored') {
@@ -283,17 +285,17 @@ export class PutCoordinator {
    */
   private insistsOn(
     context: Context,
+    disks: RingDisks,
     request: CoordinatedPut,
     slot: number,
     status: CopyStatus,
   ): boolean {
-    const { ring, peers } = this.shared;
     const owner = request.owners[slot];
-    if (ring.disks === null || owner === undefined) return false;
+    if (owner === undefined) return false;
     const staysFull = this.fullNodes.onAnswer(owner, status, context.nowMs);
     if (status === 'stored' || staysFull || !this.isApart(owner)) return false;
     if (request.state !== 'unanswered') return false;
-    if (secondDiskOf(context, ring.disks, peers, request) === 'stored') return false;
+    if (secondDiskOf(context, disks, this.shared.peers, request) === 'stored') return false;
     request.repeatMs = Math.min(request.repeatMs, context.nowMs + INSIST_MS);
     return true;
   }
