@@ -172,8 +172,8 @@ test('a goal that is missed is shown as missed, and one that is reached as reach
   };
   const full = { durability: 'full', inFlight: 256 };
   const summary = summarize([
-    ...[row('yardstick put', 100), row('cluster put', 149, full, 39.1)],
-    ...[row('cluster put', 150, { ...full, state: 'steady' }, 30)],
+    ...[row('yardstick put', 100), row('cluster put', 149, full, 20.1)],
+    ...[row('cluster put', 150, { ...full, state: 'steady' }, 20)],
     ...[row('yardstick get', 100), row('cluster get', 170, full)],
     ...[row('small cluster', 100), row('many keys', 80, { keys: 1e6 })],
     row('many keys', 59, { keys: 5e6 }),

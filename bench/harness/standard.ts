@@ -325,7 +325,7 @@ const cpu = 'processor time of a put, µs';
 const half = 'p99.9 at half of the peak rate, ms';
 const loop = "p99.9 at half of the peak rate, over an empty loop's";
 
-/** Each has the name of its figure in {@link Summary}. The first seconds may cost 1.3 times as much as what follows. */
+/** Each has the name of its figure in {@link Summary}. */
 const goals: readonly Goal[] = [
   ...webGoals,
   { name: 'ratio.put', atLeast: 1.5, what: `${puts}: durability full`, state: 'first seconds' },
@@ -343,21 +343,21 @@ const goals: readonly Goal[] = [
     state: 'warmed up',
   },
   { name: 'ratio.get', atLeast: 1.7, what: "gets, over SQLite's point gets" },
-  { name: 'cpuMicros.put', atMost: 39, what: `${cpu}: durability full`, state: 'first seconds' },
-  { name: 'steady.cpuMicros.put', atMost: 30, what: `${cpu}: durability full`, state: 'warmed up' },
+  { name: 'cpuMicros.put', atMost: 20, what: `${cpu}: durability full`, state: 'first seconds' },
+  { name: 'steady.cpuMicros.put', atMost: 20, what: `${cpu}: durability full`, state: 'warmed up' },
   {
     name: 'cpuMicros.putNormal',
-    atMost: 23.4,
+    atMost: 15,
     what: `${cpu}: durability normal`,
     state: 'first seconds',
   },
   {
     name: 'steady.cpuMicros.putNormal',
-    atMost: 18,
+    atMost: 15,
     what: `${cpu}: durability normal`,
     state: 'warmed up',
   },
-  { name: 'cpuMicros.get', atMost: 10, what: 'processor time of a get, µs' },
+  { name: 'cpuMicros.get', atMost: 6, what: 'processor time of a get, µs' },
   { name: 'oneInFlightMs.put', atMost: 0.12, what: 'a put alone, durability normal, ms' },
   { name: 'oneInFlightMs.get', atMost: 0.1, what: 'a get alone, ms' },
   { name: 'p999Ms.put', atMost: 10, what: `puts: ${half}` },
@@ -369,7 +369,7 @@ const goals: readonly Goal[] = [
   { name: 'map.listMs', atMost: 1, what: 'listing a group of 100 items, ms' },
   {
     name: 'map.transactionRatio',
-    atMost: 3,
+    atMost: 2,
     what: 'time of a transaction of 4 keys, over a change',
   },
   { name: 'map.indexRatio', atLeast: 0.5, what: 'changes with an index, over those without' },
@@ -393,7 +393,7 @@ const goals: readonly Goal[] = [
     what: "p99.9 of direct writes, over an object buffer's",
   },
   { name: 'openMs.nodes5', atMost: 300, what: 'opening 5 nodes, ms' },
-  { name: 'openMs.firstSet', atMost: 150, what: 'opening 5 nodes and a first `set`, ms' },
+  { name: 'openMs.firstSet', atMost: 100, what: 'opening 5 nodes and a first `set`, ms' },
   { name: 'openMs.nodes100', atMost: 3000, what: 'opening 100 nodes, ms' },
   { name: 'memoryBytesPerKey', atMost: 16, what: 'memory per key held, bytes' },
   { name: 'simulatorWritesPerSecond', atLeast: 20_000, what: '`ringlet sim`: writes a second' },

@@ -151,13 +151,13 @@ export function summarizeHost(
 const put = 'processor time of a put at 2,000 a second, µs';
 
 export const hostGoals: readonly Goal[] = [
-  { name: 'host.restPercent', atMost: 0.5, what: 'processor time at rest, % of a core' },
-  { name: 'host.putMicros', atMost: 200, what: `${put}: durability full` },
-  { name: 'host.putNormalMicros', atMost: 120, what: `${put}: durability normal` },
+  { name: 'host.restPercent', atMost: 0.2, what: 'processor time at rest, % of a core' },
+  { name: 'host.putMicros', atMost: 150, what: `${put}: durability full` },
+  { name: 'host.putNormalMicros', atMost: 90, what: `${put}: durability normal` },
   { name: 'host.twoDisks', atMost: 1, what: 'processor time of a put on two disks, over one' },
   {
     name: 'host.processMegabytes',
-    atMost: 110,
+    atMost: 95,
     what: 'memory of a process with an empty cluster, MB',
   },
   {
