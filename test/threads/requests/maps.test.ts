@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -30,7 +31,7 @@ test.serial('a read after a write asks no node, unless a fault could meet it', a
     return (await askedCount()) > before;
   };
   // Nodes allow reads without a message soon after their start.
-  while (await asksNodes());
+  await askUntil(async () => !(await asksNodes()));
   const { count } = cluster.latencies().get;
   t.false(await asksNodes());
   t.is(cluster.latencies().get.count, count + 1);
@@ -47,7 +48,7 @@ test.serial('a read after a write asks no node, unless a fault could meet it', a
   await owners[0]!.resume();
   await owners[1]!.kill();
   await owners[1]!.restart();
-  while (await asksNodes());
+  await askUntil(async () => !(await asksNodes()));
 });
 
 test.serial('a single copy may be behind, and can be read when the others are gone', async (t) => {
