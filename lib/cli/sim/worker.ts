@@ -30,7 +30,22 @@ export default function run(
   { runSeed, runSeedTwice }: SeedRunner = seedRunner,
 ): RunResult {
   const startMs = performance.now();
-  const report = plan.checkReplay ? runSeedTwice(plan) : runSeed(plan);
+  const play = plan.checkReplay ? runSeedTwice : runSeed;
+  const first = withoutStacks(() => play(plan));
+  // The story of a failed assertion ends with its stack, and the same plan fails in the same way again.
+  const again = first.violation?.checker === 'assertion' ? play(plan) : first;
+  const report = again.violation === null ? first : again;
   const busySeconds = (performance.now() - startMs) / 1000;
   return { report, messages: report.messageCount * (plan.checkReplay ? 2 : 1), busySeconds };
+}
+
+/** Each failed request makes an error, and even a short stack takes longer than the request. */
+function withoutStacks<T>(work: () => T): T {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return work();
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }

@@ -336,7 +336,7 @@ export class MapSessions {
     const kind = isReading ? 'read' : drawn;
     const decide = (items: readonly Item[]): (NewValue | null)[] => {
       operation.found = items.map(foundValueOf);
-      if (kind === 'refuse') throw new Refusal();
+      if (kind === 'refuse') throw REFUSAL;
       const isKept = (index: number) => kind === 'read' || (kind === 'some' && index > 0);
       operation.writes = operation.keys.filter((_, index) => !isKept(index));
       operation.deletes = operation.writes.filter(() => random.chance(0.1));
@@ -396,7 +396,7 @@ export class MapSessions {
         }),
       (error) =>
         end(() => {
-          if (error instanceof Refusal) {
+          if (error === REFUSAL) {
             operation.end('done', world.nowMs);
             return;
           }
@@ -410,7 +410,7 @@ export class MapSessions {
 }
 
 /** A decision against a change. */
-class Refusal extends Error {}
+const REFUSAL = new Error('refused');
 
 /** A process with a keeper. When it dies, what it has sent stays on its way. */
 class Process {

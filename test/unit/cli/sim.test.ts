@@ -4,7 +4,7 @@ import test from 'ava';
 import { replay } from '../../../lib/cli/sim/replay.ts';
 import { pageLine, RunTotals, type SeedFailure, wrapWords } from '../../../lib/cli/sim/report.ts';
 import { type Runner, sweep } from '../../../lib/cli/sim/sweep.ts';
-import type { SeedRunner } from '../../../lib/cli/sim/worker.ts';
+import run, { type SeedRunner } from '../../../lib/cli/sim/worker.ts';
 import { ExitStatus, InputError, InterruptedError } from '../../../lib/cli/terminal/exit.ts';
 import type { Output } from '../../../lib/cli/terminal/output.ts';
 import { fitParts } from '../../../lib/cli/terminal/progress.ts';
@@ -467,6 +467,27 @@ const brittle: SeedRunner = {
 };
 
 const brittlePlan = drawPlan(3, { nodes: 7, faults: ['loss', 'crash'] });
+
+/** Runs a plan whose runs fail at these checks, one after the other. Each story is the stack of an error. */
+function runFailing(...checkers: (string | null)[]) {
+  const runSeed = (plan: Plan) => {
+    const checker = checkers.shift() ?? null;
+    const story = [new Error('x').stack!];
+    return reportOf(plan, {
+      violation: checker === null ? null : { ...lostWrite, checker, story },
+    });
+  };
+  return run(brittlePlan, { runSeed, runSeedTwice: runSeed }).report.violation;
+}
+
+test('a run collects stacks only to tell of a failed assertion', (t) => {
+  t.deepEqual(runFailing('I1 lost write', 'I1 lost write')?.story, ['Error: x']);
+  t.regex(runFailing('assertion', 'assertion')!.story[0]!, /\n +at /);
+});
+
+test('a failed assertion is reported even if the second run does not fail', (t) => {
+  t.is(runFailing('assertion', null)?.checker, 'assertion');
+});
 
 test('a replay prints the plan, the report and how it failed', async (t) => {
   const { output, lines, remarks, results } = recordOutput(false);
