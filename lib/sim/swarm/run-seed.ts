@@ -307,7 +307,7 @@ class Run {
     const { world, violation } = this;
     if (violation !== null) return true;
     if (world === null) return false;
-    const [failure] = world.failures;
+    const failure = world.failures[0];
     if (failure !== undefined) {
       const { node, error } = failure;
       const message = `${describeAddress(node)} failed: ${messageOf(error)}`;

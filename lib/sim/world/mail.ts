@@ -41,13 +41,17 @@ export interface Announcement {
 interface Frame {
   readonly step: number;
   readonly items: (Envelope | Announcement)[];
+  /** The frame that was sent after it in its channel. */
+  next: Frame | null;
 }
 
 interface Channel {
   readonly task: number;
   readonly source: number;
   readonly target: number;
-  readonly frames: Frame[];
+  /** The oldest and the newest frame; both are `null` if it has none. */
+  first: Frame | null;
+  last: Frame | null;
 }
 
 interface MailOptions {
@@ -99,13 +103,13 @@ export class Mail {
     const { log, onMessage, clock } = this.options;
     writeMessage(this.writer, message);
     const encoded = this.writer.takeSmall();
-    const envelope = { source, target, message: this.decode(encoded) };
+    const copy = this.decode(encoded);
+    const envelope = { source, target, message: copy };
     this.messageCount++;
     log.word((source << 16) | target);
     log.bytes(encoded);
-    if (onMessage !== undefined) {
-      onMessage({ ...envelope, timeMs: clock.nowMs, step: clock.stepCount, encoded });
-    }
+    const { nowMs: timeMs, stepCount: step } = clock;
+    onMessage?.({ source, target, message: copy, timeMs, step, encoded });
     const sourceEnd = this.endOf(source);
     const targetEnd = this.endOf(target);
     if (sourceEnd === targetEnd) this.local.push(envelope);
@@ -148,14 +152,20 @@ export class Mail {
 
   private post(source: number, target: number, item: Envelope | Announcement): void {
     const { clock, runQueue } = this.options;
-    const { frames, task } = this.channelOf(source, target);
-    const last = frames.at(-1);
+    const channel = this.channelOf(source, target);
+    const { last } = channel;
     if (last?.step === clock.stepCount) {
       last.items.push(item);
       return;
     }
-    if (frames.length === 0) runQueue.add(task);
-    frames.push({ step: clock.stepCount, items: [item] });
+    const items = [item];
+    channel.last = { step: clock.stepCount, items, next: null };
+    if (last !== null) {
+      last.next = channel.last;
+      return;
+    }
+    channel.first = channel.last;
+    runQueue.add(channel.task);
   }
 
   private channelOf(source: number, target: number): Channel {
@@ -165,10 +175,12 @@ export class Mail {
   /** Runs a task: the oldest frame of a channel arrives. */
   deliverFrame(task: number): void {
     const { firstTask, runQueue, deliver, announce } = this.options;
-    const { frames, target } = this.channels[task - firstTask]!;
-    const frame = frames.shift();
-    assert(frame !== undefined, 'a channel in the run queue has a frame');
-    if (frames.length > 0) runQueue.add(task);
+    const channel = this.channels[task - firstTask]!;
+    const { first: frame, target } = channel;
+    assert(frame !== null, 'a channel in the run queue has a frame');
+    channel.first = frame.next;
+    if (frame.next === null) channel.last = null;
+    else runQueue.add(task);
     for (const item of frame.items) {
       if ('member' in item) announce(target, item);
       else deliver(item);
@@ -193,10 +205,10 @@ export class Mail {
    */
   deliverAnnouncements(thread: number): void {
     const channel = this.channelOf(this.hostEnd, thread);
-    const frames = channel.frames.slice();
+    const { first } = channel;
     this.clear(channel);
-    for (const { items } of frames) {
-      for (const item of items) if ('member' in item) this.options.announce(thread, item);
+    for (let frame = first; frame !== null; frame = frame.next) {
+      for (const item of frame.items) if ('member' in item) this.options.announce(thread, item);
     }
   }
 
@@ -208,7 +220,8 @@ export class Mail {
   }
 
   private clear(channel: Channel): void {
-    channel.frames.length = 0;
+    channel.first = null;
+    channel.last = null;
     this.options.runQueue.remove(channel.task);
   }
 }
@@ -219,6 +232,7 @@ function createChannels(endCount: number, firstTask: number): Channel[] {
     task: firstTask + index,
     source: Math.floor(index / endCount),
     target: index % endCount,
-    frames: [],
+    first: null,
+    last: null,
   }));
 }

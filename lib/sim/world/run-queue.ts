@@ -27,14 +27,21 @@ export class RunQueue {
   /** Does nothing if the task is not in the queue. */
   remove(task: number): void {
     const index = this.ready.indexOf(task);
-    if (index >= 0) this.ready.splice(index, 1);
+    if (index >= 0) this.removeAt(index);
   }
 
   /** Takes out the task that runs next. The queue must not be empty. */
   take(): number {
     const index = this.ready.length === 1 ? 0 : this.scheduler.choose(this.ready);
     const task = this.ready[index]!;
-    this.ready.splice(index, 1);
+    this.removeAt(index);
     return task;
+  }
+
+  /** The queue is short, so a loop is faster than `splice`, which makes a list of what it removes. */
+  private removeAt(index: number): void {
+    const { ready } = this;
+    for (let next = index + 1; next < ready.length; next++) ready[next - 1] = ready[next]!;
+    ready.pop();
   }
 }

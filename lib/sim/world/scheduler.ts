@@ -71,8 +71,8 @@ class PriorityScheduler implements Scheduler {
   private highest(ready: readonly number[]): number {
     let best = 0;
     let bestPriority = Number.NEGATIVE_INFINITY;
-    for (const [index, task] of ready.entries()) {
-      const priority = this.priorityOf(task);
+    for (let index = 0; index < ready.length; index++) {
+      const priority = this.priorityOf(ready[index]!);
       if (priority <= bestPriority) continue;
       best = index;
       bestPriority = priority;
