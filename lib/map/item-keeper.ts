@@ -35,9 +35,10 @@ import { Leftovers } from './leftovers.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
-import { all, run, runAside, type Steps, wait } from './steps.ts';
+import { type SpentIntent, SpentIntents } from './spent-intents.ts';
+import { all, runAside, type Steps, wait } from './steps.ts';
 import { Tickets } from './tickets.ts';
-import { type Intent, type LocatedWrite, Transaction } from './transaction.ts';
+import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed } from './watch/change-feed.ts';
 
 export interface KeeperEnvironment {
@@ -105,6 +106,7 @@ export class ItemKeeper {
   private readonly requests: ItemRequests;
   private readonly tickets: Tickets;
   private readonly intents: IntentRecords;
+  private readonly spent: SpentIntents;
   /** Tells of each change that has taken effect. */
   readonly changes = new ChangeFeed();
   /** By the keys of their items. Clients in other threads see the keys. */
@@ -129,6 +131,7 @@ export class ItemKeeper {
     this.requests = new ItemRequests(client, time, after);
     const partition = partitionOf(ring, INTENT_PREFIX);
     this.intents = new IntentRecords(client, this.requests, partition);
+    this.spent = new SpentIntents(after, (intent, endMs) => this.removeIntent(intent, endMs));
     const settings = () => this.ownSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
     this.tickets = new Tickets({ requests, time, partition, copies: replication.n, settings });
@@ -430,6 +433,7 @@ export class ItemKeeper {
     const isFirst = !this.isClosed;
     this.isClosed = true;
     this.leftovers.end();
+    this.spent.removeAll();
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
 
@@ -556,6 +560,9 @@ export class ItemKeeper {
     settings: TimedSettings,
   ): Steps<FoundItem> {
     const { location, write } = written;
+    if (!this.spent.isEmpty && write.expiresMs !== NO_EXPIRY) {
+      yield* this.spent.removeOf(location.recordKey, settings.endMs);
+    }
     if (write.value === null) this.removals.add(location);
     try {
       const stored = yield* this.requests.store(location, write, context, settings);
@@ -588,11 +595,21 @@ export class ItemKeeper {
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
   ): Steps<void> {
-    const intent = { ...this.intents.take(), isStored: false, ticket, writes };
-    const transaction = new Transaction(this.requests, intent, () => {
+    const replaced = this.spent.take();
+    const { location: record, context } = replaced ?? this.intents.take();
+    for (const { location, write } of writes) {
+      // These removals run beside the write of the intent, which the items wait for.
+      if (write.expiresMs !== NO_EXPIRY) runAside(this.spent.removeOf(location.recordKey));
+    }
+    // The record may have got a greater ticket than that of the items while their entries were stored.
+    const own = this.tickets.take(ticket);
+    const intent = { location: record, context, isStored: false, ticket: own, writes };
+    const transaction = new Transaction(this.requests, intent, (context) => {
+      const keys = writes.map(({ location }) => location.recordKey);
+      this.spent.add({ location: record, context, keys });
       for (const written of writes) this.publish(written);
     });
-    const complete = (settings: TimedSettings) => this.carryOut(transaction, intent, settings);
+    const complete = (settings: TimedSettings) => this.carryOut(transaction, record, settings);
     // From here on, a caller that wants one of the items first completes all of them.
     for (const { location } of writes) {
       this.unfinished.set(location.recordKey, { location, complete });
@@ -605,6 +622,7 @@ export class ItemKeeper {
         throw asIndefinite(error, settings);
       }
       this.forget(writes);
+      if (replaced !== undefined) runAside(this.removeIntent(replaced));
       throw error;
     }
     this.forget(writes);
@@ -617,10 +635,9 @@ export class ItemKeeper {
 
   private *carryOut(
     transaction: Transaction,
-    { location, ticket }: Intent,
+    { recordKey }: ItemLocation,
     settings: TimedSettings,
   ): Steps<void> {
-    const { recordKey } = location;
     // One at a time: the slower one of two would write items that others have changed and deleted since.
     const keys = [recordKey];
     yield* this.waitFor(keys, settings);
@@ -629,22 +646,22 @@ export class ItemKeeper {
     } finally {
       this.queue.free(keys);
     }
-    // The next intent in the same record has a greater ticket.
-    const write = removalWith(this.tickets.take(ticket), this.environment.time.wallMs);
-    const endMs = this.environment.time.nowMs + FINISH_TIMEOUT_MS;
-    const onRemoved = (context: FoundItem['context'] | undefined) => {
-      if (context !== undefined) this.intents.giveBack({ location, context });
-    };
-    // An intent that stays would bring items back that are deleted and collected meanwhile.
-    const onFailed = () => {
+  }
+
+  private *removeIntent({ location, context }: SpentIntent, endMs?: number): Steps<void> {
+    const own = this.ownSettings(FINISH_TIMEOUT_MS);
+    const settings = endMs === undefined ? own : { ...own, endMs };
+    const write = removalWith(this.tickets.take(0), this.environment.time.wallMs);
+    try {
+      const stored = yield* this.requests.store(location, write, context, settings);
+      this.intents.giveBack({ location, context: stored.context });
+    } catch {
+      // An intent that stays would bring items back that are deleted and collected meanwhile.
       const complete = (settings: TimedSettings) =>
         this.requests.complete(location, write, settings);
       this.unfinished.set(location.recordKey, { location, complete });
       this.finishLater();
-    };
-    // Nobody waits for this.
-    const removal = transaction.remove(write, { ...settings, signal: null, endMs });
-    run(removal, onRemoved, onFailed);
+    }
   }
 
   // ------------------------------------------------------------------------------ left behind

@@ -112,10 +112,12 @@ export class Recovery {
       return;
     }
     if (intent === null) return;
-    const transaction = new Transaction(requests, intent);
-    if (intent.ticket > tickets.endedTicket) yield* transaction.complete(settings);
+    if (intent.ticket > tickets.endedTicket) {
+      yield* new Transaction(requests, intent).complete(settings);
+    }
     // Transactions of this process will use the record, and then nobody else may remove it.
-    yield* transaction.remove(this.removalAfter(intent.ticket), settings);
+    const { context } = yield* requests.ask(location, settings);
+    yield* requests.store(location, this.removalAfter(intent.ticket), context, settings);
   }
 
   private removalAfter(ticket: number): ItemWrite {

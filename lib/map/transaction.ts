@@ -1,14 +1,14 @@
 /**
  * A change of several items that takes effect as a whole. First all its writes are stored together,
  * as one record, the intent. From then on the transaction takes effect, whatever fails. Then each
- * item is written, and in the end the intent is removed.
+ * item is written, and in the end the intent is removed, or replaced by the next one.
  *
  * Intents that a process left behind are carried out when the next one begins. That may happen
  * again and again: each write has its ticket, and loses against newer ones.
  *
  * Invariants:
  * 1. No item is written before the intent is stored.
- * 2. An intent is removed only once all its items are written.
+ * 2. An intent is removed or replaced only once all its items are written.
  */
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
@@ -44,21 +44,19 @@ export class Transaction {
   readonly firstStored: [RecordKey, FoundItem][] = [];
   private readonly requests: ItemRequests;
   private readonly intent: Intent;
-  private readonly onDone: () => void;
+  private readonly onDone: (context: FoundItem['context']) => void;
   /** The state of the intent: not stored, perhaps stored, stored, or carried out. */
   private state: 'no' | 'maybe' | 'yes' | 'done';
   private hasTried = false;
-  private isRemoving = false;
-  /**
-   * The writes that the removal of the intent replaces; `undefined` if it has to read them first.
-   */
-  private stored: FoundItem['context'] | undefined;
+  /** What the next write of the intent's record replaces. */
+  private context: FoundItem['context'];
 
-  /** @param onDone Called once, when all items are written. */
-  constructor(requests: ItemRequests, intent: Intent, onDone = () => {}) {
+  /** @param onDone Called once, when all items are written, with the context of the intent's record. */
+  constructor(requests: ItemRequests, intent: Intent, onDone: Transaction['onDone'] = () => {}) {
     this.requests = requests;
     this.intent = intent;
     this.onDone = onDone;
+    this.context = intent.context;
     this.state = intent.isStored ? 'yes' : 'no';
   }
 
@@ -75,22 +73,7 @@ export class Transaction {
     this.hasTried = true;
     yield* all(this.intent.writes.map((located) => this.write(located, isFirst, settings)));
     this.state = 'done';
-    this.onDone();
-  }
-
-  /**
-   * Removes the intent, after {@link complete}. Only the first call does.
-   *
-   * @returns what the next intent of the same key replaces; `undefined` if another call sees to that
-   */
-  *remove(write: ItemWrite, settings: TimedSettings): Steps<FoundItem['context'] | undefined> {
-    if (this.isRemoving) return undefined;
-    this.isRemoving = true;
-    const { requests, stored } = this;
-    const { location } = this.intent;
-    const context =
-      stored === undefined ? (yield* requests.ask(location, settings)).context : stored;
-    return (yield* requests.store(location, write, context, settings)).context;
+    this.onDone(this.context);
   }
 
   private *write(located: LocatedWrite, isFirst: boolean, settings: TimedSettings): Steps<void> {
@@ -105,15 +88,24 @@ export class Transaction {
     const { location, ticket, writes, context } = this.intent;
     const write = { ticket, value: encodeWrites(writes), expiresMs: NO_EXPIRY };
     try {
-      if (this.state === 'no') {
-        const stored = yield* this.requests.store(location, write, context, settings);
-        this.stored = stored.context;
-      } else yield* this.requests.complete(location, write, settings);
+      const stored =
+        this.state === 'no'
+          ? yield* this.requests.store(location, write, context, settings)
+          : yield* this.storeAgain(write, settings);
+      this.context = stored.context;
     } catch (error) {
       if (isRingletError(error) && !error.definite) this.state = 'maybe';
       throw error;
     }
     this.state = 'yes';
+  }
+
+  /** Stores an intent that some nodes may have, unless the record has a newer write. */
+  private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
+    const { location } = this.intent;
+    const found = yield* this.requests.ask(location, settings);
+    const newest = found.ticket > write.ticket ? found : write;
+    return yield* this.requests.store(location, newest, found.context, settings);
   }
 }
 

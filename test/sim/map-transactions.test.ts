@@ -1,0 +1,90 @@
+/** What transactions write, and what the next process makes of the intents that they leave. */
+import test from 'ava';
+import { splitRecordKey, TICKETS_KEY } from '../../lib/base/address.ts';
+import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
+import { RingletError } from '../../lib/errors.ts';
+import { ClusterMap } from '../../lib/map/cluster-map.ts';
+import { openItems } from '../../lib/map/open-items.ts';
+import { transact } from '../../lib/map/transact.ts';
+import { SimulatedCluster } from '../../lib/simulator.ts';
+
+/** Time enough to collect what was deleted. */
+const COLLECTION_MS = 900_000;
+
+/** A process whose writes are counted, refused or lost. */
+function startProcess(cluster: SimulatedCluster) {
+  const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
+  const state = { isDead: false, refusalCount: 0, intentCount: 0 };
+  const startPut: ClusterEnvironment['client']['startPut'] = (...request) => {
+    const [, key, { value }, , , onFailed] = request;
+    const isIntent = splitRecordKey(key).kind === 'transaction' && key !== TICKETS_KEY;
+    if (state.isDead) return 0 as never;
+    if (isIntent && value!.length > 0 && state.refusalCount > 0) {
+      state.refusalCount--;
+      onFailed(new RingletError('RINGLET_OVERLOADED', 'refused', { definite: true }));
+      return 0 as never;
+    }
+    if (isIntent) state.intentCount++;
+    return own.client.startPut(...request);
+  };
+  const client = Object.assign(Object.create(own.client), { startPut });
+  const items = openItems({ ...own, client });
+  const map = new ClusterMap<number>('m', {}, { ...own, items });
+  const write = (one: string, other: string, value: number | undefined) => {
+    const both = [
+      [map, one],
+      [map, other],
+    ] as const;
+    return transact(items, both, () => [value, value]);
+  };
+  return { state, items, map, write };
+}
+
+test('a transaction that follows another writes its intent and its items, and no more', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const { state, write } = startProcess(cluster);
+  for (let round = 0; round < 10; round++) await cluster.settle(write('a', 'b', round));
+  t.is(state.intentCount, 10);
+  await cluster.run(1000);
+  t.is(state.intentCount, 11, 'the last intent is removed');
+});
+
+test('a process that closes removes its last intent', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const { state, items, write } = startProcess(cluster);
+  await cluster.settle(write('a', 'b', 1));
+  await cluster.settle(items.close()!);
+  t.is(state.intentCount, 2);
+});
+
+type Process = ReturnType<typeof startProcess>;
+
+/** Ways to end the items `a` and `c`, which two intents name. */
+const endings: Record<string, (process: Process) => Promise<unknown>> = {
+  'a delete': ({ map }) => Promise.all([map.delete('a'), map.delete('c')]),
+  'an expiry': ({ map }) => Promise.all(['a', 'c'].map((key) => map.set(key, 2, { ttlMs: 1000 }))),
+  'a transaction': async ({ write }) => {
+    await write('a', 'c', undefined);
+    // Otherwise its own intent would delete them again.
+    await write('e', 'f', 2);
+  },
+  'a delete after a refused transaction': async ({ state, map, write }) => {
+    state.refusalCount = 2;
+    await Promise.allSettled([write('e', 'f', 2), write('g', 'h', 2)]);
+    await Promise.all([map.delete('a'), map.delete('c')]);
+  },
+};
+
+for (const [name, end] of Object.entries(endings)) {
+  test(`no intent of a dead process brings back an item that has ended by ${name}`, async (t) => {
+    const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+    const first = startProcess(cluster);
+    await cluster.settle(Promise.all([first.write('a', 'b', 1), first.write('c', 'd', 1)]));
+    await cluster.settle(end(first));
+    await cluster.run(10);
+    first.state.isDead = true;
+    await cluster.run(COLLECTION_MS);
+    const { map } = startProcess(cluster);
+    t.deepEqual(await cluster.settle(map.getMany(['a', 'b', 'c'])), [undefined, 1, undefined]);
+  });
+}
