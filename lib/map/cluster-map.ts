@@ -83,6 +83,8 @@ export interface Part<T> {
   /** Resolves when the map has the indexes that it was opened with; `null` if it has them. */
   complete(settings: RequestSettings): Promise<void> | null;
   entryOf(item: Item): ItemEntry<T>;
+  /** The value alone, which spares making the text of its version. */
+  decode(item: Item): T | undefined;
   /** `undefined` deletes the item. */
   encode(value: T | undefined, expiry: ExpiryOptions): NewValue;
 }
@@ -121,6 +123,7 @@ export class ClusterMap<T> {
       settingsOf: (options) => map.reads.settingsOf(options),
       complete: (settings) => (map.wantsIndexes ? map.indexes.complete(settings) : null),
       entryOf: (item) => map.entryOf(key, item),
+      decode: ({ value }) => (value === null ? undefined : map.valueFormat.decode(value, key)),
       encode: (value, expiry) => (value === undefined ? map.removal : map.newValue(value, expiry)),
     });
   }

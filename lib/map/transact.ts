@@ -85,10 +85,11 @@ export async function transact<Items extends readonly ItemOf[]>(
   if (change !== undefined) checkFunction('change', change);
   let values: unknown[] = [];
   const decide = (found: readonly Item[]) => {
-    const entries = parts.map((part, index) => part.entryOf(found[index]!));
-    values = entries.map(({ value }) => value);
+    const entries = withEntries ? parts.map((part, index) => part.entryOf(found[index]!)) : null;
+    values =
+      entries?.map(({ value }) => value) ?? parts.map((part, index) => part.decode(found[index]!));
     if (change === undefined) return found.map(() => null);
-    const decided = newValues(change as Change, values, withEntries ? entries : null);
+    const decided = newValues(change as Change, values, entries);
     return parts.map((part, index) => {
       const { value, expiry } = splitExpiry(decided[index], noOptions);
       values[index] = value;
