@@ -113,51 +113,59 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<() => void> {
-    const next = yield* this.locate(map, location, write.value, indexer);
+    const entries = yield* this.read(map, write.value, indexer);
     // If the old value cannot be read, its entries stay until a question finds them, and has them removed.
-    const old = (yield* this.locateOld(map, location, before, indexer)) ?? new Map();
-    if (next === null) yield* this.noteUnknown(map.name, settings);
+    const oldEntries = yield* this.readOld(map, before, indexer);
+    if (entries === null) yield* this.noteUnknown(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
-    const added = [...(next ?? [])].filter(([key]) => isLonger || !old.has(key));
+    if (!isLonger && areSame(entries, oldEntries)) return removeNothing;
+    const next = this.placesOf(map, location, entries);
+    const old = this.placesOf(map, location, oldEntries);
+    const added = [...next].filter(([key]) => isLonger || !old.has(key));
     const entry = { ...write, value: NO_BYTES };
     try {
       yield* all(added.map(([, place]) => this.store(place, entry, settings)));
     } catch (error) {
       throw asDefinite(error);
     }
-    const left = [...old].filter(([key]) => next?.has(key) !== true);
+    const left = [...old].filter(([key]) => !next.has(key));
     return () => {
       for (const [, place] of left) runAside(this.remove(place, write.ticket, settings));
     };
   }
 
-  /** The places of an item's entries; `null` if nobody can read its value. */
-  private *locate(
+  /** The entries of a value; `null` if nobody can read it. */
+  private *read(
     { indexes }: IndexedMap,
-    { recordKey }: ItemLocation,
     value: Uint8Array | null,
     indexer: Indexer,
-  ): Steps<Map<RecordKey, ItemLocation> | null> {
-    if (value === null || indexes.length === 0) return new Map();
+  ): Steps<ItemEntries | null> {
+    if (value === null || indexes.length === 0) return indexes.map(() => []);
     const read = indexer(value, indexes);
-    const found =
-      read instanceof Promise
-        ? yield* wait<ItemEntries | null>((onDone, onFailed) => read.then(onDone, onFailed))
-        : read;
-    return found && entryPlaces(this.options.ring, recordKey, indexes, found);
+    if (!(read instanceof Promise)) return read;
+    return yield* wait<ItemEntries | null>((onDone, onFailed) => read.then(onDone, onFailed));
   }
 
-  private *locateOld(
+  /** As {@link read}, and `null` in place of an error. */
+  private *readOld(
     map: IndexedMap,
-    location: ItemLocation,
     before: FoundItem | null,
     indexer: Indexer,
-  ): Steps<Map<RecordKey, ItemLocation> | null> {
+  ): Steps<ItemEntries | null> {
     try {
-      return yield* this.locate(map, location, before?.value ?? null, indexer);
+      return yield* this.read(map, before?.value ?? null, indexer);
     } catch {
       return null;
     }
+  }
+
+  private placesOf(
+    { indexes }: IndexedMap,
+    { recordKey }: ItemLocation,
+    entries: ItemEntries | null,
+  ): Map<RecordKey, ItemLocation> {
+    if (entries === null) return new Map();
+    return entryPlaces(this.options.ring, recordKey, indexes, entries);
   }
 
   /** @param ticket Of the write that has made the entry wrong. */
@@ -189,11 +197,12 @@ export class ItemIndexes {
   ): Steps<void> {
     const map = this.of(location.recordKey);
     if (map === null || found.expiresMs <= this.options.time.wallMs) return;
-    const whole = yield* this.locateOld(map, location, found, indexer);
-    const places = [...(whole?.values() ?? [])];
+    const whole = yield* this.readOld(map, found, indexer);
+    const places = [...this.placesOf(map, location, whole).values()];
     for (const index of whole === null ? map.indexes : []) {
-      const own = yield* this.locateOld({ ...map, indexes: [index] }, location, found, indexer);
-      places.push(...(own?.values() ?? []));
+      const alone = { ...map, indexes: [index] };
+      const own = yield* this.readOld(alone, found, indexer);
+      places.push(...this.placesOf(alone, location, own).values());
     }
     const entry = { ticket: found.ticket, value: NO_BYTES, expiresMs: found.expiresMs };
     const { requests } = this.options;
@@ -212,8 +221,8 @@ export class ItemIndexes {
     if (map === null) return;
     const { time, takeTicket } = this.options;
     const isThere = found.expiresMs > time.wallMs;
-    const places = isThere ? yield* this.locateOld(map, location, found, indexer) : null;
-    if (places?.has(entry.recordKey) === true) return;
+    const entries = isThere ? yield* this.readOld(map, found, indexer) : null;
+    if (this.placesOf(map, location, entries).has(entry.recordKey)) return;
     yield* this.remove(entry, takeTicket(found.ticket, settings), settings);
   }
 
@@ -355,4 +364,15 @@ export class ItemIndexes {
   private placeOf(map: string): ItemLocation {
     return { partition: this.options.partition, recordKey: `${INDEXED_PREFIX}${map}` as RecordKey };
   }
+}
+
+function removeNothing(): void {}
+
+/** True if both are known, and list the same entries in the same order. */
+function areSame(one: ItemEntries | null, other: ItemEntries | null): boolean {
+  if (one === null || other === null) return false;
+  return one.every((values, index) => {
+    const others = other[index]!;
+    return values.length === others.length && values.every((value, at) => value === others[at]);
+  });
 }

@@ -71,10 +71,13 @@ export function entriesOf<T>(
   for (const path of fields) {
     const field = fieldAt(value, path);
     if (field === undefined) return [];
-    const values = Array.isArray(field) ? field : [field];
-    const parts = new Set(
-      values.map((part) => encoded(part, `index ${show(name)}: ${path}`, bytesMax)),
-    );
+    const what = () => `index ${show(name)}: ${path}`;
+    if (!Array.isArray(field)) {
+      const part = encoded(field, what, bytesMax);
+      found = found.map((start) => start + part);
+      continue;
+    }
+    const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
     found = found.flatMap((start) => Array.from(parts, (part) => start + part));
     if (found.length > ENTRY_COUNT_MAX) {
       const problem = `index ${show(name)}: the item would have ${found.length} entries, max ${ENTRY_COUNT_MAX}`;
@@ -94,23 +97,23 @@ function ownFieldAt(value: unknown, path: string): unknown {
   return field;
 }
 
-/** @param what Names the value in errors. */
-function encoded(value: unknown, what: string, bytesMax: number): string {
+/** @param what Names the value, if there is an error. */
+function encoded(value: unknown, what: () => string, bytesMax: number): string {
   return encodedStart(value, what, bytesMax) + GROUP_SEPARATOR;
 }
 
 /** The beginning of all values that begin with this one, if it is text or bytes. */
-function encodedStart(value: unknown, what: string, bytesMax: number): string {
+function encodedStart(value: unknown, what: () => string, bytesMax: number): string {
   let ordered: string | null;
   try {
     ordered = orderedValue(value, bytesMax);
   } catch (error) {
     // The text is too long, or none.
     if (!isRingletError(error)) throw error;
-    throw new RingletError(error.code, `value: ${what}: ${problemOf(error)}`);
+    throw new RingletError(error.code, `value: ${what()}: ${problemOf(error)}`);
   }
   if (ordered === null) {
-    const problem = `${what} is ${typeName(value)}, expected text, a number, a date or another value with an order`;
+    const problem = `${what()} is ${typeName(value)}, expected text, a number, a date or another value with an order`;
     throw new RingletError('RINGLET_VALUE_TYPE', `value: ${problem}`);
   }
   return ordered.replaceAll('\0', '\0\xff');
@@ -189,9 +192,9 @@ export function entryRange(
     throw invalidOption('equals', equals, expected);
   }
   const prefix = indexPrefix(map, index.id);
-  const equal = values.map((value) => encoded(value, 'equals', bytesMax)).join('');
+  const equal = values.map((value) => encoded(value, () => 'equals', bytesMax)).join('');
   const start = prefix + equal;
-  const at = (bound: string, value: unknown) => start + encoded(value, bound, bytesMax);
+  const at = (bound: string, value: unknown) => start + encoded(value, () => bound, bytesMax);
   const starts = [start];
   if (gte !== undefined) starts.push(at('gte', gte));
   if (gt !== undefined) starts.push(keyAfterPrefix(at('gt', gt)));
@@ -202,7 +205,7 @@ export function entryRange(
     if (typeof wanted !== 'string' && !isBytes(wanted)) {
       throw invalidOption('prefix', wanted, 'text or bytes');
     }
-    const first = start + encodedStart(wanted, 'prefix', bytesMax);
+    const first = start + encodedStart(wanted, () => 'prefix', bytesMax);
     starts.push(first);
     ends.push(keyAfterPrefix(first));
   }
