@@ -255,7 +255,7 @@ export const defaultLimits: Limits = Object.freeze({
 export interface Background {
   /** Time between two probes of a node that does not answer. @default 250 */
   readonly probeMs: number;
-  /** Time without a message from a node after which the others probe it. @default 1000 */
+  /** Silence after which a node is probed; longer beyond nine nodes. @default 1000 */
   readonly idleProbeMs: number;
   /**
    * Time without an answer after which a node counts as down; more for one that is often slow.

@@ -15,7 +15,8 @@
  *    request. This is `downMs`, or up to 4 seconds if the peer usually takes long, plus or minus
  *    one sweep. A peer that gets no requests is probed. If sweeps pause because all is calm, the
  *    pause comes on top.
- * 3. A peer that is back is up within `probeMs`, one sweep and one round trip.
+ * 3. A peer that is back is up within `probeMs`, one sweep and one round trip; later if so many are
+ *    down that they take turns: see {@link URGENT_PROBE_COUNT_MAX}.
  * 4. Time in which this node itself did not run counts against no peer.
  * 5. Every change of a peer's health is returned exactly once, by the call that made it.
  */
@@ -34,7 +35,10 @@ interface FailureDetectorOptions {
   readonly members: readonly ActorAddress[];
   /** Milliseconds between probes of a peer that is down or slow. */
   readonly probeMs: number;
-  /** Milliseconds for which an `up` peer may be silent before it is probed. */
+  /**
+   * Milliseconds for which an `up` peer may be silent before it is probed; more if there are many:
+   * see {@link IDLE_PEER_COUNT}.
+   */
   readonly probeIdleMs: number;
   /**
    * A peer is silent for at least this many milliseconds after a request before it is down. The
@@ -125,10 +129,15 @@ const VOTE_SUM_MAX = 15;
 
 /**
  * How many peers one sweep probes at most: those that are suspected, slow or down, and those that
- * are merely silent.
+ * are merely silent. Many are suspected at once if their thread is busy, and probes add to its work.
  */
-export const URGENT_PROBE_COUNT_MAX = 64;
+export const URGENT_PROBE_COUNT_MAX = 8;
 export const IDLE_PROBE_COUNT_MAX = 4;
+/**
+ * With more peers than this, each may be silent for longer in proportion. So the probes of a cluster
+ * grow with the number of its nodes, and not with the square of it.
+ */
+export const IDLE_PEER_COUNT = 8;
 /**
  * Sweeps are at most this far apart while the node runs. For the rest of a longer gap the node did
  * not run.
@@ -333,13 +342,14 @@ export class FailureDetector {
     const changes: HealthChange[] = [];
     const urgent: ActorAddress[] = [];
     const idle: ActorAddress[] = [];
+    const idleMs = this.options.probeIdleMs * Math.max(1, this.peers.length / IDLE_PEER_COUNT);
     let isCalm = true;
     for (const peer of this.peers) {
       const change = this.judge(peer, nowMs);
       if (change !== null) changes.push(change);
       isCalm &&= this.isSettled(peer);
       if (this.needsProbe(peer, nowMs)) urgent.push(peer);
-      else if (this.isIdle(peer, nowMs)) idle.push(peer);
+      else if (this.isIdle(peer, nowMs, idleMs)) idle.push(peer);
     }
     if (nowMs >= this.nextMedianMs) {
       this.nextMedianMs = nowMs + MEDIAN_PERIOD_MS;
@@ -407,9 +417,9 @@ export class FailureDetector {
     return this.health[peer] === UP && this.unansweredSinceMs[peer] === NOT_SET;
   }
 
-  private isIdle(peer: ActorAddress, nowMs: number): boolean {
+  private isIdle(peer: ActorAddress, nowMs: number, idleMs: number): boolean {
     if (this.health[peer] === DOWN || this.unansweredSinceMs[peer] !== NOT_SET) return false;
-    return nowMs - this.heardMs[peer]! >= this.options.probeIdleMs;
+    return nowMs - this.heardMs[peer]! >= idleMs;
   }
 
   // ------------------------------------------------------------------------------------------- the estimates

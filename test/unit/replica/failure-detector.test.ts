@@ -8,6 +8,7 @@ import {
   DOWN_SUSPICION,
   FailureDetector,
   type HealthChange,
+  IDLE_PEER_COUNT,
   IDLE_PROBE_COUNT_MAX,
   type PeerHealth,
   type PeerStats,
@@ -426,6 +427,16 @@ test('peers that send messages are not probed', (t) => {
   world.run(5000, () => world.ask(a, b));
   t.true(world.probes.every(({ peer }) => peer === c));
   t.is(world.probes.length, 4);
+});
+
+test('a node with many silent peers sends no more probes than one with few, and finds a dead one', (t) => {
+  const world = new Neighbourhood(101);
+  const roundMs = (100 / IDLE_PEER_COUNT) * PROBE_IDLE_MS;
+  world.run(2 * roundMs);
+  t.is(world.probes.length, 2 * 100);
+  world.behaviours[a]!.isAlive = false;
+  world.run(roundMs + DOWN_MS);
+  t.is(world.downCount(a), 1);
 });
 
 test('a suspect is probed with every sweep, a peer that is down at its interval', (t) => {
