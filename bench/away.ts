@@ -25,7 +25,7 @@ import { PreferenceLists } from '../lib/ring/preference-list.ts';
 import { partitionOfHash } from '../lib/ring/ring.ts';
 import { markPathIn, storePathIn } from '../workers/folder/directory-names.ts';
 import { type OpenedHost, openHost } from '../workers/host/open-host.ts';
-import { logSuffixes } from '../workers/journal/file-names.ts';
+import { contentSuffixes } from '../workers/journal/file-names.ts';
 import type { NodeStats } from '../workers/link/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { createDataset, type Dataset, indexAt, valueAt } from './harness/dataset.ts';
@@ -172,7 +172,7 @@ class AwayBench {
   private removeFiles(): void {
     const { dataDir } = this.opened;
     const file = storePathIn(dataDir, NODE);
-    for (const suffix of ['', '-wal', ...logSuffixes]) fs.rmSync(file + suffix, { force: true });
+    for (const suffix of contentSuffixes) fs.rmSync(file + suffix, { force: true });
     fs.rmSync(markPathIn(dataDir, NODE), { force: true });
   }
 

@@ -23,5 +23,6 @@ export {
   surveyDirectory,
 } from './inspect/inspect.ts';
 export { findLosses, type Losses } from './inspect/losses.ts';
+export { blocksSuffix } from './journal/file-names.ts';
 export { LatencyRecorder } from './link/request-latencies.ts';
 export type { StoreSettings } from './link/thread-messages.ts';

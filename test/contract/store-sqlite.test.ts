@@ -70,14 +70,16 @@ function rotRuns(file: string): void {
   const tables = new RunTables(database);
   for (const run of tables.runs) {
     for (let block = 0; block < run.blockCount; block++) {
-      const bytes = run.readBytes(run.firstBlock + block) as Buffer;
-      const rows = PackedRows.read(bytes, seedOfBlock(run.number, block))!;
+      const pages = [...run.list!.pagesOf(block)];
+      const bytes = tables.blocks.readAll(pages);
+      const rows = PackedRows.read(bytes, seedOfBlock(run.list!.salt, block))!;
       for (let index = 0; index < rows.count; index++) {
         const sealed = rows.sealedAt(index);
         sealed[sealed.length - 1]! ^= 1;
       }
-      tables.writeBlock(run.firstBlock + block, bytes);
+      tables.blocks.write(pages, bytes);
     }
   }
+  tables.close();
   database.close();
 }

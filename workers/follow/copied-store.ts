@@ -1,6 +1,6 @@
 /**
- * The files of one node in a copy that follows: a store file, one log with the commits since, and a
- * high-water mark. They are sealed as those of a backup are (`workers/store/store-backup.ts`).
+ * The files of one node in a copy that follows: a store file with its blocks, one log with the commits
+ * since, and a high-water mark. They are sealed as those of a backup are (`workers/store/store-backup.ts`).
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -8,7 +8,7 @@ import { defaultLimits } from '../../lib/config.ts';
 import { quote, RingletError } from '../../lib/errors.ts';
 import { storeFiles, storeFilesIn } from '../folder/directory-names.ts';
 import { seedOf } from '../journal/commit-log.ts';
-import { logSuffixes } from '../journal/file-names.ts';
+import { blocksSuffix, logSuffixes, tableSuffixes } from '../journal/file-names.ts';
 import { drawSalt } from '../journal/log-file.ts';
 import { commitNumberAt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../journal/log-row.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
@@ -27,6 +27,7 @@ const WAITING_BYTES_MAX = 1024 * 1024;
 
 export class CopiedStore {
   readonly files: StoreFiles;
+  readonly blocksPath: string;
   readonly logPath: string;
   /** The seed of the store's checksums. */
   readonly seed: number;
@@ -39,8 +40,13 @@ export class CopiedStore {
     this.clusterId = clusterId;
     this.id = id;
     this.files = storeFilesIn(folder, id);
+    this.blocksPath = this.files.storePath + blocksSuffix;
     this.logPath = this.files.storePath + logSuffixes[0];
     this.seed = seedOf(clusterId, id);
+  }
+
+  get blockBytes(): number {
+    return sizeOf(this.blocksPath);
   }
 
   remove(): void {
@@ -58,7 +64,7 @@ export class CopiedStore {
   async copyFrom(source: StoreFiles): Promise<CopiedNode | null> {
     this.remove();
     const { files } = this;
-    const copied = await copyStore(source, files, undefined, ['', '-wal']);
+    const copied = await copyStore(source, files, undefined, tableSuffixes);
     if (!copied.isWhole || copied.fileBytes === null || copied.mark === null) return null;
     removeCutLog(files.storePath, copied.copiedLog);
     fs.rmSync(files.markPath);
@@ -70,6 +76,7 @@ export class CopiedStore {
     return {
       id,
       incarnation,
+      blockBytes: this.blockBytes,
       logBytes: 0,
       salt: drawSalt(),
       position,
@@ -108,8 +115,7 @@ export class CopiedStore {
 
   /** Cuts off the rows that a pass has added which did not end. */
   cutLog({ logBytes }: CopiedNode): void {
-    const size = fs.statSync(this.logPath, { throwIfNoEntry: false })?.size ?? 0;
-    if (size <= logBytes) return;
+    if (sizeOf(this.logPath) <= logBytes) return;
     const descriptor = openPrivateFile(this.logPath);
     try {
       fs.ftruncateSync(descriptor, logBytes);
@@ -138,13 +144,18 @@ export class CopiedStore {
   }
 
   /** `opened`: a cluster has had the store. `damaged`: a file is missing or cut off. */
-  judge({ incarnation, logBytes }: CopiedNode): 'sound' | 'opened' | 'damaged' {
+  judge({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
-    const size = fs.statSync(this.logPath, { throwIfNoEntry: false })?.size ?? 0;
-    const isWhole = mark !== null && size >= logBytes && fs.existsSync(this.files.storePath);
+    const isUncut = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;
+    const isWhole = mark !== null && isUncut && fs.existsSync(this.files.storePath);
     return isWhole ? 'sound' : 'damaged';
   }
+}
+
+/** 0 if the file is missing. */
+function sizeOf(file: string): number {
+  return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 }
 
 /** Adds rows to the log of a copied store. They get its salt, since they come from several files. */

@@ -18,6 +18,8 @@ export interface CopiedNode {
   readonly id: string;
   /** The incarnation of the copied store. A cluster that opens the copy gives it another one. */
   readonly incarnation: number;
+  /** The size of the copy's file of blocks. @default 0 */
+  readonly blockBytes?: number;
   /** The size and the salt of the copy's log. */
   readonly logBytes: number;
   readonly salt: number;

@@ -140,7 +140,8 @@ export class FollowingCopy {
       store.writeMark(node, false);
       const commitNumber = await store.fold(node.incarnation);
       // Otherwise the end of the log was damaged, and the node is copied anew.
-      if (commitNumber === node.position.commitNumber) this.add({ ...node, logBytes: 0 });
+      if (commitNumber !== node.position.commitNumber) continue;
+      this.add({ ...node, blockBytes: store.blockBytes, logBytes: 0 });
     }
   }
 

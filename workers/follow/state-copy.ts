@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { asCopy, findCluster, writeCluster } from '../folder/cluster-file.ts';
 import { createMarksFolder, MARKS_FOLDER } from '../folder/directory-names.ts';
+import { copyChangingFile } from '../system/copy-file.ts';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { CopiedStore } from './copied-store.ts';
 import type { FollowingCopy } from './following-copy.ts';
@@ -30,6 +31,7 @@ export async function copyState(
       const [from, to] = [copy.storeOf(node.id), new CopiedStore(folder, clusterId, node.id)];
       signal.throwIfAborted();
       await copyFile(from.files.storePath, to.files.storePath);
+      if (from.blockBytes > 0) await copyFile(from.blocksPath, to.blocksPath);
       if (node.logBytes > 0) await copyFile(from.logPath, to.logPath, node.logBytes);
       to.writeMark(node, absentIds.includes(node.id));
       syncFile(to.files.markPath);
@@ -45,7 +47,7 @@ export async function copyState(
 
 /** Copies and syncs in the background. Where the file system can, the copy shares its blocks. */
 async function copyFile(source: string, target: string, size?: number): Promise<void> {
-  await fs.promises.copyFile(source, target, fs.constants.COPYFILE_FICLONE);
+  await copyChangingFile(source, target);
   await using file = await fs.promises.open(target, 'r+');
   if (size !== undefined) await file.truncate(size);
   await file.sync();

@@ -97,11 +97,20 @@ export async function readContent(
   const tables = new OrderedTables(database);
   const versions = new VersionTally();
   const read = (space: SpaceName) => readSpace(space, tables, buffer, versions, signal);
-  const [records, hints, notes] = [await read('records'), await read('hints'), await read('notes')];
+  let spaces: StoreContent['spaces'];
+  try {
+    spaces = {
+      records: await read('records'),
+      hints: await read('hints'),
+      notes: await read('notes'),
+    };
+  } finally {
+    tables.runs.close();
+  }
   const { partitions, tombstoneCount, expiredCount, siblingCountMax, transactionCount } = versions;
   return {
     journal: { ...journal, lastSeq },
-    spaces: { records, hints, notes },
+    spaces,
     partitionCount: partitions.size,
     tombstoneCount,
     expiredCount,

@@ -64,7 +64,7 @@ export class CommitLog implements LogSyncListener {
   private readonly files: readonly [LogFile, LogFile];
   private current: LogFile;
   private readonly background: LogSync;
-  /** All files of the store, as they were when it began to write. */
+  /** All files of the store, as they were when they were last noted. */
   private openFiles: OpenFiles | null = null;
   private lookMs = 0;
 
@@ -154,8 +154,13 @@ export class CommitLog implements LogSyncListener {
     this.syncedNumber = this.commitNumber;
     if (this.current.end === 0) this.beginFile(this.current);
     this.current.reserve(ROOM_BYTES);
-    const names = contentSuffixes.map((suffix) => this.storePath + suffix);
-    this.openFiles ??= new OpenFiles(names);
+    this.noteFiles();
+  }
+
+  /** Has {@link checkFiles} look at all files that the store has now. @throws as that */
+  noteFiles(): void {
+    this.checkFiles();
+    this.openFiles = new OpenFiles(contentSuffixes.map((suffix) => this.storePath + suffix));
   }
 
   /** Where the next row begins in its file. */

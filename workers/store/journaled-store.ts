@@ -359,7 +359,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
 
   backUp(target: StoreFiles, slicePages: number): StoreBackup {
     assert(this.options.writesDirectly !== true, 'what is committed goes through the journal');
-    const source = { database: this.database.connection, log: this.log };
+    const source = { database: this.database.connection, log: this.log, runs: this.tables.runs };
     return new StoreBackup(source, target, slicePages);
   }
 
@@ -370,6 +370,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
     const pageCount = this.options.diskPagesMax?.();
     if (pageCount !== undefined) {
       this.database.pageCountMax = pageCount;
+      this.tables.runs.blocks.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
     this.isReadOnly = !untilRefused(() => {
@@ -389,6 +390,8 @@ export class JournaledStore extends PlacedStore implements NodeStore {
     assert(this.state === 'open', 'a failed store is discarded, not closed');
     try {
       this.commit();
+      // A program may delete its folder before it closes the cluster. Nothing is left to be written then.
+      if (!fs.existsSync(dirname(this.options.path))) return;
       if (!this.isReadOnly) this.writeOutAll();
       // Sessions may be so short that they do no other work.
       if (!this.isReadOnly) this.writeOut(() => this.writer.endMerges());
@@ -401,8 +404,6 @@ export class JournaledStore extends PlacedStore implements NodeStore {
   /** The other end of {@link startWriting}. */
   private endWriting(): void {
     this.attempt('close', () => {
-      // A program may delete its folder before it closes the cluster. Nothing is left to be written then.
-      if (!fs.existsSync(dirname(this.options.path))) return;
       this.log.checkFiles();
       untilRefused(() => {
         this.session.end(this.log.commitNumber);

@@ -37,7 +37,7 @@ export interface NodeStoreOptions {
    */
   readonly isSuspect?: boolean;
   /**
-   * Pages that the file may have, asked on open and before each probe of a full disk. Plays a full disk, and one with
+   * Pages that each file may have, asked on open and before each probe of a full disk. Plays a full disk, and one with
    * space again, in tests. @default as many as the disk takes
    */
   readonly diskPagesMax?: () => number;

@@ -1,6 +1,6 @@
 /**
- * Opens the store of a node: a SQLite file with ordered tables, and two log files with what is not
- * in the tables yet. A file that is missing or damaged is replaced by an empty one, if other nodes
+ * Opens the store of a node: a SQLite file with ordered tables, a file with the blocks of its runs, and
+ * two log files with what is in neither yet. A file that is missing or damaged is replaced by an empty one, if other nodes
  * have what is lost.
  */
 import fs from 'node:fs';
@@ -21,6 +21,7 @@ import { HighWaterMarkFile } from './high-water-mark.ts';
 import { JournaledStore } from './journaled-store.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { OrderedTables } from './ordered-tables.ts';
+import type { RunTables } from './run-tables.ts';
 import { StoreDatabase } from './store-database.ts';
 import { DamagedFileError, isDamage, openingError } from './store-errors.ts';
 import {
@@ -72,7 +73,7 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     try {
       return openJournaled(options, found, mark);
     } catch (error) {
-      // Some damage shows only where the rows of the journal are read, or written out.
+      // Some damage shows only where the runs and the rows of the journal are read, or written out.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isDamage(cause)) throw error;
       return openJournaled(options, replaceDamaged(options, mark.stored, messageOf(error)), mark);
@@ -98,10 +99,12 @@ function openJournaled(
   const { database: connection, meta } = file;
   const log = new CommitLog(options.path, options.clusterId, options.nodeId, options.syncs);
   const tellProgress = tellerOf(options.onProgress);
+  let runs: RunTables | undefined;
   try {
     const database = new StoreDatabase(connection, mark);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new OrderedTables(connection);
+    runs = tables.runs;
     const buffer = new JournalBuffer();
     const rows = readJournal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
@@ -128,6 +131,7 @@ function openJournaled(
     return new JournaledStore(parts, options);
   } catch (error) {
     log.close();
+    runs?.close();
     connection.close();
     throw error;
   }

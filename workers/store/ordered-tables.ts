@@ -95,18 +95,17 @@ export class OrderedTables implements Layer {
   /** Ordered tables without rows. Those of large stores stay empty, and need not be searched. */
   private readonly emptyTables = new Set<SpaceName>();
 
-  /** If it is open for reading only, {@link write} throws. */
+  /** Close {@link runs} afterwards. If the file is open for reading only, {@link write} throws. */
   constructor(database: Database.Database) {
     this.large = new LargeRecords(database);
-    this.runs = new RunTables(database);
     this.order = new RowOrder(database);
     this.statements = bySpace((space) => prepareStatements(database, space));
+    this.runs = new RunTables(database);
   }
 
   /** Call this after the file was migrated. */
   begin(): void {
     this.large.begin();
-    this.runs.begin();
     for (const space of spaceNames) {
       if (this.rest.nextPartition(space, null) === null) this.emptyTables.add(space);
     }

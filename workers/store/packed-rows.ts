@@ -37,7 +37,7 @@ export class RowPacker {
   private readonly ends: number[] = [];
   private end = HEAD_BYTES;
 
-  /** @param size Bytes of the whole. It becomes longer only if the first row does not fit. */
+  /** @param size Bytes of the whole. It becomes a multiple of that if the first row does not fit. */
   constructor(size: number) {
     this.bytes = Buffer.alloc(size);
   }
@@ -53,7 +53,7 @@ export class RowPacker {
     const needed = end + END_BYTES * (this.count + 1);
     if (needed > this.bytes.length) {
       if (this.count > 0) return false;
-      this.bytes = Buffer.alloc(needed);
+      this.bytes = Buffer.alloc(Math.ceil(needed / this.bytes.length) * this.bytes.length);
     }
     this.bytes.writeUIntLE(place, start, NUMBER_BYTES);
     this.bytes.writeUIntLE(key.length, start + NUMBER_BYTES, NUMBER_BYTES);

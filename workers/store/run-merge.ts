@@ -4,7 +4,7 @@ import type { OrderedTables } from './ordered-tables.ts';
 import type { SealedRow } from './packed-rows.ts';
 import { type Run, RunCursor } from './run.ts';
 import { SMALL_RUN_COUNT } from './run-tables.ts';
-import { BLOCK_BYTES, RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
+import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 
 /** Merges of so few rows need not wait for writes: see {@link RunMerge.pay}. */
@@ -48,10 +48,7 @@ export class RunMerge {
     const newer = tables.runs.runs.filter(({ number }) => number > last.number);
     const newerCount = newer.reduce((sum, { count }) => sum + count, 0);
     this.isLate = isFirst && newerCount * ROWS_PER_WRITE >= this.restCount;
-    const blockCount = runs.reduce((sum, run) => sum + run.blockCount, 0);
-    const size = { count: this.restCount, bytes: blockCount * BLOCK_BYTES };
-    const older = tables.runs.runs.filter(({ number }) => number < runs.at(-1)!.number);
-    this.writer = new RunWriter(tables.runs, runs[0]!.number, size, older);
+    this.writer = new RunWriter(tables.runs, runs[0]!.number, this.restCount, runs);
     this.cursors = runs.map((run) => RunCursor.atStart(run));
   }
 
@@ -79,11 +76,10 @@ export class RunMerge {
     const packed = writer.pack(kept, ({ sealed }) => sealed, isLast);
     const isDone = write(() => {
       if (kept.length < rows.length) for (const row of rows) if (isRemoved(row)) tables.forget(row);
-      writer.write(packed);
-      if (isLast) tables.runs.replace(this.runs, writer.finish(packed));
+      writer.write(packed, isLast);
     });
     if (!isDone) return false;
-    writer.advance(packed);
+    writer.advance(packed, isLast);
     this.waiting = kept.slice(packed.rowCount);
     return isLast;
   }
@@ -109,9 +105,8 @@ export class RunMerge {
     return rows;
   }
 
-  /** Call this when the run is there or is given up. */
-  end(): void {
-    this.writer.end();
+  giveUp(): void {
+    this.writer.giveUp();
   }
 }
 

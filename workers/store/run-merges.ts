@@ -59,7 +59,6 @@ export class RunMerges {
 
   /** Call this when the merged run is there, or when the merge is given up. */
   end(merge: RunMerge): void {
-    merge.end();
     this.merges = this.merges.filter((other) => other !== merge);
   }
 }

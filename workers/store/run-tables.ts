@@ -1,5 +1,5 @@
 /**
- * The runs in a store's file. A full buffer is not written into the ordered tables, because random
+ * The runs of a store. A full buffer is not written into the ordered tables, because random
  * keys touch every page of them: with ten times as many keys a put would write ten times as much.
  * It becomes a run, which takes as many pages as the buffer has. Successive runs of about the same
  * size are merged into one, so a record is written once more each time that a store has eight times
@@ -10,8 +10,7 @@
  *
  * Invariants:
  * 1. A run is newer than those with lower numbers, and all runs are newer than the ordered tables.
- * 2. No two runs have a block in common, be they finished or not. Others are removed as new ones are
- *    written.
+ * 2. The blocks of a run, and the name of their file, are durable before a transaction names them.
  *
  * What was tried instead:
  * - Merging runs into the ordered tables. Each merge writes all their pages, so a put wrote twice as
@@ -25,8 +24,12 @@ import type { CORRUPT } from '../../lib/store/contract.ts';
 import type { Place } from '../../lib/store/place.ts';
 import type { JournalBuffer } from '../journal/journal-buffer.ts';
 import { hashOf } from '../journal/journal-buffer.ts';
-import { BlockPages } from './block-pages.ts';
+import { BlockFile } from './block-file.ts';
+import { BlockList } from './block-list.ts';
+import { BlockSpace } from './block-space.ts';
+import { OldBlocks } from './old-blocks.ts';
 import { Run, type RunRow } from './run.ts';
+import { DamagedBlockError } from './store-errors.ts';
 
 /** `rows`, `starts` and `filter` are what `RowPacker` and `KeyFilter` give. */
 export const createRunTablesSql = [
@@ -34,6 +37,10 @@ export const createRunTablesSql = [
   'CREATE TABLE IF NOT EXISTS run (number INTEGER PRIMARY KEY, first_block INTEGER NOT NULL, ' +
     'count INTEGER NOT NULL, starts BLOB NOT NULL, filter BLOB NOT NULL) STRICT',
 ].join(';');
+
+/** `list` is what `BlockList` gives for the run with this number. */
+export const createListTableSql =
+  'CREATE TABLE IF NOT EXISTS block_list (number INTEGER PRIMARY KEY, list BLOB NOT NULL) STRICT';
 
 /**
  * Runs that are merged at once. With more of them a record is written less often, and reads look
@@ -50,48 +57,68 @@ export const SMALL_RUN_COUNT = 1024;
  */
 const SMALL_PAGES = 1024;
 
-/** A block has more than this, because no row takes more than 2,100 bytes. */
-const BLOCK_CONTENT_MIN = 6000;
-
-/** More than what a row takes besides key and record. */
-const ROW_EXTRA_BYTES = 16;
-
-/** Successive blocks, by their numbers. */
-interface Room {
-  readonly first: number;
-  readonly end: number;
-}
-
-/** Behind all blocks. */
-const LAST_ROOM: Room = { first: Number.MAX_SAFE_INTEGER, end: Number.MAX_SAFE_INTEGER };
-
 export class RunTables {
   /** The newest first. */
   runs: readonly Run[] = [];
+  readonly blocks: BlockFile;
+  readonly space: BlockSpace;
+  /** `null` if the file had a format without runs when it was opened. */
+  readonly oldBlocks: OldBlocks | null;
   private readonly database: Database.Database;
-  /** `null` while the file has a format without these tables. */
-  private statements: ReturnType<typeof prepareStatements> | null = null;
-  /** `null` before the first {@link readFromFile}. */
-  private blockPages: BlockPages | null = null;
-  /** Blocks of runs that are being written. */
-  private readonly takenRooms = new Set<Room>();
-  /** What {@link noteWorn} was told since the last {@link refresh}, by {@link nameOf}. */
-  private readonly wornCounts = new Map<string, number>();
-  /** There may be blocks of runs that are gone. */
-  private hasOldBlocks = true;
+  /** `null` before the first change. Only then the file is sure to have the present format. */
+  private prepared: ReturnType<typeof prepareStatements> | null = null;
 
+  /** Call {@link close} afterwards. @throws {DisorderError | DamagedBlockError} if a run is damaged */
   constructor(database: Database.Database) {
     this.database = database;
-    this.begin();
+    this.blocks = new BlockFile(database.name);
+    this.oldBlocks = this.hasTable('run') ? new OldBlocks(database) : null;
+    try {
+      if (this.oldBlocks !== null) this.runs = this.readRuns();
+      const used = this.runs.flatMap(({ list }) => (list === null ? [] : [list.pages]));
+      this.space = new BlockSpace(this.blocks, used);
+      for (const run of this.runs) this.checkBlocks(run);
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
-  /** Call this again after the file was migrated. @throws {DisorderError} if a run is damaged */
-  begin(): void {
-    if (this.statements !== null) return;
-    const find = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = 'run'";
-    if (this.database.prepare(find).get() === undefined) return;
-    this.statements = prepareStatements(this.database);
-    this.refresh();
+  private hasTable(name: string): boolean {
+    const find = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?";
+    return this.database.prepare(find).get(name) !== undefined;
+  }
+
+  private readRuns(): Run[] {
+    const all = (sql: string) => this.database.prepare(sql).raw().all();
+    const rows = all(SELECT_RUNS) as RunRow[];
+    const listed = this.hasTable('block_list') ? all('SELECT number, list FROM block_list') : [];
+    const lists = new Map(listed as [number: number, list: unknown][]);
+    if (lists.size !== rows.filter(([, firstBlock]) => firstBlock === 0).length) {
+      throw new DamagedBlockError('has other lists than runs');
+    }
+    return rows.map((row) => {
+      const [number, firstBlock] = row;
+      return new Run(
+        row,
+        firstBlock === 0 ? BlockList.read(lists.get(number), number) : null,
+        this,
+      );
+    });
+  }
+
+  /** Notices a file of blocks that is missing, cut off or of another time, by reading one block. */
+  private checkBlocks(run: Run): void {
+    if (run.list === null) return;
+    if (run.list.lastPage >= this.space.end) {
+      throw new DamagedBlockError('is missing or cut off');
+    }
+    run.readBlock(run.list.newestBlock);
+  }
+
+  private get statements(): ReturnType<typeof prepareStatements> {
+    this.prepared ??= prepareStatements(this.database);
+    return this.prepared;
   }
 
   /** The sealed record in the newest of these runs that has the key; `null` if none has it. */
@@ -126,101 +153,36 @@ export class RunTables {
     return this.database.pragma(name, { simple: true }) as number;
   }
 
-  /**
-   * Finds blocks for this many records, and keeps them for the caller until they are given back.
-   */
-  takeRoom(recordCount: number, bytes: number): Room {
-    const size = Math.ceil((bytes + recordCount * ROW_EXTRA_BYTES) / BLOCK_CONTENT_MIN) + 1;
-    let first = 1;
-    for (const taken of this.roomsInUse()) {
-      if (first + size <= taken.first) break;
-      first = Math.max(first, taken.end);
+  /** Replaces successive runs by another one, or by none. Call this in a transaction, and then {@link adopt}. */
+  replace(old: readonly Run[], run: { row: RunRow; list: BlockList } | null): void {
+    const { remove, removeList, insert } = this.statements;
+    for (const { number } of old) {
+      remove.run(number);
+      removeList.run(number);
     }
-    const room = { first, end: first + size };
-    this.takenRooms.add(room);
-    return room;
+    if (run === null) return;
+    insert.run(...run.row);
+    this.writeList(run.row[0], run.list);
   }
 
-  /** The rooms that are in use, in their order. */
-  private roomsInUse(): Room[] {
-    const runs = this.runs.map(({ firstBlock, blockCount }) => {
-      return { first: firstBlock, end: firstBlock + blockCount };
-    });
-    return [...runs, ...this.takenRooms].sort((a, b) => a.first - b.first);
+  /** Says where the blocks of a run are, once they are durable. Call this in a transaction. */
+  writeList(number: number, list: BlockList): void {
+    this.blocks.sync();
+    this.statements.writeList.run(number, list.seal(number));
   }
 
-  giveBack(room: Room): void {
-    this.takenRooms.delete(room);
-  }
-
-  writeBlock(id: number, rows: Uint8Array): void {
-    this.statements!.writeBlock.run(id, rows);
-  }
-
-  /**
-   * Removes up to this many blocks of runs that are gone, so that other blocks and tables can have
-   * their pages. Call this in a transaction.
-   */
-  removeOldBlocks(countMax: number): void {
-    if (!this.hasOldBlocks) return;
-    let left = countMax;
-    let first = 0;
-    for (const { first: end, end: next } of [...this.roomsInUse(), LAST_ROOM]) {
-      if (first < end) left -= this.statements!.removeBlocks.run(first, end, left).changes;
-      if (left <= 0) return;
-      first = Math.max(first, next);
+  /** Lets reads see what {@link replace} has done. Call this when its transaction has committed. */
+  adopt(old: readonly Run[], run: Run | null): void {
+    const runs = this.runs.filter((other) => !old.includes(other));
+    this.runs = run === null ? runs : [...runs, run].sort((a, b) => b.number - a.number);
+    for (const { list } of old) {
+      if (list === null) this.oldBlocks!.mayHaveUnused = true;
+      else this.space.retire(list.pages);
     }
-    this.hasOldBlocks = false;
   }
 
-  /** Replaces runs by another one. Call this in a transaction, and then {@link refresh}. */
-  replace(old: readonly Run[], row: RunRow | null): void {
-    for (const { number } of old) this.statements!.remove.run(number);
-    if (row !== null) this.statements!.insert.run(...row);
-  }
-
-  /** Says what a run's {@link Run.wornCount} is. Call this before the {@link refresh} that finds the run. */
-  noteWorn(number: number, firstBlock: number, wornCount: number): void {
-    this.wornCounts.set(nameOf(number, firstBlock), wornCount);
-  }
-
-  /** Looks which runs there are. */
-  refresh(): void {
-    this.hasOldBlocks = true;
-    const known = new Map(this.runs.map((run) => [nameOf(run.number, run.firstBlock), run]));
-    const { names: list, run: select, block } = this.statements!;
-    const names = list.all() as [number: number, firstBlock: number][];
-    this.runs = names.map(([number, firstBlock]) => {
-      const name = nameOf(number, firstBlock);
-      const old = known.get(name);
-      if (old !== undefined) return old;
-      const run = new Run(select.get(number) as RunRow, (id) => block.get(id));
-      run.wornCount = this.wornCounts.get(name) ?? null;
-      return run;
-    });
-    this.wornCounts.clear();
-  }
-
-  /** Lets reads do without SQLite. Call this when the file has all of the write-ahead log. */
-  readFromFile(): void {
-    if (this.areInFile) return;
-    this.blockPages ??= new BlockPages(this.database);
-    for (const run of this.runs) run.readFrom(this.blockPages);
-  }
-
-  /** Has SQLite read all blocks, until {@link readFromFile} is called. */
-  readFromDatabase(): void {
-    for (const run of this.runs) run.readFrom(null);
-  }
-
-  /** The file is known to have all runs. */
-  get areInFile(): boolean {
-    return this.runs.every(({ isInFile }) => isInFile);
-  }
-
-  /** Call this after the database was closed. */
   close(): void {
-    this.blockPages?.close();
+    this.blocks.close();
   }
 
   /** Runs that should become one, the newest first; `null` if there are none. */
@@ -259,25 +221,19 @@ export class RunTables {
   }
 }
 
-/** A merged run has the number of the newest one that it replaces, and other blocks. */
-function nameOf(number: number, firstBlock: number): string {
-  return `${number} ${firstBlock}`;
-}
+const SELECT_RUNS =
+  'SELECT number, first_block, count, starts, filter FROM run ORDER BY number DESC';
 
 function prepareStatements(database: Database.Database) {
   return {
-    names: database.prepare('SELECT number, first_block FROM run ORDER BY number DESC').raw(),
-    run: database
-      .prepare('SELECT number, first_block, count, starts, filter FROM run WHERE number = ?')
-      .raw(),
     insert: database.prepare(
       'INSERT INTO run (number, first_block, count, starts, filter) VALUES (?, ?, ?, ?, ?)',
     ),
     remove: database.prepare('DELETE FROM run WHERE number = ?'),
-    block: database.prepare('SELECT rows FROM block WHERE id = ?').pluck(),
-    removeBlocks: database.prepare(
-      'DELETE FROM block WHERE id IN (SELECT id FROM block WHERE id >= ? AND id < ? LIMIT ?)',
+    // An update writes only those pages of a long list that change.
+    writeList: database.prepare(
+      'INSERT INTO block_list (number, list) VALUES (?, ?) ON CONFLICT DO UPDATE SET list = excluded.list',
     ),
-    writeBlock: database.prepare('REPLACE INTO block (id, rows) VALUES (?, ?)'),
+    removeList: database.prepare('DELETE FROM block_list WHERE number = ?'),
   };
 }

@@ -3,22 +3,18 @@
  * then its blocks do not count, and all that is in them is elsewhere too.
  */
 import type { RecordKey } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
 import type { Place } from '../../lib/store/place.ts';
 import { hashOf } from '../journal/journal-buffer.ts';
+import { drawSalt } from '../journal/log-file.ts';
+import { BLOCK_BYTES } from './block-file.ts';
+import { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';
 import { RowPacker } from './packed-rows.ts';
-import { isWorn, type Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
+import { isWorn, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
-/** A block takes a page of the file, which has no room for more. */
-export const BLOCK_BYTES = 8128;
-
-/** Rows of a slice, unless fewer are left. Pages beside the blocks are written with each slice. */
+/** Rows of a slice, unless fewer are left. */
 export const RUN_SLICE_COUNT = 512;
-
-/** Blocks of runs that are gone are removed faster than others are written. */
-const OLD_PER_BLOCK = 3;
 
 /** Most bytes that the start of a block takes besides its key, and those of the list of starts itself. */
 const START_BYTES = 16;
@@ -44,8 +40,13 @@ export interface PackedSlice {
 export class RunWriter {
   private readonly tables: RunTables;
   private readonly number: number;
-  /** The blocks that it may take, by their numbers. */
-  private readonly room: { readonly first: number; readonly end: number };
+  private readonly salt = drawSalt();
+  /** The pages that it has taken. Those behind the last of {@link ends} are of a slice that may yet fail. */
+  private readonly pages: number[] = [];
+  /** For each block that was written, where its pages end. */
+  private readonly ends: number[] = [];
+  /** The run, once the last slice is written; `null` if it has no rows. */
+  private run: Run | null = null;
   private readonly filter: KeyFilter;
   /** The first row of each block that was written. */
   private readonly starts: RowName[] = [];
@@ -53,22 +54,18 @@ export class RunWriter {
   /** Rows that a merge with the older runs would save: about as many as keys that these have too, and all removals. */
   private wornCount = 0;
   private readonly older: readonly Run[];
+  private readonly replaced: readonly Run[];
 
   /**
-   * @param size Bounds of what will be written.
-   * @param older The runs that stay below it.
+   * @param rowCountMax A bound of what will be written.
+   * @param replaced The runs whose place it takes.
    */
-  constructor(
-    tables: RunTables,
-    number: number,
-    size: { count: number; bytes: number },
-    older: readonly Run[],
-  ) {
+  constructor(tables: RunTables, number: number, rowCountMax: number, replaced: readonly Run[]) {
     this.tables = tables;
     this.number = number;
-    this.older = older;
-    this.room = tables.takeRoom(size.count, size.bytes);
-    this.filter = KeyFilter.forCount(size.count);
+    this.replaced = replaced;
+    this.older = tables.runs.filter((run) => run.number < number && !replaced.includes(run));
+    this.filter = KeyFilter.forCount(rowCountMax);
   }
 
   /**
@@ -92,7 +89,7 @@ export class RunWriter {
       rowCount += packer.count;
       wornCount += wornInBlock;
       wornInBlock = 0;
-      blocks.push(packer.finish(seedOfBlock(this.number, this.starts.length + blocks.length)));
+      blocks.push(packer.finish(seedOfBlock(this.salt, this.starts.length + blocks.length)));
       packer = new RowPacker(BLOCK_BYTES);
     };
     for (const row of rows) {
@@ -110,36 +107,54 @@ export class RunWriter {
     return { rowCount, blocks, starts, wornCount };
   }
 
-  /** Call this in a transaction. */
-  write({ blocks }: PackedSlice): void {
-    const first = this.room.first + this.starts.length;
-    assert(first + blocks.length <= this.room.end, 'a run has its blocks for itself');
-    this.tables.removeOldBlocks(OLD_PER_BLOCK * blocks.length);
-    for (const [index, block] of blocks.entries()) this.tables.writeBlock(first + index, block);
+  /** Call this in a transaction, and again if that has failed. @param isLast No slice follows. */
+  write(slice: PackedSlice, isLast: boolean): void {
+    const { space } = this.tables;
+    space.giveBack(this.pages.splice(this.ends.at(-1) ?? 0));
+    const bytes = Buffer.concat(slice.blocks);
+    this.pages.push(...space.write(bytes, bytes.length / BLOCK_BYTES));
+    if (!isLast) return;
+    const run = this.finish(slice);
+    this.tables.replace(this.replaced, run);
+    this.run = run && new Run(run.row, run.list, this.tables);
   }
 
   /** Call this when that transaction has committed. */
-  advance({ rowCount, starts, wornCount }: PackedSlice): void {
-    this.rowCount += rowCount;
-    this.wornCount += wornCount;
-    this.starts.push(...starts);
+  advance(slice: PackedSlice, isLast: boolean): void {
+    this.rowCount += slice.rowCount;
+    this.wornCount += slice.wornCount;
+    this.starts.push(...slice.starts);
+    this.ends.push(...this.endsOf(slice));
+    if (!isLast) return;
+    if (this.run !== null) this.run.wornCount = this.wornCount;
+    this.tables.adopt(this.replaced, this.run);
+  }
+
+  private endsOf({ blocks }: PackedSlice): number[] {
+    let end = this.ends.at(-1) ?? 0;
+    return blocks.map(({ length }) => {
+      end += length / BLOCK_BYTES;
+      return end;
+    });
   }
 
   /** The run, with the blocks of a last slice; `null` if it has no rows. */
-  finish(last: PackedSlice): RunRow | null {
+  private finish(last: PackedSlice): { row: RunRow; list: BlockList } | null {
     const starts = [...this.starts, ...last.starts];
     if (starts.length === 0) return null;
     const size = starts.reduce((sum, { key }) => sum + key.length + START_BYTES, START_BYTES);
     const packer = new RowPacker(size);
     for (const { place, key } of starts) packer.add(place, Buffer.from(key, 'latin1'), NOTHING);
     const packed = packer.finish(seedOfStarts(this.number));
-    const count = this.rowCount + last.rowCount;
-    return [this.number, this.room.first, count, packed, this.filter.seal()];
+    const ends = Uint32Array.from([...this.ends, ...this.endsOf(last)]);
+    return {
+      row: [this.number, 0, this.rowCount + last.rowCount, packed, this.filter.seal()],
+      list: new BlockList(this.salt, ends, Uint32Array.from(this.pages)),
+    };
   }
 
-  /** Call this when the run is there or is given up. */
-  end(): void {
-    this.tables.noteWorn(this.number, this.room.first, this.wornCount);
-    this.tables.giveBack(this.room);
+  /** Frees the pages of a run that will not be finished. */
+  giveUp(): void {
+    this.tables.space.giveBack(this.pages.splice(0));
   }
 }

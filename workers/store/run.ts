@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. `starts` has the place and key of the first row of each block.
- * 2. A block that is damaged, missing or of another run is not read: {@link DisorderError}.
+ * 2. A block that is damaged, missing or of another run is not read: {@link DamagedBlockError}.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/store/contract.ts';
@@ -17,15 +17,18 @@ import {
   type SpaceName,
 } from '../../lib/store/place.ts';
 import { hashOf } from '../journal/journal-buffer.ts';
-import type { BlockPages } from './block-pages.ts';
+import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
+import type { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';
+import type { OldBlocks } from './old-blocks.ts';
 import { PackedRows, type SealedRow } from './packed-rows.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
-import { DisorderError } from './store-errors.ts';
+import { DamagedBlockError, DisorderError } from './store-errors.ts';
 
 /** A row of the table `run`. */
 export type RunRow = [
   number: number,
+  /** 0 unless the run was written in format 4. */
   firstBlock: number,
   count: number,
   starts: unknown,
@@ -36,11 +39,19 @@ export type RunRow = [
 const SAMPLE_COUNT = 8;
 
 const NO_KEY = Buffer.alloc(0);
-const NO_PAGES = new Uint32Array(0);
 
-/** Distinguishes a block from others that had its number before. */
-export function seedOfBlock(runNumber: number, index: number): number {
-  return (Math.imul(runNumber, 0x9e3779b1) + index) >>> 0;
+/** The page that a search has read last, in any store of the thread. */
+const searchedPage = Buffer.alloc(BLOCK_BYTES);
+
+/** Where blocks are read from. */
+interface BlockSources {
+  readonly blocks: BlockFile;
+  readonly oldBlocks: OldBlocks | null;
+}
+
+/** Distinguishes a block from others that were in its place before. @param salt In format 4 the number of the run. */
+export function seedOfBlock(salt: number, index: number): number {
+  return (Math.imul(salt, 0x9e3779b1) + index) >>> 0;
 }
 
 /** The seed of `starts`. */
@@ -59,13 +70,6 @@ export function isWorn(
   return sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
 }
 
-/** @throws {DisorderError} if these are not the rows that were packed with `seed` */
-function wholeRows(bytes: unknown, seed: number): PackedRows {
-  const rows = PackedRows.read(bytes, seed);
-  if (rows === null) throw new DisorderError();
-  return rows;
-}
-
 export class Run implements Layer {
   readonly number: number;
   readonly firstBlock: number;
@@ -76,29 +80,30 @@ export class Run implements Layer {
    * not known: the file does not tell.
    */
   wornCount: number | null = null;
+  /** Where its blocks are; `null` if it was written in format 4. */
+  list: BlockList | null;
   private readonly starts: PackedRows;
   /** `null` if it is damaged. */
   private readonly filter: KeyFilter | null;
-  /** Reads a block by its number in the file. */
-  readonly readBytes: (block: number) => unknown;
-  /** `null` while the file may lack blocks, which are in SQLite's write-ahead log then. */
-  private blockPages: BlockPages | null = null;
-  /** Where the file has the blocks, as far as that is known. */
-  private pages = NO_PAGES;
+  private readonly sources: BlockSources;
   /** The block that was read last: a listing reads it again for each of its pages. */
   private last: { readonly index: number; readonly rows: PackedRows } | null = null;
 
   /** @throws {DisorderError} if `starts` is damaged */
   constructor(
     [number, firstBlock, count, starts, filter]: RunRow,
-    readBytes: (block: number) => unknown,
+    list: BlockList | null,
+    sources: BlockSources,
   ) {
+    const rows = PackedRows.read(starts, seedOfStarts(number));
+    if (rows === null) throw new DisorderError();
     this.number = number;
     this.firstBlock = firstBlock;
     this.count = count;
-    this.starts = wholeRows(starts, seedOfStarts(number));
+    this.starts = rows;
     this.filter = KeyFilter.read(filter);
-    this.readBytes = readBytes;
+    this.list = list;
+    this.sources = sources;
   }
 
   get blockCount(): number {
@@ -114,23 +119,28 @@ export class Run implements Layer {
 
   readBlock(index: number): PackedRows {
     if (this.last?.index === index) return this.last.rows;
-    const seed = seedOfBlock(this.number, index);
-    const found = this.findInFile(index);
-    const copy = found === null ? null : PackedRows.read(Buffer.from(found), seed);
-    const rows = copy ?? wholeRows(this.readBytes(this.firstBlock + index), seed);
+    const { list, sources } = this;
+    const bytes =
+      list === null
+        ? sources.oldBlocks!.read(this.firstBlock + index)
+        : sources.blocks.readAll(list.pagesOf(index));
+    const rows = this.rowsIn(bytes, index);
     this.last = { index, rows };
     return rows;
   }
 
-  /** As {@link readBlock}, but the rows are valid until the next call. */
+  /** As {@link readBlock}, but the rows are valid until the next call for any run. */
   private peekBlock(index: number): PackedRows {
-    const rows = PackedRows.read(this.findInFile(index), seedOfBlock(this.number, index));
-    return rows ?? this.readBlock(index);
+    const page = this.list?.pageOf(index) ?? null;
+    if (page === null) return this.readBlock(index);
+    this.sources.blocks.read(page, searchedPage);
+    return this.rowsIn(searchedPage, index);
   }
 
-  private findInFile(index: number): Buffer | null {
-    const { blockPages, firstBlock, pages } = this;
-    return blockPages?.read(firstBlock + index, firstBlock, pages) ?? null;
+  private rowsIn(bytes: unknown, index: number): PackedRows {
+    const rows = PackedRows.read(bytes, seedOfBlock(this.list?.salt ?? this.number, index));
+    if (rows === null) throw new DamagedBlockError('is damaged, or is of another time');
+    return rows;
   }
 
   /**
@@ -149,18 +159,6 @@ export class Run implements Layer {
       seenCount += rows.count;
     }
     return Math.round((wornCount / seenCount) * this.count);
-  }
-
-  /** Lets reads do without SQLite; `null` ends that. Call this when the file has the whole run. */
-  readFrom(blockPages: BlockPages | null): void {
-    if (this.blockPages === blockPages) return;
-    this.blockPages = blockPages;
-    this.pages = new Uint32Array(this.blockCount);
-  }
-
-  /** The file is known to have the whole run. */
-  get isInFile(): boolean {
-    return this.blockPages !== null;
   }
 
   /**

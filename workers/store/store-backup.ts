@@ -1,6 +1,6 @@
 /**
- * Copies a store while its node is using it. First the file is copied, page by page between turns.
- * Then the log files are copied up to a given commit. So all stores of a cluster can be copied as
+ * Copies a store while its node is using it. First the blocks of its runs and the file are copied, page
+ * by page between turns, and the blocks that were written meanwhile. Then the log files are copied up to a given commit. So all stores of a cluster can be copied as
  * of one moment, although copying takes long.
  *
  * Invariants:
@@ -14,11 +14,14 @@ import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import { messageOf, quote, RingletError } from '../../lib/errors.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
-import { logSuffixes } from '../journal/file-names.ts';
+import { blocksSuffix, logSuffixes } from '../journal/file-names.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
+import { BlockCopy } from './block-copy.ts';
+import { BLOCK_BYTES } from './block-file.ts';
 import { removeCutLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
+import type { RunTables } from './run-tables.ts';
 import { copyStore } from './store-copy.ts';
 import { DamagedFileError, fileError, isDamage } from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
@@ -27,6 +30,7 @@ import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 export interface BackupSource {
   readonly database: Database.Database;
   readonly log: CommitLog;
+  readonly runs: RunTables;
 }
 
 /**
@@ -45,6 +49,7 @@ export class StoreBackup implements RunningBackup {
   private readonly source: BackupSource;
   private readonly target: StoreFiles;
   private readonly slicePages: number;
+  private readonly blocks: BlockCopy;
   private isEnded = false;
   private copiedPages = 0;
   private totalPages = 0;
@@ -57,12 +62,16 @@ export class StoreBackup implements RunningBackup {
     this.source = source;
     this.target = target;
     this.slicePages = slicePages;
+    this.blocks = new BlockCopy(source.runs, target.storePath, slicePages, SYNC_PAGES);
     this.work = this.watched(this.copyFile());
   }
 
   get progress(): BackupProgress {
-    const [copiedBytes, totalBytes] = [this.copiedPages * PAGE_SIZE, this.totalPages * PAGE_SIZE];
-    return { copiedBytes, totalBytes };
+    const { copiedCount, totalCount } = this.blocks;
+    return {
+      copiedBytes: this.copiedPages * PAGE_SIZE + copiedCount * BLOCK_BYTES,
+      totalBytes: this.totalPages * PAGE_SIZE + totalCount * BLOCK_BYTES,
+    };
   }
 
   finish(commitNumber: number): void {
@@ -83,7 +92,11 @@ export class StoreBackup implements RunningBackup {
   private async copyFile(): Promise<void> {
     // The mode is set before SQLite opens the file.
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
+    const { space } = this.source.runs;
+    space.keeperCount++;
     try {
+      // Most blocks are copied before the logs have to be kept, which is possible only up to a limit.
+      await this.blocks.copyRuns(() => this.checkEnded());
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
         this.copiedPages = pages.totalPages - pages.remainingPages;
@@ -100,7 +113,9 @@ export class StoreBackup implements RunningBackup {
       this.checkEnded();
       this.source.log.isKept = true;
       this.copiedPages = this.totalPages;
+      await this.blocks.copyRuns(() => this.checkEnded());
     } finally {
+      space.keeperCount--;
       await file.close();
     }
   }
@@ -166,7 +181,7 @@ export async function sealCopy(
   } finally {
     copy.close();
   }
-  for (const suffix of ['', ...logSuffixes]) {
+  for (const suffix of ['', blocksSuffix, ...logSuffixes]) {
     if (!fs.existsSync(storePath + suffix)) continue;
     const file = await fs.promises.open(storePath + suffix, 'r+');
     try {

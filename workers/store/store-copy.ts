@@ -10,18 +10,21 @@
 import fs from 'node:fs';
 import { codeOf } from '../../lib/errors.ts';
 import type { HighWaterMark } from '../../lib/store/opening.ts';
-import { contentSuffixes, logSuffixes } from '../journal/file-names.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../journal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../journal/log-row.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
+import { copyChangingFile } from '../system/copy-file.ts';
+import { STAMP_BYTES } from './block-file.ts';
 import { type CopiedLog, readPart } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 
 /** Attempts at copying a store that changes meanwhile. */
 const COPY_ATTEMPTS = 5;
 
-/** Random numbers at the beginning of a log change whenever it is started from there. */
+/** Random numbers at the beginning of these files change before anything in them is overwritten. */
 const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
   ['-wal', 32],
+  [blocksSuffix, STAMP_BYTES],
   ...logSuffixes.map((suffix) => [suffix, ROW_HEAD_BYTES] as const),
 ];
 
@@ -31,7 +34,7 @@ export interface StoreCopy {
   readonly markOf: (incarnation: number) => HighWaterMark | null;
   /** The part of SQLite's write-ahead log that the file has already, by the mark. */
   readonly copiedLog: CopiedLog | null;
-  /** The size of the store file, and of all its logs together; `null` if there are none. */
+  /** The size of the store file with that of the blocks, and of all its logs together; `null` if there are none. */
   readonly fileBytes: number | null;
   readonly logBytes: number | null;
   /**
@@ -46,7 +49,8 @@ export interface StoreCopy {
  *
  * The mark is copied first, because it must not be ahead of the store. The logs are copied last. If
  * records move from a log to the file meanwhile, the copy of the log still has them. Only if the
- * log was started anew are they missing, which shows in its header.
+ * log was started anew are they missing, which shows in its header. In the same way the blocks are
+ * copied after the files that name them.
  *
  * @param signal Ends it between two attempts. @default none
  * @param suffixes The files to copy. @default all that hold what is stored
@@ -61,14 +65,15 @@ export async function copyStore(
     signal?.throwIfAborted();
     const state = stateOf(source.storePath);
     const hasMark = (await copyFile(source.markPath, target.markPath)) !== null;
-    const sizes: (number | null)[] = [];
+    const sizes = new Map<string, number>();
     for (const suffix of suffixes) {
-      sizes.push(await copyFile(source.storePath + suffix, target.storePath + suffix));
+      const size = await copyFile(source.storePath + suffix, target.storePath + suffix);
+      if (size !== null) sizes.set(suffix, size);
     }
     const isWhole = stateOf(source.storePath) === state;
     if (!isWhole && attempt < COPY_ATTEMPTS) continue;
-    const [fileBytes = null, ...others] = sizes;
-    const logs = others.filter((size) => size !== null);
+    const fileBytes = sizes.has('') ? sizes.get('')! + (sizes.get(blocksSuffix) ?? 0) : null;
+    const logs = ['-wal', ...logSuffixes].flatMap((suffix) => sizes.get(suffix) ?? []);
     const mark = hasMark ? HighWaterMarkFile.read(target.markPath) : null;
     return {
       mark: mark?.stored ?? null,
@@ -100,20 +105,16 @@ function readStart(file: string, size: number): string {
   return readPart(file, 0, size)?.toString('hex') ?? '';
 }
 
-/**
- * Copies a file. Where the file system can, the copy shares its blocks.
- *
- * @returns the size; `null` if there is no such file
- */
+/** @returns the size; `null` if there is no such file */
 async function copyFile(source: string, target: string): Promise<number | null> {
   fs.rmSync(target, { force: true });
   try {
-    await fs.promises.copyFile(source, target, fs.constants.COPYFILE_FICLONE);
+    await copyChangingFile(source, target);
   } catch (error) {
     if (isMissing(error)) return null;
     throw error;
   }
-  // The copy inherits the permissions of its source, and SQLite must be able to write to it.
+  // A copy may inherit the permissions of its source, and SQLite must be able to write to it.
   fs.chmodSync(target, 0o600);
   return fs.statSync(target).size;
 }

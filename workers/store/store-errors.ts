@@ -28,6 +28,15 @@ export class DisorderError extends Error {
   }
 }
 
+/** The file of blocks does not have what SQLite's file says it has. */
+export class DamagedBlockError extends Error {
+  override readonly name = 'DamagedBlockError';
+
+  constructor(problem: string) {
+    super(`its file of blocks ${problem}`);
+  }
+}
+
 /**
  * True if an error means that the file is damaged. SQLite reports a file that ends within a page as
  * an I/O error.
@@ -38,7 +47,8 @@ export function isDamage(error: unknown): boolean {
     code.startsWith('SQLITE_CORRUPT') ||
     code === 'SQLITE_NOTADB' ||
     code === 'SQLITE_IOERR_SHORT_READ' ||
-    error instanceof DisorderError
+    error instanceof DisorderError ||
+    error instanceof DamagedBlockError
   );
 }
 

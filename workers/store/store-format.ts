@@ -16,7 +16,7 @@ import Database from 'better-sqlite3';
 import type { LogRecord } from '../journal/log-row.ts';
 import { createLargeTableSql } from './large-records.ts';
 import { createTableSql, OrderedTables } from './ordered-tables.ts';
-import { createRunTablesSql } from './run-tables.ts';
+import { createListTableSql, createRunTablesSql } from './run-tables.ts';
 
 /** The tables of format 1. */
 const firstTables = [
@@ -48,6 +48,8 @@ const steps: readonly ((database: Database.Database, journal: readonly LogRecord
   },
   // Full buffers become runs.
   (database) => database.exec(createRunTablesSql),
+  // The blocks of new runs are in a file of their own. Those of older runs stay where they are.
+  (database) => database.exec(createListTableSql),
 ];
 
 /**

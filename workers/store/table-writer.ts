@@ -1,6 +1,6 @@
 /**
  * Moves the records of a full buffer to the file, in slices: as a run, or to the ordered tables while
- * these are small. Merges runs, and copies SQLite's write-ahead log into the file. Most of this is
+ * these are small. Merges runs, lets their file shrink, and copies SQLite's write-ahead log into the file. Most of this is
  * done between turns, and the rest after a commit, so that the buffers stay bounded.
  *
  * Invariants:
@@ -14,6 +14,7 @@ import type { CommitLog } from '../journal/commit-log.ts';
 import type { JournalBuffer } from '../journal/journal-buffer.ts';
 import type { LogRecord } from '../journal/log-row.ts';
 import { OldBuffer, SLICE_BYTES_MAX } from '../journal/old-buffer.ts';
+import { BlockMoves } from './block-moves.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { RunMerge } from './run-merge.ts';
@@ -28,7 +29,7 @@ import type { StoreSession } from './store-session.ts';
 /**
  * Background work copies the write-ahead log into the file when it is as long as this part of a full
  * buffer. With a log four times as long the thread stood still for longer at a time, and the slowest
- * requests took half as long again.
+ * requests took half as long again. The file of blocks is synced after as many pages.
  */
 const WAL_PART_MAX = 1 / 64;
 
@@ -42,6 +43,9 @@ const WAL_PAGES_MIN = 8;
  * between two opens.
  */
 const BIG_SLICE_COUNT = 4096;
+
+/** Steps that a session takes to give space back before it ends. The rest is left to the next one. */
+const LAST_STEP_COUNT = 64;
 
 /** A row of a run costs this part of one in an ordered table. */
 const RUN_DISCOUNT = 4;
@@ -91,6 +95,7 @@ export class TableWriter {
   /** Takes the old buffer; `null` if that goes to the ordered tables. */
   private run: RunWriter | null = null;
   private readonly merges: RunMerges;
+  private readonly moves: BlockMoves;
   /** Records that background work may write, and has not. */
   private savedCount = 0;
   /** How often the store was used between the last calls of {@link work}. */
@@ -115,6 +120,7 @@ export class TableWriter {
     this.merges = new RunMerges(tables);
     const pageCount = Math.floor((options.limits.bufferBytesMax * WAL_PART_MAX) / PAGE_SIZE);
     this.walPagesMax = Math.max(WAL_PAGES_MIN, pageCount);
+    this.moves = new BlockMoves(tables.runs, this.walPagesMax);
   }
 
   /** Call this when the file takes writes. */
@@ -122,6 +128,8 @@ export class TableWriter {
     this.settledNumber = this.session.meta.writtenNumber;
     this.tables.begin();
     this.merges.plan(true);
+    // Otherwise a short session would write behind the free pages that the last one has left.
+    if (this.tables.runs.space.isReleasable) this.checkpoint(0);
     this.hasWork = true;
   }
 
@@ -130,7 +138,7 @@ export class TableWriter {
     this.old = new OldBuffer(buffer, lastNumber);
     this.run = this.takesDirectly(buffer)
       ? null
-      : new RunWriter(this.tables.runs, lastNumber, buffer, this.tables.runs.runs);
+      : new RunWriter(this.tables.runs, lastNumber, buffer.count, []);
     this.usedAtStart = null;
     this.hasWork = true;
   }
@@ -219,13 +227,29 @@ export class TableWriter {
   private findWork(): boolean {
     const { old, isSettled, merges, tables } = this;
     const isMergeDue = merges.due !== undefined || merges.late !== undefined;
-    const isSettling = !isSettled || this.isCopyDue;
-    return old !== null || isSettling || isMergeDue || tables.hasMisplaced;
+    const isTidying = tables.hasMisplaced || this.isShrinkDue;
+    return old !== null || !isSettled || isMergeDue || isTidying;
   }
 
-  /** Runs could be read from the file after a checkpoint. */
-  private get isCopyDue(): boolean {
-    return !this.isHeldUp && !this.tables.runs.areInFile;
+  /** A checkpoint would free pages of the file of blocks. */
+  private get isReleaseDue(): boolean {
+    return !this.isHeldUp && this.tables.runs.space.isReleasable;
+  }
+
+  private get hasUnusedBlocks(): boolean {
+    return this.tables.runs.oldBlocks?.mayHaveUnused === true;
+  }
+
+  private get isShrinkDue(): boolean {
+    return this.isReleaseDue || this.hasUnusedBlocks || this.moves.isDue;
+  }
+
+  /** Takes a step to give space back. Call this if that {@link isShrinkDue}. */
+  private shrink(): void {
+    const { runs } = this.tables;
+    if (this.isReleaseDue) this.checkpoint(0);
+    else if (this.hasUnusedBlocks) this.write(() => runs.oldBlocks!.removeUnused(runs.runs));
+    else this.moves.step((work) => this.write(work));
   }
 
   private doPart(recordCountMax: number): void {
@@ -237,10 +261,13 @@ export class TableWriter {
       if (this.old.sortNext()) return;
       if (this.run === null) this.writeSlice(this.old, recordCountMax);
       else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.old, RUN_SLICE_COUNT);
-    } else if (!this.isSettled || this.isCopyDue) this.checkpoint(0);
+    } else if (!this.isSettled || this.isReleaseDue) this.checkpoint(0);
     else if (late !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(late);
-    } else this.write(() => this.tables.moveMisplaced(recordCountMax));
+    } else if (this.tables.hasMisplaced)
+      this.write(() => this.tables.moveMisplaced(recordCountMax));
+    // A store that is in use fills its free pages with the next runs.
+    else if (this.hasUnusedBlocks || this.busyCount === 0) this.shrink();
   }
 
   /** Gathers small slices until they are worth a transaction of a run. */
@@ -279,11 +306,14 @@ export class TableWriter {
     }
   }
 
-  /** Does what merging is left for a session that ends, unless that takes long. */
+  /** Does what is left of merging and shrinking for a session that ends, unless that takes long. */
   endMerges(): void {
     this.doMerges();
     for (const merge of this.merges.short) {
       while (this.merges.has(merge) && !this.isRefused) this.stepMerge(merge);
+    }
+    for (let left = LAST_STEP_COUNT; left > 0 && !this.isRefused && this.isShrinkDue; left--) {
+      this.shrink();
     }
   }
 
@@ -298,21 +328,21 @@ export class TableWriter {
     const isDone = this.write(() => {
       if (run === null) for (const record of records) tables.write(record);
       else {
-        run.write(packed!);
+        run.write(packed!, isLast);
         for (const record of records) tables.large.change(record);
-        if (isLast) tables.runs.replace([], run.finish(packed!));
       }
       if (isLast) this.session.writeMeta({ writtenNumber: old.lastNumber });
     });
     if (!isDone) return 0;
     old.advance(records);
-    run?.advance(packed!);
+    run?.advance(packed!, isLast);
     if (run !== null) this.merges.pay(records.length);
     if (isLast) this.old = null;
     if (isLast && run !== null) {
       this.run = null;
-      run.end();
-      this.refreshRuns();
+      // The first run has created the file of blocks.
+      this.log.noteFiles();
+      this.merges.plan();
     }
     return records.length;
   }
@@ -322,12 +352,8 @@ export class TableWriter {
     // A refused merge begins anew: the disk is full, and nobody waits for the merge.
     if (!isDone && !this.isRefused) return;
     this.merges.end(merge);
-    if (isDone) this.refreshRuns();
-  }
-
-  private refreshRuns(): void {
-    this.tables.runs.refresh();
-    this.merges.plan();
+    if (isDone) this.merges.plan();
+    else merge.giveUp();
   }
 
   /** One transaction that nobody waits for. @returns `false` if it was refused */
@@ -335,6 +361,8 @@ export class TableWriter {
     this.hasWork = true;
     this.isRefused = !untilRefused(() => this.database.transaction(work));
     if (this.isRefused) return false;
+    const { blocks } = this.tables.runs;
+    if (blocks.unsyncedCount >= this.walPagesMax) blocks.sync();
     this.checkpoint(WAL_HARD_FACTOR * this.walPagesMax);
     return true;
   }
@@ -349,15 +377,13 @@ export class TableWriter {
 
   /** Copies the write-ahead log into the file if it has this many pages. */
   private checkpoint(pageCountMin: number): void {
-    const { runs } = this.tables;
     this.isRefused = !untilRefused(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.settledNumber = this.session.meta.writtenNumber;
-      if (this.database.isCopied) runs.readFromFile();
+      if (this.database.isCopied) this.tables.runs.space.release();
+      this.isHeldUp = !this.database.isCopied;
     });
-    // A checkpoint that stopped half-way leaves old pages beside new ones.
-    this.isHeldUp = this.isRefused || !this.database.isCopied;
-    if (this.isHeldUp) runs.readFromDatabase();
+    this.isHeldUp ||= this.isRefused;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Destroys the files of a node that is down: all of them are deleted, or parts of one are overwritten. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { storeFiles, storePathIn } from '../../../workers/instruments.ts';
+import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/instruments.ts';
 import type { Prng } from '../../base/prng.ts';
 import { plural } from '../terminal/output.ts';
 
@@ -17,9 +17,12 @@ export function wipeFiles(directory: string, nodeId: string): string {
   return `wiped (${plural(present.length, 'file')})`;
 }
 
-/** Overwrites a node's store file with random bytes at random places. @returns a description */
+/** Overwrites a node's store file, or its blocks if they are larger, with random bytes at random places. @returns a description */
 export function damageFile(directory: string, nodeId: string, random: Prng): string {
-  const descriptor = fs.openSync(storePathIn(directory, nodeId), 'r+');
+  const store = storePathIn(directory, nodeId);
+  const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;
+  const file = blockBytes > fs.statSync(store).size ? store + blocksSuffix : store;
+  const descriptor = fs.openSync(file, 'r+');
   try {
     const { size } = fs.fstatSync(descriptor);
     for (let count = 0; count < PLACE_COUNT; count++) {

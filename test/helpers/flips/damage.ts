@@ -4,12 +4,14 @@
  */
 import fs from 'node:fs';
 import type { Prng } from '../../../lib/base/prng.ts';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
+import { blocksSuffix, logSuffixes } from '../../../workers/journal/file-names.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 
 /** The files of one store. */
 export interface StoreFiles {
   readonly database: string;
+  /** Only a store with runs has this file. */
+  readonly blocks: string;
   /** SQLite's write-ahead log, and the log files. */
   readonly logs: readonly string[];
   readonly mark: string;
@@ -17,7 +19,8 @@ export interface StoreFiles {
 
 /** @param mark Where its high-water mark is. */
 export function filesOf(store: string, mark = `${store}.mark`): StoreFiles {
-  return { database: store, logs: ['-wal', ...logSuffixes].map((end) => store + end), mark };
+  const logs = ['-wal', ...logSuffixes].map((end) => store + end);
+  return { database: store, blocks: store + blocksSuffix, logs, mark };
 }
 
 /** How the files are damaged. `flip` changes one byte of one file. */
@@ -45,8 +48,9 @@ export function damage(files: StoreFiles, kind: DamageKind, random: Prng): Damag
 
 /** Changes one bit or a whole byte of a file, however small it is. */
 function flip(files: StoreFiles, random: Prng): string {
-  const { database, logs, mark } = files;
-  const file = random.pick([database, database, database, ...logs.filter(isThere), mark]);
+  const { database, blocks, logs, mark } = files;
+  const others = [blocks, blocks, ...logs].filter(isThere);
+  const file = random.pick([database, database, database, ...others, mark]);
   const bytes = fs.readFileSync(file);
   const offset = drawOffset(bytes, random);
   const change = random.chance(0.5) ? 1 << random.int(8) : 1 + random.int(255);
@@ -72,8 +76,8 @@ function drawOffset(bytes: Uint8Array, random: Prng): number {
   return offset;
 }
 
-function cut({ database, logs }: StoreFiles, random: Prng): string {
-  const there = logs.filter(isThere);
+function cut({ database, blocks, logs }: StoreFiles, random: Prng): string {
+  const there = [blocks, ...logs].filter(isThere);
   const file = there.length > 0 && random.chance(0.8) ? random.pick(there) : database;
   // A log file ends with zeros, which nobody misses.
   const size = random.int(fs.readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
@@ -81,10 +85,10 @@ function cut({ database, logs }: StoreFiles, random: Prng): string {
   return `${file} cut to ${size} bytes`;
 }
 
-function remove({ database, logs, mark }: StoreFiles, random: Prng): string {
-  const all = [database, ...logs, mark];
+function remove({ database, blocks, logs, mark }: StoreFiles, random: Prng): string {
+  const all = [database, blocks, ...logs, mark];
   const removed = random.pick([
-    [random.pick(logs)],
+    [random.pick([...logs, ...[blocks].filter(isThere)])],
     logs,
     [mark],
     [database],

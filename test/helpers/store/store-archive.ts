@@ -33,8 +33,8 @@ interface ArchivedRecord {
 }
 
 /**
- * The content of every archived store. Half of it is in the tables, half in the journal, and some
- * records are long.
+ * The content of every archived store. Half of it is in the journal, and half in the tables and, from
+ * format 4 on, in runs. Some records are long.
  */
 export function archivedRecords(): ArchivedRecord[] {
   const own = Array.from({ length: 60 }, (_, index) => {
@@ -80,12 +80,15 @@ async function packStore(project: string): Promise<void> {
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits });
   const records = archivedRecords();
-  const first = openNodeStore(options);
-  put(
-    first,
-    records.filter((_, index) => index % 2 === 0),
-  );
-  first.close();
+  // The first session fills the tables, and each of the next ones leaves a run.
+  for (const rest of [0, 2, 4]) {
+    const earlier = openNodeStore({ ...options, writesRuns: rest > 0 });
+    put(
+      earlier,
+      records.filter((_, index) => index % 6 === rest),
+    );
+    earlier.close();
+  }
   const store = openNodeStore(options);
   put(
     store,

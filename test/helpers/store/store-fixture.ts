@@ -7,7 +7,7 @@ import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
 import type { PartitionStore, RecordSpace, StoredRecord } from '../../../lib/store/contract.ts';
 import type { SpaceName } from '../../../lib/store/place.ts';
 import { seedOf } from '../../../workers/journal/commit-log.ts';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/journal/file-names.ts';
 import { LogFile } from '../../../workers/journal/log-file.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { smallLimits } from './small-limits.ts';
@@ -16,7 +16,7 @@ export const clusterId = 'c'.repeat(32);
 export const bootId = 'boot-1';
 
 /** What the names of a store's files have after that of the store. */
-export const storeSuffixes = ['', '-wal', ...logSuffixes, '.mark'];
+export const storeSuffixes = [...contentSuffixes, '.mark'];
 
 /** Creates a folder that is removed when the test is over. */
 export function temporaryFolder(t: { teardown(work: () => void): void }): string {
@@ -60,6 +60,12 @@ export function copyStoreFiles(from: string, to: string): void {
   }
 }
 
+/** The size of a store's file together with that of its blocks. */
+export function storedBytes(store: string): number {
+  const blocks = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false });
+  return fs.statSync(store).size + (blocks?.size ?? 0);
+}
+
 /** Cuts off all rows behind a commit from the log files of a store of node a. */
 export function cutLogs(store: string, lastNumber: number): void {
   for (const file of logSuffixes.map((suffix) => store + suffix)) {
@@ -81,7 +87,7 @@ export function flipByte(file: string, offset: number): void {
 
 /** Damages a text wherever the files of a store have it; pages that are free again may have it too. */
 export function damageText(store: string, text: string): void {
-  for (const file of ['', ...logSuffixes].map((suffix) => store + suffix)) {
+  for (const file of ['', blocksSuffix, ...logSuffixes].map((suffix) => store + suffix)) {
     const bytes = fs.existsSync(file) ? fs.readFileSync(file) : Buffer.alloc(0);
     for (let at = bytes.indexOf(text); at !== -1; at = bytes.indexOf(text, at + 1)) {
       flipByte(file, at + text.length - 1);

@@ -51,6 +51,35 @@ test.serial(
   },
 );
 
+test.serial(
+  'a copy has the blocks of runs, and their loss is noticed there and in the source',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    const text = 'x'.repeat(1700);
+    const items = Object.fromEntries(Array.from({ length: 5200 }, (_, index) => [index, text]));
+    {
+      await using cluster = await followed.open();
+      await Promise.all(Object.keys(items).map((key) => cluster.map('teas').set(key, text)));
+    }
+    const follower = await followed.follow();
+    const saved = path.join(followed.parent, 'saved');
+    t.true(await follower.saveState(saved, new AbortController().signal));
+    t.deepEqual(await followed.read(saved), items);
+
+    await followed.write({ green: 2 });
+    await follower.pass();
+    t.deepEqual(await followed.read(), { ...items, green: 2 });
+    fs.truncateSync(path.join(followed.latest, 'b.db-blocks'), 100_000);
+    await t.throwsAsync(follower.pass(), { message: /files of the copy are gone/ });
+
+    fs.truncateSync(path.join(followed.dataDir, 'a.db-blocks'), 100_000);
+    const survey = surveyDirectory(followed.dataDir)!;
+    const { problems } = await inspectNode(survey, survey.nodes[0]!, new AbortController().signal);
+    t.deepEqual(problems, ['its file of blocks is missing or cut off']);
+    t.deepEqual(await followed.read(followed.dataDir), { ...items, green: 2 });
+  },
+);
+
 test.serial('a follower that has missed commits says so, and copies the nodes anew', async (t) => {
   const followed = new FollowedCluster(t);
   await followed.write({ green: 1 });

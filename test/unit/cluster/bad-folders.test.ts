@@ -101,7 +101,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store of a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /a\.db" has format 99, this Ringlet knows up to 4/,
+    message: /a\.db" has format 99, this Ringlet knows up to 5/,
     spoil: (folder) => setFormat(path.join(folder, 'a.db'), 99, 3),
   },
   {

@@ -75,8 +75,8 @@ test('only their owner can read the files', (t) => {
   putAndCommit(store, 'k', 'v');
   const names = fs.readdirSync(path.dirname(file)).sort();
   t.deepEqual(names, ['a.db', 'a.db-log0', 'a.db-log1', 'a.db-wal', 'a.db.mark']);
-  for (const suffix of storeSuffixes) {
-    t.is(fs.statSync(file + suffix).mode & 0o777, 0o600, suffix);
+  for (const name of names) {
+    t.is(fs.statSync(path.join(path.dirname(file), name)).mode & 0o777, 0o600, name);
   }
   store.discard();
 });

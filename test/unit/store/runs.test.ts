@@ -2,23 +2,18 @@
  * Stores with many runs, which are merged again and again, against a plain list of records. Small
  * limits make a run of every few records.
  */
-import fs from 'node:fs';
 import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { keyOrders } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { placeOf, type SpaceName, spaceNames } from '../../../lib/store/place.ts';
+import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
 import { CommitLog } from '../../../workers/journal/commit-log.ts';
 import { readJournal } from '../../../workers/journal/read-journal.ts';
-import { BlockPages } from '../../../workers/store/block-pages.ts';
 import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
-import { createRunTablesSql, RunTables } from '../../../workers/store/run-tables.ts';
-import { BLOCK_BYTES, RunWriter } from '../../../workers/store/run-writer.ts';
 import { openStoreFile } from '../../../workers/store/store-file.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
@@ -30,6 +25,7 @@ import {
   keyOf,
   partitionId,
   spaceOf,
+  storedBytes,
   storeOptions,
   temporaryFolder,
   textOf,
@@ -167,14 +163,14 @@ test('larger runs are merged later, what was removed stays so, and the file stay
     } else store.put(partition, key, recordAt(index));
     if (index % 100 === 99) store.commit();
     if (index % 500 === 499) store.maintain(1000);
-    // Reads while runs are merged, from SQLite's log and from the file.
+    // Reads while runs are merged.
     if (index % 5 === 0) check((index * 31) % keyCount);
   }
   for (const number of lastWrites.keys()) check(number);
   store.close();
   const database = new Database(file);
   const runs = new OrderedTables(database).runs.runs;
-  const pageCount = database.pragma('page_count', { simple: true }) as number;
+  const pageCount = storedBytes(file) / 8192;
   database.close();
   t.true(runs.length > 1 && runs.length <= 24, `${runs.length} runs`);
   t.true(Math.max(...runs.map(({ count }) => count)) > 5000, 'some were merged');
@@ -243,7 +239,7 @@ for (const [sessions, putCount, factor] of [
       runCount = Math.max(runCount, new OrderedTables(database).runs.runs.length);
       database.close();
     }
-    const bytes = fs.statSync(file).size;
+    const bytes = storedBytes(file);
     t.true(runCount <= 8, `${runCount} runs`);
     t.true(bytes < factor * 6000 * 125, `${bytes} bytes`);
   });
@@ -296,88 +292,6 @@ function recordAt(index: number): Uint8Array {
   new DataView(record.buffer).setUint32(0, index);
   return record;
 }
-
-test('blocks are found in the file, also after SQLite has moved them', (t) => {
-  const file = path.join(temporaryFolder(t), 'a.db');
-  const database = new Database(file);
-  database.pragma('page_size = 8192');
-  database.exec(createRunTablesSql);
-  const write = database.prepare('REPLACE INTO block (id, rows) VALUES (?, ?)');
-  const blockPages = new BlockPages(database);
-  const blockCount = 2000;
-  let pages = new Uint32Array(blockCount);
-  const blocks = new Map<number, Buffer>();
-  for (let round = 0; round < 3; round++) {
-    database.transaction(() => {
-      // Numbers in no order, and gaps that are filled later.
-      for (let index = 0; index < blockCount; index += round === 0 ? 2 : 1) {
-        const id = 100 + ((index * 7919 + round) % blockCount);
-        if (blocks.has(id)) continue;
-        const rows = Buffer.alloc(BLOCK_BYTES, `${id}/${round} `);
-        write.run(id, rows);
-        blocks.set(id, rows);
-      }
-      if (round === 1) {
-        database.exec('DELETE FROM block WHERE id % 3 = 0');
-        for (const id of blocks.keys()) if (id % 3 === 0) blocks.delete(id);
-      }
-    })();
-    // A later run may have numbers of blocks that are gone.
-    if (round === 2) pages = new Uint32Array(blockCount);
-    for (const [id, rows] of blocks) {
-      const found = blockPages.read(id, 100, pages);
-      if (found?.equals(rows) !== true) t.fail(`block ${id} in round ${round}`);
-    }
-  }
-  t.true(blocks.size > 1000);
-  database.close();
-  // Damaged pages of the tree lead nowhere, and to no error.
-  const random = new Prng(1);
-  const descriptor = fs.openSync(file, 'r+');
-  for (let round = 0; round < 300; round++) {
-    for (let count = 0; count < 50; count++) {
-      fs.writeSync(descriptor, Uint8Array.of(random.int(256)), 0, 1, 8192 + random.int(8192));
-    }
-    pages.fill(0);
-    t.notThrows(() => blockPages.read(100 + random.int(blockCount), 100, pages));
-  }
-  fs.closeSync(descriptor);
-  blockPages.close();
-});
-
-test('a run is not read from the file before a checkpoint: older blocks may be there', (t) => {
-  const database = new Database(path.join(temporaryFolder(t), 'a.db'));
-  database.pragma('page_size = 8192');
-  database.pragma('journal_mode = WAL');
-  database.pragma('wal_autocheckpoint = 0');
-  database.exec(createRunTablesSql);
-  const tables = new RunTables(database);
-  const place = placeOf('records', partitionId(0));
-  const key = keyOf('key');
-  /** Each run has the same number, as after merges, and takes the first blocks that are free. */
-  const replaceBy = (text: string) => {
-    const writer = new RunWriter(tables, 7, { count: 1, bytes: 100 }, []);
-    const packed = writer.pack([{ place, key }], () => bytesOf(text), true);
-    writer.write(packed);
-    tables.replace(tables.runs, writer.finish(packed));
-    writer.end();
-    tables.refresh();
-  };
-  const read = () => textOf(tables.get(place, Buffer.from(key, 'latin1'), key));
-  const places: number[] = [];
-  for (const text of ['one', 'two', 'three', 'four']) {
-    replaceBy(text);
-    places.push(tables.runs[0]!.firstBlock);
-    t.is(read(), text);
-    if (text === 'one') database.pragma('wal_checkpoint(PASSIVE)');
-  }
-  t.is(places[3], places[0]);
-  database.pragma('wal_checkpoint(PASSIVE)');
-  tables.readFromFile();
-  t.is(read(), 'four');
-  database.close();
-  tables.close();
-});
 
 test('a row of a run whose key is damaged can be removed', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');

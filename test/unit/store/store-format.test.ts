@@ -99,6 +99,27 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
   });
 }
 
+test('runs of format 4 leave their table when they are merged with new ones', (t) => {
+  const file = unpackStore(4, temporaryFolder(t));
+  const blockCount = () => {
+    const database = new Database(file);
+    const count = database.prepare('SELECT count(*) FROM block').pluck().get();
+    database.close();
+    return count;
+  };
+  open(file).close();
+  t.is(blockCount(), 2);
+  for (let round = 0; round < 3; round++) {
+    const store = open(file);
+    checkWhole(t, store, `round ${round}`);
+    for (const { space, partition, key, record } of archivedRecords()) {
+      spaceOf(store, space).put(partitionId(partition), keyOf(key), record);
+    }
+    store.close();
+  }
+  t.is(blockCount(), 0);
+});
+
 const additions: Record<string, string> = {
   ANALYZE: 'ANALYZE',
   'PRAGMA optimize': 'ANALYZE record; PRAGMA optimize',

@@ -1,0 +1,75 @@
+/** Writes by which a small store makes runs, merges them, uses their pages again and moves its blocks. */
+import fs from 'node:fs';
+import type { ExecutionContext } from 'ava';
+import { blocksSuffix } from '../../../workers/journal/file-names.ts';
+import { ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
+import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
+import { createFile, p0 } from './filled-store.ts';
+import { bytesOf, keyOf, textOf } from './store-fixture.ts';
+
+const KEY_COUNT = 160;
+const COMMIT_KEYS = 20;
+
+/** Each round has so many commits. */
+export const ROUND_COMMITS = KEY_COUNT / COMMIT_KEYS;
+
+/** Syncs of the log end before background work begins, so that a test does the same every time. */
+const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+
+/** A store file in which every second commit leaves a run of some pages. */
+export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
+  const limits = { bufferCountMax: 2 * COMMIT_KEYS, bufferBytesMax: 2 ** 20 };
+  const created = createFile(t, {
+    durability: 'normal',
+    limits,
+    syncs,
+    writesRuns: true,
+    ...change,
+  });
+  const blocks = created.file + blocksSuffix;
+  return { ...created, blocks, blockBytes: () => fs.statSync(blocks).size };
+}
+
+/** Each commit gives some keys a value that names the commit. Every third round makes them short. */
+function textIn(commitNumber: number): string {
+  const isShort = Math.floor((commitNumber - 1) / ROUND_COMMITS) % 3 === 2;
+  return `${commitNumber} `.padEnd(isShort ? 200 : 1500, 'x');
+}
+
+function keysOf(commitNumber: number): string[] {
+  const part = (commitNumber - 1) % ROUND_COMMITS;
+  return Array.from({ length: COMMIT_KEYS }, (_, index) => `k${index * ROUND_COMMITS + part}`);
+}
+
+/**
+ * Makes the next commits. It ends early if the store is read-only.
+ *
+ * @param rests All background work is done after each commit. Otherwise none is.
+ */
+export function churn(store: NodeStore, commitCount: number, rests = true): void {
+  for (let left = commitCount; left > 0 && !store.stats().isReadOnly; left--) {
+    const number = store.commitNumber + 1;
+    for (const key of keysOf(number)) store.put(p0, keyOf(key), bytesOf(textIn(number)));
+    syncs.gather();
+    try {
+      store.commit();
+    } finally {
+      syncs.run(true);
+    }
+    while (rests && store.maintain(1000));
+  }
+}
+
+/** True if a store has just what its commits have written. */
+export function isChurned(store: NodeStore): boolean {
+  const expected = new Map<string, string>();
+  for (let number = 1; number <= store.commitNumber; number++) {
+    for (const key of keysOf(number)) expected.set(key, textIn(number));
+  }
+  const found = store.entries(p0, null, KEY_COUNT + 1);
+  return (
+    found.length === expected.size &&
+    found.every(({ key, record }) => textOf(record) === expected.get(key)) &&
+    [...expected].every(([key, value]) => textOf(store.get(p0, keyOf(key))) === value)
+  );
+}

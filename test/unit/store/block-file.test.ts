@@ -1,0 +1,303 @@
+/** The file with the blocks of runs: its size, its loss and damage, its copies, and disks that fail. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import { BLOCK_BYTES } from '../../../workers/store/block-file.ts';
+import { openNodeStore } from '../../../workers/store/open-store.ts';
+import { copyStore } from '../../../workers/store/store-copy.ts';
+import { copyChangingFile } from '../../../workers/system/copy-file.ts';
+import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
+import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
+import {
+  copyStoreFiles,
+  storeOptions,
+  temporaryFolder,
+} from '../../helpers/store/store-fixture.ts';
+import {
+  type FolderImage,
+  SyncedFiles,
+  watchHandles,
+  writeImage,
+} from '../../helpers/store/synced-files.ts';
+
+test('the file of blocks shrinks when the records do, and only its owner can read it', (t) => {
+  const { open, blocks, blockBytes } = createRunFile(t);
+  const store = open();
+  const sizes = Array.from({ length: 12 * ROUND_COMMITS }, () => {
+    churn(store, 1);
+    return fs.existsSync(blocks) ? blockBytes() : 0;
+  });
+  t.true(isChurned(store));
+  store.close();
+  t.true(Math.max(...sizes) < 4 * 160 * 1700, `${sizes}`);
+  t.true(Math.min(...sizes.slice(-3 * ROUND_COMMITS)) < Math.max(...sizes) / 3, `${sizes}`);
+  if (process.platform !== 'win32') t.is(fs.statSync(blocks).mode & 0o777, 0o600);
+  const again = open();
+  t.true(isChurned(again));
+  again.close();
+});
+
+test('keys that are longer than a page are kept, merged and moved', (t) => {
+  const { open } = createRunFile(t, { limits: { bufferCountMax: 8, bufferBytesMax: 2 ** 20 } });
+  const keys = [10, 8170, 8180, 8190, 20, 16_384, 65_536, 30].flatMap((length, index) =>
+    ['a', 'b'].map((first) => `${first}${index}`.padEnd(length, 'k')),
+  );
+  for (let round = 0; round < 6; round++) {
+    const store = open();
+    for (const key of keys) {
+      t.is(textAt(store, key), round === 0 ? null : `${round - 1}`);
+      putAndCommit(store, key, `${round}`);
+      while (store.maintain(1000));
+    }
+    t.is(store.entries(p0, null, 100).length, keys.length);
+    store.close();
+  }
+});
+
+const losses: Record<string, (blocks: string) => void> = {
+  missing: (blocks) => fs.rmSync(blocks),
+  empty: (blocks) => fs.truncateSync(blocks),
+  'one byte short': (blocks) => fs.truncateSync(blocks, fs.statSync(blocks).size - 1),
+  'random bytes': (blocks) => fs.writeFileSync(blocks, randomBytes(fs.statSync(blocks).size)),
+};
+
+for (const [title, lose] of Object.entries(losses)) {
+  test(`a store whose file of blocks is ${title} is set aside, or refused without peers`, (t) => {
+    const { file, open, blocks } = createRunFile(t);
+    const store = open();
+    churn(store, ROUND_COMMITS);
+    store.close();
+    lose(blocks);
+    const names = fs.readdirSync(path.dirname(file));
+    t.throws(() => open({ hasPeers: false }), { code: 'RINGLET_STORE_CORRUPT' });
+    t.deepEqual(fs.readdirSync(path.dirname(file)), names);
+    const replaced = open();
+    t.is(replaced.openReport.status, 'quarantined');
+    t.regex(replaced.openReport.detail, /its file of blocks/);
+    t.not(replaced.incarnation, store.incarnation);
+    t.is(fs.existsSync(`${file}.corrupt-1-blocks`), title !== 'missing');
+    t.false(fs.existsSync(blocks));
+    replaced.close();
+  });
+}
+
+test('an older file of blocks is noticed when the store is opened, unless it lacks nothing', (t) => {
+  const { file, image, open, openImage, blocks } = createRunFile(t);
+  const store = open();
+  churn(store, ROUND_COMMITS);
+  const older: Buffer[] = [];
+  const { maintain } = store;
+  let noticedCount = 0;
+  store.maintain = (countMax) => {
+    const hasMore = maintain.call(store, countMax);
+    const bytes = fs.readFileSync(blocks);
+    if (older.at(-1)?.equals(bytes) === true) return hasMore;
+    for (const old of older.slice(-3)) {
+      copyStoreFiles(file, image);
+      // The size must not be what gives it away.
+      fs.writeFileSync(`${image}-blocks`, Buffer.concat([old, Buffer.alloc(bytes.length)]));
+      const opened = openImage();
+      if (opened.openReport.status === 'quarantined') noticedCount++;
+      else t.true(isChurned(opened));
+      opened.discard();
+    }
+    older.push(bytes);
+    return hasMore;
+  };
+  churn(store, 3 * ROUND_COMMITS);
+  store.discard();
+  t.true(noticedCount > 10, `${noticedCount}`);
+});
+
+test('the blocks of another store with the same writes are not taken for its own', (t) => {
+  const [one, other] = [createRunFile(t), createRunFile(t)];
+  for (const { open } of [one, other]) {
+    const store = open();
+    churn(store, 2);
+    store.close();
+  }
+  fs.copyFileSync(other.blocks, one.blocks);
+  t.throws(() => one.open({ hasPeers: false }), { code: 'RINGLET_STORE_CORRUPT' });
+});
+
+test('a store fails when it meets a damaged block, and is set aside the next time', (t) => {
+  const { open, blocks } = createRunFile(t);
+  const first = open();
+  churn(first, 2);
+  first.close();
+  fs.writeFileSync(blocks, fs.readFileSync(blocks).fill(0, BLOCK_BYTES, 2 * BLOCK_BYTES));
+  const store = open();
+  t.throws(() => isChurned(store), { code: 'RINGLET_STORE_FAILED' });
+  store.discard();
+  const replaced = open();
+  t.is(replaced.openReport.status, 'quarantined');
+  replaced.close();
+});
+
+test('a store with runs notices that its blocks are deleted, and closes if its folder is', (t) => {
+  if (process.platform === 'win32') return t.pass();
+  const { open, blocks } = createRunFile(t);
+  const store = open();
+  churn(store, 2);
+  fs.rmSync(blocks);
+  t.throws(() => store.close(), { message: /-blocks" was deleted while it was open/ });
+
+  const other = createRunFile(t);
+  const left = other.open();
+  churn(left, 3);
+  fs.rmSync(path.dirname(other.file), { recursive: true });
+  t.notThrows(() => left.close());
+});
+
+test('a disk without room for blocks makes the store read-only, and loses nothing', (t) => {
+  for (const pageCountMax of [20, 28, 36, 44, 52, 60]) {
+    let pageCount = pageCountMax;
+    const { open, blockBytes } = createRunFile(t, { diskPagesMax: () => pageCount });
+    const store = open();
+    churn(store, 3 * ROUND_COMMITS);
+    t.true(store.stats().isReadOnly, `${pageCountMax}`);
+    t.true(blockBytes() <= pageCountMax * BLOCK_BYTES);
+    t.true(isChurned(store));
+    pageCount = 1000;
+    while (store.stats().isReadOnly) store.maintain(1000);
+    churn(store, ROUND_COMMITS);
+    store.close();
+    const again = open();
+    t.true(isChurned(again));
+    again.close();
+  }
+});
+
+test.serial('a sync of blocks that fails for want of space is not tried again', (t) => {
+  const { open } = createRunFile(t);
+  const store = open();
+  const { fdatasyncSync } = fs;
+  fs.fdatasyncSync = (descriptor) => {
+    const isOfBlocks = fs.readlinkSync(`/proc/self/fd/${descriptor}`).endsWith('-blocks');
+    if (isOfBlocks) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    fdatasyncSync(descriptor);
+  };
+  try {
+    t.throws(() => churn(store, ROUND_COMMITS), { code: 'RINGLET_STORE_FAILED' });
+  } finally {
+    fs.fdatasyncSync = fdatasyncSync;
+  }
+  store.discard();
+  const again = open({ isSuspect: true });
+  t.true(again.commitNumber > 0 && isChurned(again));
+  again.close();
+});
+
+test.serial('a loss of power leaves each run its blocks, whatever else was written', (t) => {
+  const { file, open } = createRunFile(t);
+  const files = new SyncedFiles(t, path.dirname(file));
+  const store = open();
+  const images: FolderImage[] = [];
+  const lose = () => {
+    const wal = files.image((name) => name.endsWith('-wal'));
+    const names = files.namedImage();
+    images.push(new Map([...wal].filter(([name]) => names.has(name) || !name.endsWith('-blocks'))));
+    images.push(files.image((name) => name.endsWith('-blocks')));
+  };
+  files.onBegin = lose;
+  // Without a rest the next run follows a merge at once.
+  churn(store, 3 * ROUND_COMMITS, false);
+  churn(store, 2 * ROUND_COMMITS);
+  files.onBegin = () => {};
+  store.discard();
+  t.true(images.length > 100);
+  const folder = path.join(temporaryFolder(t), 'image');
+  for (const [number, image] of images.entries()) {
+    writeImage(image, folder);
+    const opened = openNodeStore(storeOptions(path.join(folder, 'a.db'), { bootId: 'boot-2' }));
+    t.not(opened.openReport.status, 'quarantined', `${number}: ${opened.openReport.detail}`);
+    t.true(isChurned(opened), `${number}`);
+    opened.discard();
+  }
+});
+
+test.serial('a backup has durable blocks, although runs are merged meanwhile', async (t) => {
+  const { file, image, open, blockBytes } = createRunFile(t);
+  const store = open();
+  churn(store, 2 * ROUND_COMMITS + 2);
+  await watchHandles();
+  const folder = temporaryFolder(t);
+  const files = new SyncedFiles(t, folder);
+  const storePath = path.join(folder, path.basename(file));
+  const backup = store.backUp({ storePath, markPath: `${storePath}.mark` }, 8)!;
+  let isCopied = false;
+  backup.work.then(() => {
+    isCopied = true;
+  });
+  for (let [roundCount, seenBytes] = [0, 0]; !isCopied; ) {
+    const { copiedBytes } = backup.progress;
+    if (copiedBytes > seenBytes && roundCount++ < 6) churn(store, ROUND_COMMITS);
+    seenBytes = copiedBytes;
+    await setImmediate();
+  }
+  const { commitNumber } = store;
+  backup.finish(commitNumber);
+  await backup.work;
+  t.is(backup.error, null);
+  t.is(backup.progress.copiedBytes, backup.progress.totalBytes);
+  const keptBytes = blockBytes();
+  churn(store, 3 * ROUND_COMMITS);
+  t.true(blockBytes() < keptBytes, 'pages are freed again');
+  store.close();
+
+  const disk = path.join(path.dirname(image), 'disk');
+  writeImage(files.image(), disk);
+  const copy = openNodeStore(storeOptions(path.join(disk, 'a.db')));
+  t.deepEqual(copy.openReport, { status: 'recovered', detail: '' });
+  t.is(copy.commitNumber, commitNumber);
+  t.true(isChurned(copy));
+  copy.close();
+});
+
+test.serial('a copy is made again if pages were freed before its blocks were copied', async (t) => {
+  const { file, image, open, openImage } = createRunFile(t);
+  const store = open();
+  churn(store, ROUND_COMMITS);
+  const heads = ['-wal', '-log0', '-log1'].map((suffix) => file + suffix);
+  const { copyFile } = fs.promises;
+  let attemptCount = 0;
+  fs.promises.copyFile = (source, ...rest) => {
+    if (String(source).endsWith('-blocks') && ++attemptCount === 1) {
+      const before = heads.map((name) => fs.readFileSync(name));
+      churn(store, 2 * ROUND_COMMITS);
+      store.discard();
+      // The other files must not be what gives it away.
+      for (const [index, name] of heads.entries()) fs.writeFileSync(name, before[index]!);
+    }
+    return copyFile(source, ...rest);
+  };
+  try {
+    const filesOf = (storePath: string) => ({ storePath, markPath: `${storePath}.mark` });
+    await copyStore(filesOf(file), filesOf(image));
+    t.is(attemptCount, 2);
+
+    const other = createRunFile(t);
+    const running = other.open();
+    churn(running, 3 * ROUND_COMMITS);
+    const { fileBytes, isWhole } = await copyStore(filesOf(other.file), filesOf(image));
+    t.true(isWhole);
+    t.is(fileBytes, fs.statSync(other.file).size + other.blockBytes());
+    running.discard();
+  } finally {
+    fs.promises.copyFile = copyFile;
+  }
+  const copy = openImage();
+  t.true(copy.commitNumber === 3 * ROUND_COMMITS && isChurned(copy));
+  copy.discard();
+});
+
+test('a copy ends although its source is cut off meanwhile', async (t) => {
+  const folder = temporaryFolder(t);
+  const [source, target] = [path.join(folder, 'source'), path.join(folder, 'target')];
+  fs.writeFileSync(source, Buffer.alloc(32 * 2 ** 20, 1));
+  const copied = copyChangingFile(source, target);
+  while (!fs.statSync(target, { throwIfNoEntry: false })?.size) await setImmediate();
+  fs.truncateSync(source, 1000);
+  await t.notThrowsAsync(copied);
+});
