@@ -405,6 +405,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
   private endWriting(): void {
     this.attempt('close', () => {
       this.log.checkFiles();
+      untilRefused(() => this.database.dropFreePages());
       untilRefused(() => {
         this.session.end(this.log.commitNumber);
         // This copies the log and notes that. Then there is nothing left but to cut it off.

@@ -25,6 +25,8 @@ export class RunMerge {
    * anew, so without this the runs of short sessions would never be merged.
    */
   readonly isLate: boolean;
+  /** It saves half of the rows, so a store at rest does it although no writes pay for it. */
+  readonly isHalving: boolean;
   private readonly tables: OrderedTables;
   private readonly writer: RunWriter;
   private readonly cursors: readonly RunCursor[];
@@ -42,6 +44,7 @@ export class RunMerge {
     this.tables = tables;
     this.runs = runs;
     this.isOldest = tables.runs.runs.at(-1) === runs.at(-1);
+    this.isHalving = tables.runs.areWorn(runs);
     this.restCount = runs.reduce((sum, { count }) => sum + count, 0);
     this.paidCount = this.restCount <= FREE_COUNT ? this.restCount : 0;
     const last = this.isOldest ? runs.at(-1)! : runs[0]!;

@@ -13,6 +13,8 @@ const LAST_MERGE_COUNT_MAX = 500_000;
 export class RunMerges {
   private readonly tables: OrderedTables;
   private merges: readonly RunMerge[] = [];
+  /** The disk has had no room for a merge. One that nobody waits for must not fill it again and again. */
+  private wasRefused = false;
 
   constructor(tables: OrderedTables) {
     this.tables = tables;
@@ -41,6 +43,11 @@ export class RunMerges {
     return this.merges.find(({ isLate }) => isLate);
   }
 
+  /** A merge that gives space back. It is done while the store is at rest. */
+  get halving(): RunMerge | undefined {
+    return this.wasRefused ? undefined : this.merges.find(({ isHalving }) => isHalving);
+  }
+
   /** Late ones that do not take long. A session does them before it ends. */
   get short(): readonly RunMerge[] {
     return this.merges.filter(
@@ -57,8 +64,10 @@ export class RunMerges {
     for (const merge of this.merges) merge.pay(rowCount);
   }
 
-  /** Call this when the merged run is there, or when the merge is given up. */
-  end(merge: RunMerge): void {
+  /** @param isDone The merged run is there. Otherwise the merge is given up. */
+  end(merge: RunMerge, isDone: boolean): void {
+    this.wasRefused = !isDone;
+    if (!isDone) merge.giveUp();
     this.merges = this.merges.filter((other) => other !== merge);
   }
 }

@@ -204,7 +204,7 @@ export class RunTables {
    * not pile up. Where keys are new, as in a first load, this merges nothing: doing so whenever the newer
    * runs had as many rows as the oldest took a third more bytes for a put.
    */
-  private areWorn(runs: readonly Run[]): boolean {
+  areWorn(runs: readonly Run[]): boolean {
     const rowCount = runs.reduce((sum, { count }) => sum + count, 0);
     const wornCount = runs.slice(0, -1).reduce((sum, run) => sum + this.wornCountOf(run), 0);
     return runs.length > 1 && 2 * wornCount >= rowCount;

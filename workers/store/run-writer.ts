@@ -10,7 +10,7 @@ import { BLOCK_BYTES } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';
 import { RowPacker } from './packed-rows.ts';
-import { isWorn, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
+import { countWorn, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
 /** Rows of a slice, unless fewer are left. */
@@ -101,7 +101,7 @@ export class RunWriter {
         endBlock();
         packer.add(row.place, keyBytes, sealed);
       }
-      if (isWorn(row, sealed, hash, this.older)) wornInBlock++;
+      wornInBlock += countWorn(row, sealed, hash, this.older);
     }
     if (packer.count > 0 && (isLast || blocks.length === 0)) endBlock();
     return { rowCount, blocks, starts, wornCount };

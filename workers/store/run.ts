@@ -59,15 +59,16 @@ export function seedOfStarts(runNumber: number): number {
   return seedOfBlock(runNumber, -1);
 }
 
-/** True if a merge with these runs would save the row, or probably so. */
-export function isWorn(
+/** How many rows a merge with these runs would probably save for a row: an older one, and itself if it is a removal. */
+export function countWorn(
   { place, key }: Pick<SealedRow, 'place' | 'key'>,
   sealed: Uint8Array,
   hash: number,
   older: readonly Run[],
-): boolean {
-  if (older.some((run) => run.mayHave(hash))) return true;
-  return sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
+): number {
+  const isRemoval =
+    sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
+  return Number(isRemoval) + Number(older.some((run) => run.mayHave(hash)));
 }
 
 export class Run implements Layer {
@@ -76,7 +77,7 @@ export class Run implements Layer {
   /** Rows. */
   readonly count: number;
   /**
-   * Rows that a merge with the older runs would save: removals, and those of keys that older runs have too. `null` if that is
+   * Rows that a merge with the older runs would save: removals, and older rows of its keys. `null` if that is
    * not known: the file does not tell.
    */
   wornCount: number | null = null;
@@ -154,7 +155,7 @@ export class Run implements Layer {
       const rows = this.readBlock(Math.floor(((sample + 0.5) * this.blockCount) / SAMPLE_COUNT));
       for (let index = 0; index < rows.count; index++) {
         const row = { place: rows.placeAt(index), key: rows.keyAt(index) };
-        if (isWorn(row, rows.sealedAt(index), hashOf(row.place, row.key), older)) wornCount++;
+        wornCount += countWorn(row, rows.sealedAt(index), hashOf(row.place, row.key), older);
       }
       seenCount += rows.count;
     }

@@ -12,6 +12,12 @@ import { type CopiedLog, readLogName } from './copied-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { untilRefused } from './store-errors.ts';
 
+/** Fewer free pages are no reason to write the file anew. */
+const FREE_PAGES_MIN = 1024;
+
+/** A file with more pages in use is not written anew: they would all be in memory, and somebody waits for it. */
+const USED_PAGES_MAX = 4096;
+
 export class StoreDatabase {
   readonly connection: Database.Database;
   /** The length of the write-ahead log without {@link heldPages}, as far as it is known. */
@@ -75,6 +81,20 @@ export class StoreDatabase {
     } finally {
       this.connection.exec('PRAGMA synchronous=NORMAL');
     }
+  }
+
+  /**
+   * Writes the file anew if most of its pages are free, as after long records were removed or the runs of format 4 were
+   * merged. It shrinks with the next checkpoint.
+   */
+  dropFreePages(): void {
+    const count = (name: string) => this.connection.pragma(name, { simple: true }) as number;
+    const freeCount = count('freelist_count');
+    const usedCount = count('page_count') - freeCount;
+    if (freeCount < Math.max(FREE_PAGES_MIN, usedCount) || usedCount > USED_PAGES_MAX) return;
+    // Otherwise SQLite puts the records into a file outside the data folder.
+    this.connection.pragma('temp_store = MEMORY');
+    this.connection.exec('VACUUM');
   }
 
   /**

@@ -226,7 +226,7 @@ export class TableWriter {
 
   private findWork(): boolean {
     const { old, isSettled, merges, tables } = this;
-    const isMergeDue = merges.due !== undefined || merges.late !== undefined;
+    const isMergeDue = (merges.due ?? merges.late ?? merges.halving) !== undefined;
     const isTidying = tables.hasMisplaced || this.isShrinkDue;
     return old !== null || !isSettled || isMergeDue || isTidying;
   }
@@ -253,7 +253,9 @@ export class TableWriter {
   }
 
   private doPart(recordCountMax: number): void {
-    const { due, late } = this.merges;
+    const { due, late, halving } = this.merges;
+    // A store that is in use pays for its merges, and fills its free pages with the next runs.
+    const isAtRest = this.busyCount === 0;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(due);
@@ -264,10 +266,11 @@ export class TableWriter {
     } else if (!this.isSettled || this.isReleaseDue) this.checkpoint(0);
     else if (late !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(late);
-    } else if (this.tables.hasMisplaced)
+    } else if (this.tables.hasMisplaced) {
       this.write(() => this.tables.moveMisplaced(recordCountMax));
-    // A store that is in use fills its free pages with the next runs.
-    else if (this.hasUnusedBlocks || this.busyCount === 0) this.shrink();
+    } else if (isAtRest && halving !== undefined) {
+      if (this.mayWriteRun(recordCountMax)) this.stepMerge(halving);
+    } else if (this.hasUnusedBlocks || isAtRest) this.shrink();
   }
 
   /** Gathers small slices until they are worth a transaction of a run. */
@@ -351,9 +354,8 @@ export class TableWriter {
     const isDone = merge.step((work) => this.write(work));
     // A refused merge begins anew: the disk is full, and nobody waits for the merge.
     if (!isDone && !this.isRefused) return;
-    this.merges.end(merge);
+    this.merges.end(merge, isDone);
     if (isDone) this.merges.plan();
-    else merge.giveUp();
   }
 
   /** One transaction that nobody waits for. @returns `false` if it was refused */

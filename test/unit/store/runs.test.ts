@@ -6,11 +6,12 @@ import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { keyOrders } from '../../../lib/base/address.ts';
+import { keyOrders, type RecordKey } from '../../../lib/base/address.ts';
 import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
 import { CommitLog } from '../../../workers/journal/commit-log.ts';
 import { readJournal } from '../../../workers/journal/read-journal.ts';
+import { ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
 import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
@@ -271,6 +272,43 @@ for (const [what, keyCount, runCountMin, runCountMax] of [
     t.true(runCount >= runCountMin && runCount <= runCountMax, `${runCount} runs`);
   });
 }
+
+test('a store at rest gives back the space of what was removed, without further writes', (t) => {
+  const file = path.join(temporaryFolder(t), 'a.db');
+  const limits = { bufferCountMax: 5000, bufferBytesMax: 2 ** 21 };
+  const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+  const store = openNodeStore(storeOptions(file, { limits, syncs, writesRuns: true }));
+  const change = (count: number, work: (key: RecordKey) => void) => {
+    for (let index = 0; index < count; index++) work(keyOf(`key ${index}`));
+    syncs.gather();
+    store.commit();
+    syncs.run(true);
+    while (store.maintain(1000));
+    return storedBytes(file);
+  };
+  const fullBytes = change(20_000, (key) => store.put(partitionId(0), key, recordAt(0)));
+  const leftBytes = change(15_000, (key) => store.remove(partitionId(0), key));
+  t.true(leftBytes < fullBytes / 2, `${leftBytes} of ${fullBytes} bytes`);
+  t.is(store.entries(partitionId(0), null, 20_000).length, 5000);
+  store.close();
+});
+
+test('a store that closes gives back the space of long records that were removed', (t) => {
+  const file = path.join(temporaryFolder(t), 'a.db');
+  const open = () => openNodeStore(storeOptions(file, { durability: 'normal' }));
+  const keys = Array.from({ length: 10 }, (_, index) => keyOf(`key ${index}`));
+  const first = open();
+  for (const key of keys) first.put(partitionId(0), key, new Uint8Array(2 ** 20));
+  first.close();
+  const second = open();
+  for (const key of keys.slice(1)) second.remove(partitionId(0), key);
+  second.close();
+  t.true(storedBytes(file) < 2 ** 21, `${storedBytes(file)} bytes`);
+  const third = open();
+  t.is(third.openReport.status, 'opened');
+  t.is(textOf(third.get(partitionId(0), keys[0]!))?.length, 2 ** 20);
+  third.close();
+});
 
 test('a large first buffer goes to a run, and a small one to the table', (t) => {
   for (const recordCount of [100, 6000]) {
