@@ -653,8 +653,8 @@ export class ItemKeeper {
     const settings = endMs === undefined ? own : { ...own, endMs };
     const write = removalWith(this.tickets.take(0), this.environment.time.wallMs);
     try {
-      const stored = yield* this.requests.store(location, write, context, settings);
-      this.intents.giveBack({ location, context: stored.context });
+      const removed = yield* this.requests.store(location, write, context, settings);
+      this.intents.giveBack({ location, context: removed.context });
     } catch {
       // An intent that stays would bring items back that are deleted and collected meanwhile.
       const complete = (settings: TimedSettings) =>
