@@ -5,8 +5,19 @@
  * do. By default the bucket keeps the last write. With `--versioned` it keeps siblings, and an update reads the record
  * first to get its context.
  */
-import { resolve } from 'node:path';
-import type { Cluster, ClusterConfig } from '../index.ts';
+
+import {
+  accessSync,
+  closeSync,
+  constants,
+  openSync,
+  readSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { quote } from '../errors.ts';
+import type { Cluster, ClusterConfig, Replication } from '../index.ts';
 import { figuresOf, type Measure } from './bench/figures.ts';
 import { type PhaseReport, runLoad, runTransactions } from './bench/phase.ts';
 import {
@@ -18,14 +29,13 @@ import {
   describeWorkload,
   settingsOf,
 } from './bench/plan.ts';
-import { commandOf, drawReport, type Report } from './bench/report.ts';
-import { checkReportFile, writeReportFile } from './bench/report-file.ts';
-import { measureInRounds, ROUND_COUNT } from './bench/rounds.ts';
+import { commandOf, drawReport, REPORT_MARK, type Report } from './bench/report.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
+import { asInput, ExitStatus, InputError } from './terminal/exit.ts';
 import { summaryHead, summaryRow } from './terminal/latencies.ts';
 import { clusterLine, clusterOptionsOf } from './terminal/options.ts';
 import { formatTable, type Output, plural } from './terminal/output.ts';
+import { showProgress } from './terminal/progress.ts';
 import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 import { CoreWorkload } from './workload/core-workload.ts';
 import { operationKinds } from './workload/settings.ts';
@@ -165,4 +175,99 @@ function report(
     if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found nothing`);
   }
   output.result({ ...run, load, workload: plan.name, settings: settingsOf(plan, config) });
+}
+
+// The file of the report. An earlier report is replaced, and any other file is refused.
+
+/** The mark is among the first bytes. */
+const HEAD_BYTES = 1024;
+
+/** Called before the measurement, since it would be a pity to fail after it. @throws {InputError} */
+function checkReportFile(file: string): void {
+  asInput(`cannot write the report to ${quote(file)}`, () => {
+    if (/^$|[/\\]$/.test(file)) throw new Error('it is no name of a file');
+    const found = statSync(file, { throwIfNoEntry: false });
+    accessSync(found === undefined ? dirname(file) : file, constants.W_OK);
+    if (found?.isDirectory() === true) throw new Error('it is a folder');
+    if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(REPORT_MARK)) {
+      throw new Error('it is there, and no report; delete it first, or choose another name');
+    }
+  });
+}
+
+/** @throws {InputError} */
+function writeReportFile(file: string, text: string): void {
+  asInput(`cannot write the report to ${quote(file)}`, () => writeFileSync(file, text));
+}
+
+function readHead(file: string): string {
+  const descriptor = openSync(file, 'r');
+  try {
+    const bytes = Buffer.alloc(HEAD_BYTES);
+    return bytes.toString('utf8', 0, readSync(descriptor, bytes));
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+// Compares settings of N, R and W in rounds. In each round every setting runs the same operations for a short time, because
+// the load of a machine changes while it measures. Every other round has the opposite order, so that the work that a setting
+// leaves behind does not always burden the same one.
+
+const ROUND_COUNT = 21;
+
+/** The plan of one setting in one round. */
+function planRound(plan: BenchPlan): BenchPlan {
+  const { operationCount, secondsMax } = plan.workload;
+  const workload = {
+    ...plan.workload,
+    operationCount: Math.ceil(operationCount / ROUND_COUNT),
+    secondsMax: secondsMax === null ? null : secondsMax / ROUND_COUNT,
+  };
+  return { ...plan, workload };
+}
+
+/**
+ * @param isLoaded The cluster has the records, from an earlier comparison.
+ * @returns for each setting, its rounds
+ * @throws {InputError}
+ */
+async function measureInRounds(
+  plan: BenchPlan,
+  settings: readonly Replication[],
+  cluster: Cluster,
+  isLoaded: boolean,
+  terminal: Terminal,
+): Promise<PhaseReport[][]> {
+  const round = planRound(plan);
+  const { operationCount } = round.workload;
+  const total = { ...plan.workload, operationCount: operationCount * (ROUND_COUNT + 1) };
+  const contestants = settings.map((replication) => {
+    const { n, r, w } = replication;
+    const name = `${plan.workload.table} ${n},${r},${w}`;
+    const options = { lastWriterWins: !plan.isVersioned, replication };
+    const store = cluster.bucket<Uint8Array>(name, options);
+    const source = new CoreWorkload(total, cluster.config.seed);
+    return { name, store, source, rounds: [] as PhaseReport[] };
+  });
+  for (const { name, store, source } of contestants) {
+    if (!isLoaded) await runLoad(plan, source, store, terminal);
+    else if ((await store.keys({ limit: 1 }).next()).done === true) {
+      throw new InputError(`--no-load: there is no bucket ${name}, which a comparison loads`);
+    }
+  }
+  let doneCount = 0;
+  const runCount = (ROUND_COUNT + 1) * settings.length;
+  using _progress = showProgress('compare', runCount, () => doneCount);
+  for (let index = 0; index <= ROUND_COUNT; index++) {
+    const order = index % 2 === 0 ? contestants : contestants.toReversed();
+    for (const { store, source, rounds } of order) {
+      terminal.signal.throwIfAborted();
+      const report = await runTransactions(round, source, store, terminal);
+      // In the first round Node.js still compiles.
+      if (index > 0) rounds.push(report);
+      doneCount++;
+    }
+  }
+  return contestants.map(({ rounds }) => rounds);
 }

@@ -5,18 +5,21 @@
 import { cpus } from 'node:os';
 import { readVersion } from '../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../index.ts';
+import { drawMark, shapes } from '../charts/marks.ts';
 import { Markup, markup } from '../charts/markup.ts';
+import { createScale, drawTicks, type Scale } from '../charts/scale.ts';
 import { formatMs, plural } from '../terminal/output.ts';
-import { drawBars, drawLatencies, drawRange, percentileMarks } from './charts.ts';
 import {
   type Difference,
   describeDifference,
   type Measure,
+  type OperationFigures,
+  percentileNames,
   percentiles,
   type SettingFigures,
+  type Spread,
 } from './figures.ts';
 import { type BenchPlan, describeClients, describeRecords, describeWorkload } from './plan.ts';
-import { reportStyle } from './report-style.ts';
 import {
   type Cell,
   formats,
@@ -227,3 +230,184 @@ function quoteWord(word: string): string {
   if (/^[\w./:=,@%+-]+$/.test(word)) return word;
   return /^[\w./:=,@%+ -]+$/.test(word) ? `"${word}"` : `'${word.replaceAll("'", "'\\''")}'`;
 }
+
+// The charts of the report, as SVG that is as wide as its page allows. Places are shares of the width, and letters keep
+// their size, so that a chart can be read on a telephone too.
+//
+// Bars begin at 0. Latencies differ by powers of ten, so their scale is logarithmic; a bar's length would mean nothing there.
+
+/** A row of a chart, with a line of text above what is drawn. */
+interface Row {
+  readonly label: string;
+  /** Stands beside the label. */
+  readonly note: string;
+  readonly isNoteStrong: boolean;
+}
+
+interface BarRow extends Row {
+  readonly spread: Spread;
+}
+
+interface LatencyRow extends Row {
+  readonly figures: OperationFigures;
+}
+
+type Format = (value: number) => string;
+
+/** The scales leave room for the numbers beside the bars and the marks. */
+const BARS = { start: 0, end: 78, unit: '%', stepCount: 5 } as const;
+const LATENCIES = { start: 14, end: 86, unit: '%', stepCount: 5 } as const;
+
+// Heights are in pixels.
+const AXIS_HEIGHT = 24;
+const BAR_ROW_HEIGHT = 60;
+const LATENCY_ROW_HEIGHT = 62;
+
+function drawBars(title: string, rows: readonly BarRow[], format: Format): Markup {
+  const scale = createScale('linear', [0, ...rows.map(({ spread }) => spread.q3)], BARS);
+  const { at } = scale;
+  const bars = rows.map((row, index) => {
+    const { median, q1, q3 } = row.spread;
+    const top = index * BAR_ROW_HEIGHT;
+    return markup`${drawLabel(row, top)}
+<rect class="bar" width="${at(median)}" y="${top + 23}" height="18"/>
+<text class="number" x="${at(median)}" dx="6" y="${top + 37}">${format(median)}</text>
+${q1 === q3 ? '' : drawRange(at(q1), at(q3), top + 46)}`;
+  });
+  return drawChart(title, rows.length * BAR_ROW_HEIGHT, scale, bars);
+}
+
+/** The line has its own place below the bar, whose end would otherwise be hard to see. */
+function drawRange(start: string, end: string, y: number): Markup {
+  return markup`<line class="range" x1="${start}" x2="${end}" y1="${y}" y2="${y}"/>
+${[start, end].map((x) => markup`<line class="range" x1="${x}" x2="${x}" y1="${y - 3}" y2="${y + 3}"/>\n`)}`;
+}
+
+/** The marks of the percentiles: a circle, a square and a triangle, and where their numbers stand. */
+const percentileMarks = {
+  p50: { outline: shapes.circle(5), anchor: 'end', dx: -10, dy: 5 },
+  p99: { outline: shapes.square(4.5), anchor: 'middle', dx: 0, dy: -10 },
+  p999: { outline: shapes.triangle(5), anchor: 'start', dx: 10, dy: 5 },
+} as const;
+
+/** @param latencies Those of all charts to be compared, which so have the same scale. */
+function drawLatencies(
+  title: string,
+  rows: readonly LatencyRow[],
+  latencies: readonly number[],
+  format: Format,
+): Markup {
+  const scale = createScale('logarithmic', latencies, LATENCIES);
+  const { at } = scale;
+  const lines = rows.map((row, index) => {
+    const top = index * LATENCY_ROW_HEIGHT;
+    const middle = top + 44;
+    const marks = percentileNames.flatMap((name) => {
+      const ms = row.figures[name]?.median;
+      return ms === undefined ? [] : [{ ...percentileMarks[name], ms }];
+    });
+    const ends = [marks[0], marks.at(-1)].map((mark) => (mark === undefined ? '0' : at(mark.ms)));
+    return markup`${drawLabel(row, top)}
+<line class="link" x1="${ends[0]!}" x2="${ends[1]!}" y1="${middle}" y2="${middle}"/>
+${marks.map(({ outline, anchor, dx, dy, ms }) => {
+  const label = markup`<text class="number" text-anchor="${anchor}" x="${dx}" y="${dy}">${format(ms)}</text>`;
+  return drawMark(outline, at(ms), middle, '', label);
+})}`;
+  });
+  return drawChart(title, rows.length * LATENCY_ROW_HEIGHT, scale, lines);
+}
+
+function drawChart(title: string, height: number, scale: Scale, rows: readonly Markup[]): Markup {
+  return markup`<svg class="chart" role="img" aria-label="${title}" width="100%" height="${height + AXIS_HEIGHT}">
+${drawTicks(scale, 0, height)}${rows}</svg>`;
+}
+
+function drawLabel({ label, note, isNoteStrong }: Row, top: number): Markup {
+  return markup`<text y="${top + 16}">${label}<tspan class="${isNoteStrong ? 'strong' : 'weak'}" dx="10">${note}</tspan></text>`;
+}
+
+/** The style of the report: the colours and letters of the page in `lib/page/browser/style.css`, also on paper. */
+const reportStyle = `
+:root {
+  color-scheme: light dark;
+  --paper: #f7f7f5;
+  --card: #fff;
+  --ink: #1d2026;
+  --quiet: #5d6470;
+  --line: #d9dbdf;
+  --accent: #0b5cad;
+  --alarm: #b34700;
+  font: 15px/1.4 system-ui, sans-serif;
+  background: var(--paper);
+  color: var(--ink);
+}
+@media screen and (prefers-color-scheme: dark) {
+  :root {
+    --paper: #15171b;
+    --card: #1e2126;
+    --ink: #e8e9ec;
+    --quiet: #a2a8b3;
+    --line: #373c45;
+    --accent: #7cb8f5;
+    --alarm: #ff9a52;
+  }
+}
+* { box-sizing: border-box }
+body { margin: 0 auto; max-width: 76rem; padding: 0.75rem 1rem 2rem }
+h1, h2, p, figure, dl, dd, pre { margin: 0 }
+h1 { font-size: 1.5rem; line-height: 1.25; text-wrap: balance }
+h2 { font-size: 0.95rem }
+header { margin-bottom: 1rem }
+header p { color: var(--quiet) }
+main { display: grid; gap: 1rem }
+main > * { min-width: 0 }
+figure, .table, dl, pre {
+  padding: 0.75rem;
+  background: var(--card);
+  border: 1px solid var(--line);
+  border-radius: 0.4rem;
+}
+section { display: grid; gap: 0.5rem; align-content: start }
+figcaption p { display: flex; flex-wrap: wrap; gap: 0 1rem; color: var(--quiet) }
+figcaption span { display: inline-flex; align-items: center; gap: 0.25rem }
+.problem { color: var(--alarm); font-weight: 600 }
+
+.chart { display: block; margin-top: 0.25rem; overflow: visible; font-variant-numeric: tabular-nums }
+.chart text { fill: var(--ink); paint-order: stroke; stroke: var(--card); stroke-width: 4px; stroke-linejoin: round }
+.chart .strong { font-weight: 600 }
+.chart .weak { fill: var(--quiet) }
+.chart .scale { fill: var(--quiet); font-size: 0.8rem }
+.tick { stroke: var(--line) }
+.bar, .mark path { fill: var(--accent) }
+.range { stroke: var(--ink); stroke-width: 1.5 }
+.link { stroke: var(--accent); stroke-width: 2 }
+.mark { overflow: visible }
+
+.tables { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 23rem), 1fr)); gap: 1rem }
+.table { overflow-x: auto }
+table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums }
+th, td { padding: 0.3rem 0 0.3rem 0.6rem; text-align: end; vertical-align: baseline }
+th:first-child { padding-left: 0; text-align: start }
+thead th { color: var(--quiet); font-weight: 600 }
+tbody th { font-weight: 400; white-space: nowrap }
+tbody tr { border-top: 1px solid var(--line) }
+small { display: block; color: var(--quiet); font-size: 0.75rem }
+th small { white-space: normal }
+dl { display: grid; gap: 0.25rem }
+dl div { display: grid; grid-template-columns: 6.5rem 1fr }
+dt { color: var(--quiet) }
+dd, code { overflow-wrap: anywhere }
+code { font: 0.85rem/1.5 ui-monospace, monospace; white-space: pre-wrap }
+code span { display: inline-block }
+
+@media (min-width: 60rem) {
+  main { grid-template-columns: 1fr 1fr }
+  .wide, figure:first-child, figure:nth-of-type(even):last-of-type { grid-column: 1 / -1 }
+}
+@media print {
+  :root { --paper: #fff; font-size: 11px }
+  body { max-width: none; padding: 0 }
+  figure, .table, dl, pre { break-inside: avoid }
+  .chart *, .mark path { print-color-adjust: exact }
+}
+`;

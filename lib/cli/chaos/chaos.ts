@@ -4,13 +4,15 @@
  * Invariant: faults happen in the order of the plan, while lines are added. Lines wait where a fault is due and the one
  * before it has not ended, so that a short file does not run past all faults.
  */
+import fs from 'node:fs';
+import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/instruments.ts';
 import { Prng } from '../../base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
-import { CHAOS_NODES_MIN, type ChaosAction, type ChaosStep, drawChaosPlan } from './chaos-plan.ts';
-import type { Faults } from './faults.ts';
-import { damageFile, wipeFiles } from './file-damage.ts';
+import { plural } from '../terminal/output.ts';
+import type { Cut, Faults } from './faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /** How long a fault lasts at least, and at most, however many lines are added meanwhile. */
@@ -162,4 +164,132 @@ export class Chaos {
     const outcome = this.isRepaired ? 'all copies are whole again' : 'copies are not whole again';
     onEvent(`${outcome} after ${seconds.toFixed(1)} s`);
   }
+}
+
+// Destroys the files of a node that is down: all of them are deleted, or parts of one are overwritten.
+
+/** How many places of a file are overwritten, and how many bytes at each. */
+const PLACE_COUNT = 12;
+const PLACE_BYTES = 48;
+
+/** Deletes all files of a node, as if its disk had been replaced. @returns a description */
+function wipeFiles(directory: string, nodeId: string): string {
+  const files = storeFiles(nodeId).map((name) => path.join(directory, name));
+  const present = files.filter((file) => fs.existsSync(file));
+  for (const file of present) fs.rmSync(file);
+  return `wiped (${plural(present.length, 'file')})`;
+}
+
+/** Overwrites a node's store file, or its blocks if they are larger, with random bytes at random places. @returns a description */
+function damageFile(directory: string, nodeId: string, random: Prng): string {
+  const store = storePathIn(directory, nodeId);
+  const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;
+  const file = blockBytes > fs.statSync(store).size ? store + blocksSuffix : store;
+  const descriptor = fs.openSync(file, 'r+');
+  try {
+    const { size } = fs.fstatSync(descriptor);
+    for (let count = 0; count < PLACE_COUNT; count++) {
+      const bytes = Uint8Array.from({ length: PLACE_BYTES }, () => random.int(256));
+      fs.writeSync(descriptor, bytes, 0, PLACE_BYTES, random.int(size - PLACE_BYTES));
+    }
+    fs.fsyncSync(descriptor);
+    return `damaged (${plural(PLACE_COUNT * PLACE_BYTES, 'byte')} at ${PLACE_COUNT} places)`;
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+// The faults of a run with `--chaos`, drawn from its seed and spread over the whole run: nodes are killed, links are
+// cut in many ways, the files of one node are wiped, and the store file of one node is damaged.
+//
+// Invariants:
+// 1. At most one node is down and at most one cut is in place at any time.
+// 2. A `repair` comes before the second time that files are destroyed, so every key has all its copies again by then.
+//    With W of 2 or more no acknowledged write may be lost.
+
+/** `wipe` and `damage` kill the node and destroy its files; `repair` waits until every key has all its copies again. */
+type ChaosAction =
+  | { readonly type: 'cut'; readonly cut: Cut }
+  | { readonly type: 'kill' | 'wipe' | 'damage'; readonly node: string }
+  | { readonly type: 'heal' | 'restart' | 'repair' };
+
+interface ChaosStep {
+  /** The share of the lines, from 0 to 1, after which it happens. */
+  readonly share: number;
+  readonly action: ChaosAction;
+}
+
+/** How often a node is killed and keeps its files, and how often links are cut. */
+const KILL_COUNT = 5;
+const CUT_COUNT = 6;
+
+/** With fewer nodes than this, one that is down or cut off would leave too few for a quorum of two. */
+const CHAOS_NODES_MIN = 3;
+
+/** Draws the steps of a run, in order. @param nodeIds At least {@link CHAOS_NODES_MIN}. */
+export function drawChaosPlan(seed: number, nodeIds: readonly string[]): ChaosStep[] {
+  const random = new Prng(seed).split('chaos');
+  const steps = [...drawKills(random.split('nodes'), nodeIds), ...drawCuts(random, nodeIds)];
+  return steps.sort((a, b) => a.share - b.share);
+}
+
+function drawKills(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
+  const kills = Array.from({ length: KILL_COUNT }, () => 'kill' as const);
+  const types = random.shuffle(['wipe', 'damage', ...kills] as const);
+  const times = drawTimes(random, types.length);
+  const lastHurt = types.findLastIndex((type) => type !== 'kill');
+  return types.flatMap((type, index) => {
+    const { openShare, startShare, endShare } = times[index]!;
+    const steps: ChaosStep[] = [
+      { share: startShare, action: { type, node: random.pick(nodeIds) } },
+      { share: endShare, action: { type: 'restart' } },
+    ];
+    return index === lastHurt
+      ? [{ share: openShare, action: { type: 'repair' } }, ...steps]
+      : steps;
+  });
+}
+
+function drawCuts(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
+  return drawTimes(random, CUT_COUNT).flatMap(({ startShare, endShare }) => [
+    { share: startShare, action: { type: 'cut', cut: drawCut(random, nodeIds) } },
+    { share: endShare, action: { type: 'heal' } },
+  ]);
+}
+
+function drawCut(random: Prng, nodeIds: readonly string[]): Cut {
+  const nodes = random.shuffle(nodeIds);
+  const [one, ...others] = nodes;
+  switch (random.pick(['two', 'three', 'mute', 'deaf'] as const)) {
+    case 'two': {
+      const size = 1 + random.int(nodes.length - 1);
+      return { type: 'groups', groups: [nodes.slice(0, size), nodes.slice(size)] };
+    }
+    case 'three': {
+      const size = 1 + random.int(nodes.length - 2);
+      const groups = [nodes.slice(0, size), nodes.slice(size, -1), nodes.slice(-1)];
+      return { type: 'groups', groups };
+    }
+    case 'mute':
+      return { type: 'one-way', from: [one!], to: others };
+    case 'deaf':
+      return { type: 'one-way', from: others, to: [one!] };
+  }
+}
+
+interface FaultTime {
+  /** The fault before is over by then. */
+  readonly openShare: number;
+  readonly startShare: number;
+  readonly endShare: number;
+}
+
+/** Draws times for faults that do not overlap and are spread over the whole run. */
+function drawTimes(random: Prng, count: number): FaultTime[] {
+  const slot = 1 / count;
+  return Array.from({ length: count }, (_, index) => {
+    const openShare = slot * (index + 0.05);
+    const startShare = openShare + slot * 0.4 * random.float();
+    return { openShare, startShare, endShare: startShare + slot * (0.1 + 0.4 * random.float()) };
+  });
 }

@@ -7,7 +7,7 @@ import test from 'ava';
 import { nodeAddress } from '../../../lib/base/address.ts';
 import { createHashSeed } from '../../../lib/base/hash.ts';
 import { Prng } from '../../../lib/base/prng.ts';
-import { planExchange } from '../../../lib/cli/paper/exchange-plan.ts';
+import { planExchange } from '../../../lib/cli/paper/fig6-day.ts';
 import { createRing, type Ring } from '../../../lib/ring/ring.ts';
 import { applyChanges } from '../../../lib/ring/ring-change.ts';
 import { countCrowded } from '../../../lib/ring/spacing.ts';

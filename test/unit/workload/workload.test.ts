@@ -2,8 +2,12 @@
 import test from 'ava';
 import { ByteReader } from '../../../lib/base/bytes.ts';
 import { Prng } from '../../../lib/base/prng.ts';
-import { CoreWorkload, type Operation } from '../../../lib/cli/workload/core-workload.ts';
-import { createValuePool, recordName } from '../../../lib/cli/workload/records.ts';
+import {
+  CoreWorkload,
+  createValuePool,
+  type Operation,
+  recordName,
+} from '../../../lib/cli/workload/core-workload.ts';
 import { delayOf, type RunnerClock, runOperations } from '../../../lib/cli/workload/runner.ts';
 import { resolveWorkload, type WorkloadSettings } from '../../../lib/cli/workload/settings.ts';
 import { RingletError } from '../../../lib/errors.ts';
