@@ -1,17 +1,15 @@
 /** Puts the parts of the page together: what is shown, which nodes are chosen, and what is done to them. */
 import { messageOf } from '../../errors.ts';
 import { type Action, codeOf } from '../actions.ts';
+import type { JournalEntry } from '../journal.ts';
 import type { ClusterView, ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
 import { createCharts } from './charts.ts';
-import { byId, setText } from './dom.ts';
+import { byId, html, setAttribute, setText } from './dom.ts';
 import { createFaultsPanel } from './faults/faults-panel.ts';
 import { createJobsPanel } from './jobs/jobs-panel.ts';
-import { showJournal } from './journal.ts';
 import { createKeysPanel } from './keys/keys-panel.ts';
-import { createLoadButton } from './load-button.ts';
 import { createNodeTiles } from './node-tiles.ts';
-import { createPanels } from './panels.ts';
 import { createRequestPanel } from './requests/panel.ts';
 import { createLegend } from './ring/legend.ts';
 import { type ChooseNodes, stateOf } from './ring/node-mark.ts';
@@ -109,4 +107,94 @@ function summaryOf({ nodes, owners, disks, replication: { n, r, w } }: ClusterVi
   const cutOff = nodes.filter((node) => stateOf(node) === 'cut off').map(({ id }) => id);
   const exception = cutOff.length === 0 ? '' : `, ${cutOff.join(', ')} cut off from the others`;
   return `${upCount} of ${nodes.length} nodes run${exception} · ${owners.length} partitions · ${n} copies, ${r} to read, ${w} to write${disks === undefined ? '' : describeDisks(disks)}`;
+}
+
+/** The list of what happened, the latest first. */
+function showJournal(list: HTMLElement, entries: readonly JournalEntry[]): void {
+  list.replaceChildren(...entries.map(createItem).reverse());
+}
+
+function createItem({ atMs, text, isCode, problem }: JournalEntry): HTMLElement {
+  const time = html('time', {}, new Date(atMs).toLocaleTimeString('en-GB'));
+  if (!isCode) return html('li', {}, time, text);
+  const isFailed = typeof problem === 'string';
+  const outcome = problem === undefined ? '…' : (problem ?? 'done');
+  return html(
+    'li',
+    {},
+    time,
+    html('code', {}, text),
+    html('span', { class: `outcome${isFailed ? ' failed' : ''}` }, outcome),
+  );
+}
+
+const CODE = `const carts = cluster.bucket('ringlet-load', { codec: json(), ttlMs: 60_000 });
+const { siblings, context } = await carts.get('cart:7');
+await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // And so on, for a dozen customers.`;
+
+/** Switches on and off a load, so that the charts of a cluster without a program show something. */
+function createLoadButton(place: HTMLElement, { call }: ViewSource) {
+  const button = html('button', { type: 'button', id: 'load' });
+  let isOn = false;
+  button.addEventListener('click', () => {
+    const code = isOn ? undefined : CODE;
+    // The next view tells whether it worked, and another sign shows that the cluster does not answer.
+    call('load', !isOn, code).catch(() => {});
+  });
+  place.prepend(button);
+  return {
+    update({ hasLoad }: ClusterView): void {
+      button.hidden = hasLoad === undefined;
+      isOn = hasLoad === true;
+      setAttribute(button, 'aria-pressed', String(isOn));
+      setText(button, isOn ? 'End the load' : 'Make some load');
+    },
+  };
+}
+
+// The panels beside the ring, of which one is shown. A panel is made when it is first shown, so that the page asks the cluster
+// for nothing that nobody looks at. The address names it (`#keys`), which makes a link to it.
+
+interface PanelKind {
+  /** Names it in the address. */
+  readonly id: string;
+  readonly title: string;
+  /** Hidden unless it leads. */
+  readonly isOptional?: boolean;
+  /** Fills it. Called once. */
+  readonly create: (place: HTMLElement) => void;
+}
+
+/** The first panel is shown if the address names none, or the first of those that lead. */
+function createPanels(kinds: readonly PanelKind[]) {
+  const links = kinds.map(({ id, title }) => html('a', { href: `#${id}` }, title));
+  for (const [index, { isOptional = false }] of kinds.entries()) links[index]!.hidden = isOptional;
+  const places = kinds.map(({ id }) => byId(`panel-${id}`));
+  const made = new Set<number>();
+  let first = 0;
+  byId('panels').append(...links);
+  const show = (): void => {
+    const named = kinds.findIndex(
+      ({ id }, index) => `#${id}` === location.hash && !links[index]!.hidden,
+    );
+    const shown = named < 0 ? first : named;
+    for (const [index, place] of places.entries()) {
+      place.hidden = index !== shown;
+      setAttribute(links[index]!, 'aria-current', String(index === shown));
+    }
+    if (!made.has(shown)) kinds[shown]!.create(places[shown]!);
+    made.add(shown);
+  };
+  addEventListener('hashchange', show);
+  show();
+  return {
+    /** Puts these panels before the others, also optional ones. */
+    lead(ids: readonly string[]): void {
+      const indexes = ids.map((id) => kinds.findIndex((kind) => kind.id === id));
+      for (const index of indexes) links[index]!.hidden = false;
+      byId('panels').prepend(...indexes.map((index) => links[index]!));
+      first = indexes[0]!;
+      show();
+    },
+  };
 }

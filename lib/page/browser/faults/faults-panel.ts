@@ -5,7 +5,8 @@
  */
 import { messageOf } from '../../../errors.ts';
 import type { FaultOptions } from '../../../serve/fault-options.ts';
-import { codeOfFaults } from '../../faults/fault-calls.ts';
+import type { MetFault } from '../../../serve/faults-met.ts';
+import { codeOfFaults, type FaultsNews } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
 import { plural } from '../format.ts';
@@ -14,9 +15,9 @@ import {
   createKeptRows,
   type EnteredFault,
   enteredFaults,
+  faultTitles,
   keptFaults,
 } from './fault-rows.ts';
-import { createMetList } from './met-list.ts';
 
 const LOOK_MS = 400;
 
@@ -111,4 +112,36 @@ export function createFaultsPanel(
 
 function isDown({ state }: NodeView): boolean {
   return state === 'down';
+}
+
+/** Tests are quick, and their log may have milliseconds too. */
+const times = new Intl.DateTimeFormat('en-GB', {
+  hour: '2-digit',
+  minute: '2-digit',
+  second: '2-digit',
+  fractionalSecondDigits: 3,
+});
+
+/** The last requests that met a fault, the latest first. Only new ones are drawn, as there may be many each second. */
+function createMetList(titleId: string) {
+  // With the focus on it the arrows of the keyboard scroll it.
+  const list = html('ol', { class: 'met', 'aria-labelledby': titleId, tabindex: 0 });
+  return {
+    list,
+    update({ met, listedCount }: FaultsNews): void {
+      list.prepend(...met.map(createItem).reverse());
+      while (list.childElementCount > listedCount) list.lastElementChild!.remove();
+    },
+  };
+}
+
+function createItem({ fault, operation, about, timeMs }: MetFault): HTMLElement {
+  return html(
+    'li',
+    {},
+    html('time', {}, times.format(timeMs)),
+    html('b', {}, faultTitles[fault]),
+    html('span', {}, operation),
+    html('code', {}, about),
+  );
 }

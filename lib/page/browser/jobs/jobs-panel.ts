@@ -6,7 +6,15 @@
  */
 import { messageOf } from '../../../errors.ts';
 import type { JobState } from '../../../jobs/job.ts';
-import { changesOf, formatSpan, pastOf } from '../../../jobs/job-text.ts';
+import {
+  changesOf,
+  describeOptions,
+  describeTime,
+  formatSpan,
+  type JobChange,
+  type JobSummary,
+  pastOf,
+} from '../../../jobs/job-text.ts';
 import {
   type ChangeRequest,
   codeOfChange,
@@ -17,8 +25,6 @@ import {
 import type { ViewSource } from '../../view.ts';
 import { createButton, html, setAttribute, setText } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
-import { createAllButtons } from './all-buttons.ts';
-import { createJobList } from './job-list.ts';
 
 /** The pause between two looks. A long queue makes it longer, so that reading takes no more than this share of the time. */
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [1000, 15_000];
@@ -208,4 +214,139 @@ function outcomeOf({ change, state, id }: ChangeRequest, count: number): string 
   return change === 'retry' && state === 'dead'
     ? 'Nothing changed: another job has this id now, or this one is gone.'
     : 'Nothing changed: the job has gone on meanwhile.';
+}
+
+const questions: Readonly<Record<JobChange, (jobs: string) => string>> = {
+  retry: (jobs) => `Make ${jobs} due now?`,
+  cancel: (jobs) => `Cancel ${jobs}? They will be dead.`,
+  remove: (jobs) => `Remove ${jobs} for good?`,
+};
+
+function labelOfAll(change: JobChange, state: JobState): string {
+  if (change === 'retry') return state === 'delayed' ? 'Run all now' : 'Try all again';
+  return change === 'cancel' ? 'Cancel all' : 'Remove all';
+}
+
+/** The buttons that change all jobs of a state. Each asks first, in its own place, since nothing undoes it. */
+function createAllButtons(run: (request: ChangeRequest) => void) {
+  const element = html('div', { class: 'buttons', id: 'all-jobs' });
+
+  const offer = (queue: string, state: JobState): void => {
+    const buttons = changesOf[state].map((change) =>
+      createButton(labelOfAll(change, state), () => ask({ queue, change, state, id: null })),
+    );
+    element.replaceChildren(...buttons);
+  };
+  const ask = (request: ChangeRequest): void => {
+    const { queue, change, state } = request;
+    const end = (): void => {
+      offer(queue, state);
+      element.querySelectorAll('button')[changesOf[state].indexOf(change)]!.focus();
+    };
+    const yes = createButton(`Yes, ${labelOfAll(change, state).toLowerCase()}`, () => {
+      end();
+      run(request);
+    });
+    const no = createButton('No', end);
+    const question = questions[change](`all ${state} jobs of “${queue}”`);
+    const box = html(
+      'div',
+      { class: 'question', role: 'alertdialog', 'aria-label': question },
+      html('p', {}, question),
+      html('div', { class: 'buttons' }, no, yes),
+      html('code', {}, codeOfChange(request)),
+    );
+    box.addEventListener('keydown', ({ key }) => key === 'Escape' && end());
+    element.replaceChildren(box);
+    // A second Enter must not be a yes.
+    no.focus();
+  };
+  return { element, offer };
+}
+
+interface ListOptions {
+  /** Shows the long texts of a job, or the short ones again. */
+  readonly toggle: (id: string) => void;
+  readonly change: (change: JobChange, job: JobSummary) => void;
+}
+
+const textNames = {
+  task: 'Task',
+  progress: 'Progress',
+  problem: 'Error',
+  result: 'Result',
+} as const;
+
+function labelOf(change: JobChange, state: JobState): string {
+  if (change === 'retry') return state === 'delayed' ? 'Run now' : 'Try again';
+  return change === 'cancel' ? 'Cancel' : 'Remove';
+}
+
+/**
+ * The jobs of a state, each with its buttons.
+ *
+ * Invariant: a job keeps its row while it is listed, so a refresh takes neither the focus nor a selection of text.
+ */
+function createJobList(options: ListOptions) {
+  const element = html('ol', { class: 'jobs' });
+  let rows = new Map<string, ReturnType<typeof createRow>>();
+  let isMouse = false;
+  element.addEventListener('pointerover', ({ pointerType }) => {
+    isMouse = pointerType === 'mouse';
+  });
+  return {
+    element,
+    /** True while a mouse is on the buttons of a job. After a touch they would seem so for ever. */
+    isAimedAt: () => isMouse && element.querySelector('.buttons:hover') !== null,
+    show(jobs: readonly JobSummary[], opened: string | null, wallMs: number): void {
+      const before = rows;
+      rows = new Map();
+      for (const job of jobs) {
+        const name = `${job.state} ${job.id}`;
+        const row = before.get(name) ?? createRow(job, options);
+        row.update(job, job.id === opened, wallMs);
+        rows.set(name, row);
+      }
+      for (const [name, { item }] of before) if (!rows.has(name)) item.remove();
+      for (const [index, { item }] of [...rows.values()].entries()) {
+        const present = element.children[index] ?? null;
+        if (present !== item) element.insertBefore(item, present);
+      }
+    },
+  };
+}
+
+function createRow(first: JobSummary, { toggle, change }: ListOptions) {
+  const { id, state } = first;
+  const title = createButton(id, () => toggle(id), { class: 'job-id' });
+  const notes = html('p', { class: 'job-notes' });
+  const buttons = changesOf[state].map((one) => {
+    const label = labelOf(one, state);
+    return createButton(label, () => change(one, first), { 'aria-label': `${label}: ${id}` });
+  });
+  const texts = (Object.keys(textNames) as (keyof typeof textNames)[]).map((name) => {
+    const text = html('dd');
+    const line = html('div', { class: name }, html('dt', {}, textNames[name]), text);
+    return { name, text, line };
+  });
+  const item = html(
+    'li',
+    {},
+    ...[title, html('div', { class: 'buttons' }, ...buttons), notes],
+    html('dl', {}, ...texts.map(({ line }) => line)),
+  );
+  return {
+    item,
+    update(job: JobSummary, isOpened: boolean, wallMs: number): void {
+      setAttribute(title, 'aria-expanded', String(isOpened));
+      const moment = isOpened ? ` (${new Date(job.timeMs).toLocaleString()})` : '';
+      const attempts = job.attempts === 0 ? [] : [plural(job.attempts, 'attempt')];
+      const time = describeTime(job, wallMs) + moment;
+      setText(notes, [time, ...attempts, ...describeOptions(job)].join(' · '));
+      for (const { name, text, line } of texts) {
+        line.hidden = job[name] === undefined;
+        setText(text, job[name] ?? '');
+      }
+    },
+  };
 }

@@ -2,11 +2,15 @@
  * The panel "Requests": a key that two clients read and write, each with what it knows, and below them what the nodes did for
  * the last request.
  */
-import { type ClientRequest, codeOfRequest } from '../../requests/request-calls.ts';
+import {
+  type ClientAnswer,
+  type ClientRequest,
+  codeOfRequest,
+  type KeyCopy,
+} from '../../requests/request-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
-import { html, setText } from '../dom.ts';
-import { createClientBox } from './client-box.ts';
-import { createCopyList } from './copy-list.ts';
+import { html, setAttribute, setText } from '../dom.ts';
+import { colorOf } from '../ring/node-mark.ts';
 import { createSequencePicture } from './sequence-picture.ts';
 
 /** Time between two looks at the copies, and at a request that is under way. */
@@ -74,3 +78,140 @@ export function createRequestPanel(
 
 /** The page shows elsewhere that the cluster cannot be reached. */
 function ignoreLoss(): void {}
+
+interface ClientBoxOptions {
+  readonly name: string;
+  /** The first text that the client writes. */
+  readonly text: string;
+  readonly key: () => string;
+  /** Shows what a button would do. */
+  readonly preview: (request: ClientRequest) => void;
+  readonly send: (request: ClientRequest) => Promise<ClientAnswer>;
+}
+
+/**
+ * A client of the panel "Requests": what it knows of the key, and its buttons. It behaves as a program that passes on the
+ * context of its last request.
+ */
+function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
+  /** The context from the client's last request. */
+  let context: string | undefined;
+  let cards: readonly HTMLElement[] = [];
+  let isBusy = false;
+  const known = html('ul', { class: 'known', 'aria-live': 'polite' });
+  const value = html('input', {
+    value: text,
+    'aria-label': `Text of ${name}`,
+    autocomplete: 'off',
+  });
+  const coordinator = html('select', { 'aria-label': `Node that takes the requests of ${name}` });
+  let ids = '';
+  const read = html('button', { type: 'button' }, 'Read');
+  const write = html('button', {}, 'Write');
+  const form = html('form', {}, value, write);
+  const box = html('section', { class: 'client', 'aria-label': name }, html('h2', {}, name));
+  box.append(coordinator, read, known, form);
+
+  const setBusy = (next: boolean): void => {
+    isBusy = next;
+    setAttribute(box, 'aria-busy', String(next));
+  };
+  const ask = async (request: ClientRequest): Promise<void> => {
+    // Two writes with one context would be siblings of each other.
+    if (isBusy) return;
+    preview(request);
+    setBusy(true);
+    try {
+      const answer = await send(request);
+      // The key may have been changed meanwhile.
+      if (request.key !== key()) return;
+      if (answer.error !== null) throw new Error(answer.error);
+      context = answer.context ?? undefined;
+      cards = cardsOf(request, answer);
+      known.replaceChildren(...cards);
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error);
+      known.replaceChildren(...cards, card(message, 'error'));
+    } finally {
+      setBusy(false);
+    }
+  };
+  const through = () => (coordinator.value === '' ? {} : { coordinator: coordinator.value });
+  const reading = (): ClientRequest => ({ type: 'read', key: key(), ...through() });
+  const writing = (): ClientRequest => ({
+    type: 'write',
+    key: key(),
+    value: value.value,
+    ...through(),
+    ...(context === undefined ? {} : { context }),
+  });
+  read.addEventListener('click', () => ask(reading()));
+  form.addEventListener('submit', (event) => {
+    event.preventDefault();
+    ask(writing());
+  });
+  for (const [button, request] of [
+    [read, reading],
+    [write, writing],
+  ] as const) {
+    button.addEventListener('pointerenter', () => preview(request()));
+    button.addEventListener('focus', () => preview(request()));
+  }
+  return {
+    box,
+    /** Offers the nodes that there are. */
+    update(nodes: readonly NodeView[]): void {
+      const next = nodes.map(({ id }) => id).join();
+      if (next === ids) return;
+      ids = next;
+      const { value: chosen } = coordinator;
+      const options = nodes.map(({ id }) => html('option', { value: id }, `through ${id}`));
+      coordinator.replaceChildren(html('option', { value: '' }, 'through any'), ...options);
+      coordinator.value = nodes.some(({ id }) => id === chosen) ? chosen : '';
+    },
+    /** The client has read nothing. */
+    forget(): void {
+      context = undefined;
+      cards = [];
+      known.replaceChildren();
+    },
+  };
+}
+
+function cardsOf(request: ClientRequest, { siblings, context }: ClientAnswer): HTMLElement[] {
+  if (request.type === 'read') {
+    return siblings.length === 0 ? [card('nothing', 'none')] : siblings.map((text) => card(text));
+  }
+  // Without a context there are values that others have written.
+  const unread = html('li', { class: 'unread', title: 'not read yet' }, '?');
+  return [card(request.value), ...(context === null ? [unread] : [])];
+}
+
+function card(text: string, kind = 'sibling'): HTMLElement {
+  return html('li', { class: kind, title: text }, text);
+}
+
+/** The owners of the key, each with what it holds. One that lacks a write of another has a sign. */
+function createCopyList(nodes: () => readonly NodeView[]) {
+  const list = html('ul', { class: 'copies', 'aria-label': 'Copies' });
+  let shown = '';
+  return {
+    list,
+    update(copies: readonly KeyCopy[]): void {
+      const ids = nodes().map(({ id }) => id);
+      const next = JSON.stringify([copies, ids]);
+      if (next === shown) return;
+      shown = next;
+      list.replaceChildren(...copies.map((copy) => createItem(copy, ids.indexOf(copy.node))));
+    },
+  };
+}
+
+function createItem({ node, state, values, isBehind }: KeyCopy, index: number): HTMLElement {
+  const swatch = html('span', { class: `swatch ${colorOf(Math.max(0, index))}` }, node);
+  const sign = html('b', { title: 'lacks a write that another node has' }, '≠');
+  const texts = values.map((text) => html('span', { class: 'text' }, text));
+  const words = state === 'stored' ? texts : [state === 'missing' ? '–' : state];
+  const held = html('span', { class: 'held', title: values.join('\n') }, ...words);
+  return html('li', { class: state }, swatch, held, ...(isBehind ? [sign] : []));
+}
