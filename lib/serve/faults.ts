@@ -7,6 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { checkBoolean, checkNumber, invalidOption, readOptions } from '../base/check.ts';
+import { Prng } from '../base/prng.ts';
 import type { Cluster, ReadOptions } from '../index.ts';
 import { wallMs } from './clock.ts';
 import type { Lags } from './dynamo/tables/catalogue.ts';
@@ -18,8 +19,6 @@ import {
   faultNames,
 } from './fault-options.ts';
 import { FaultNotes, type FaultsMet } from './faults-met.ts';
-import { ShareDraws } from './share-draws.ts';
-import { SparedRequests } from './spared-requests.ts';
 import type { Sender } from './tried/sender.ts';
 import type { Trial } from './tried/trial.ts';
 
@@ -280,5 +279,121 @@ export class Faults implements FaultDraws {
     // Also those that have begun.
     const kinds = ['SyncRoots', 'SyncLeaves', 'SyncKeys'] as const;
     await network.rule('serve: no comparisons', { kinds }, { type: 'drop' });
+  }
+}
+
+/** The rows that were used last. An older one begins anew. */
+const ROW_COUNT_MAX = 10_000;
+
+/**
+ * Draws which requests meet a fault, from a seed. Each row of requests has draws of its own: those for the same
+ * item and operation. So what one test does changes nothing for another that runs beside it.
+ */
+class ShareDraws {
+  private readonly random: Prng;
+  private readonly rows = new Map<string, Row>();
+
+  constructor(seed: number) {
+    this.random = new Prng(seed);
+  }
+
+  /** @param share The same for all draws of a row. */
+  next(row: string, share: number): boolean {
+    const draws = this.rows.get(row) ?? new Row(this.random.split(row), share);
+    // The last row of a `Map` is the one that was set last.
+    this.rows.delete(row);
+    this.rows.set(row, draws);
+    if (this.rows.size > ROW_COUNT_MAX) this.rows.delete(this.rows.keys().next().value!);
+    return draws.next();
+  }
+}
+
+const GROUP_SIZE = 5;
+
+/**
+ * Draws in shuffled groups of five, each of which has its share of faults. So a test that sends a request a few
+ * times meets about as many as its share says.
+ */
+class Row {
+  private readonly random: Prng;
+  private readonly share: number;
+  private group: boolean[] = [];
+  /** The part of a fault that earlier groups left over, since a group has whole ones. */
+  private remainder: number;
+
+  constructor(random: Prng, share: number) {
+    this.random = random;
+    this.share = share;
+    this.remainder = random.float();
+  }
+
+  next(): boolean {
+    if (this.group.length === 0) {
+      const due = this.remainder + this.share * GROUP_SIZE;
+      const count = Math.floor(due);
+      this.remainder = due - count;
+      const inOrder = Array.from({ length: GROUP_SIZE }, (_, index) => index < count);
+      this.group = this.random.shuffle(inOrder);
+    }
+    return this.group.pop()!;
+  }
+}
+
+/** Older ones are forgotten. */
+const COUNT_MAX = 10_000;
+
+/**
+ * SDKs allow only so many second attempts at a time: with more, some requests would fail for good.
+ */
+const AWAITED_COUNT_MAX = 20;
+/** SDKs wait for up to a second before they try again, and longer on a busy machine. */
+const AWAITED_MS = 10_000;
+
+/**
+ * Requests that met a fault and go through when they come again, for `retriesSucceed`. SDKs name each request, so one that
+ * comes again is known among others for the same item. Until then the next request for the item is spared too.
+ */
+class SparedRequests {
+  private readonly names = new Set<string>();
+  /** Requests whose second attempt has not come yet, with the time of the first. */
+  private readonly awaited = new Map<string, number>();
+
+  /** @param name Requests for the same item have the same. @param sender Missing if a program itself has to try again. */
+  add(name: string, sender: Sender | null = null): void {
+    const invocation = sender?.invocation;
+    // The SDK may not try again, but the program.
+    this.names.add(name);
+    if (invocation != null) {
+      this.names.add(invocation);
+      this.awaited.set(invocation, wallMs());
+    }
+    for (const oldest of this.names) {
+      if (this.names.size <= COUNT_MAX) break;
+      this.names.delete(oldest);
+    }
+  }
+
+  /** Whether a request is spared. One with a name may come several times. */
+  take(name: string, sender: Sender | null = null): boolean {
+    const invocation = sender?.invocation;
+    if (invocation != null && this.names.has(invocation)) {
+      this.awaited.delete(invocation);
+      this.names.delete(name);
+      return true;
+    }
+    return this.names.delete(name);
+  }
+
+  /** No further request may fail now. */
+  get isFull(): boolean {
+    if (this.awaited.size < AWAITED_COUNT_MAX) return false;
+    const sinceMs = wallMs() - AWAITED_MS;
+    for (const [name, timeMs] of this.awaited) if (timeMs < sinceMs) this.awaited.delete(name);
+    return this.awaited.size >= AWAITED_COUNT_MAX;
+  }
+
+  clear(): void {
+    this.names.clear();
+    this.awaited.clear();
   }
 }

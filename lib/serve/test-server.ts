@@ -21,8 +21,56 @@ import type { FaultOptions } from './fault-options.ts';
 import type { FaultsMet } from './faults-met.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 import { leadClients } from './test-environment.ts';
-import { TestRuns } from './test-runs.ts';
 import { readTried } from './tried/tried-tests.ts';
+
+/**
+ * Which tests run now, and what happens after them. Tests of a process may run side by side, and in
+ * `node:test` a test has parts, which are tests as well.
+ *
+ * Invariant: nothing is emptied while a test runs.
+ */
+export class TestRuns {
+  /** Tests empty the tables themselves. */
+  keepsItems = false;
+  /** The runner tells of each test file that follows, also where they share a process. */
+  knowsLaterFiles = false;
+  /** Something for each test, by which its runner names it. */
+  private readonly running = new Set<unknown>();
+  private readonly heal: () => Promise<void>;
+  private readonly reset: () => Promise<void>;
+  /** Settles when the server is ready for another test. */
+  private ready: Promise<void> = Promise.resolve();
+
+  constructor({ heal, reset }: { heal: () => Promise<void>; reset: () => Promise<void> }) {
+    this.heal = heal;
+    this.reset = reset;
+  }
+
+  async begin(test: unknown): Promise<void> {
+    this.running.add(test);
+    await this.ready;
+  }
+
+  /** A test that has ended already is ignored. */
+  async end(test: unknown): Promise<void> {
+    if (!this.running.delete(test) || this.running.size > 0) return;
+    await this.restore(this.keepsItems ? this.heal : this.reset);
+  }
+
+  /** Where files share a process, the next one finds empty tables, and decides for itself. */
+  async endFile(): Promise<void> {
+    if (!this.keepsItems) return;
+    this.keepsItems = false;
+    await this.restore(this.reset);
+  }
+
+  /** If this fails, the test that has ended fails, and not the next one. */
+  private async restore(restore: () => Promise<void>): Promise<void> {
+    const restored = restore();
+    this.ready = restored.catch(() => {});
+    await restored;
+  }
+}
 
 export type { FaultName, FaultOptions } from './fault-options.ts';
 export type { FaultsMet, MetFault } from './faults-met.ts';

@@ -13,15 +13,13 @@ import {
   type INVOCATION_HEADER,
   readSender,
 } from '../tried/sender.ts';
-import { toDynamoError } from './errors.ts';
+import { DynamoError, toDynamoError } from './errors.ts';
 import { JsonText } from './json-text.ts';
 import { parseBody } from './request-bodies.ts';
 import type { WaitingClient } from './request-faults.ts';
 import { isRead, readBytesMaxOf, tooMany } from './request-memory.ts';
 import { type DynamoService, isOperation } from './service.ts';
-import { checkSignature, type SignedHeaders } from './signature.ts';
 import type { TableSpaces } from './table-spaces.ts';
-import { unsupported } from './unsupported.ts';
 
 export interface RequestHeaders extends SignedHeaders {
   readonly 'content-type'?: string | undefined;
@@ -144,4 +142,48 @@ let requestCount = 0;
 function createRequestId(): string {
   const counter = (++requestCount).toString(32).padStart(COUNTER_LENGTH, '0');
   return processDigits + counter.toUpperCase();
+}
+
+// Checks that a request is signed, as all SDKs sign theirs. Any credentials will do: the signature
+// itself is not verified.
+
+interface SignedHeaders {
+  readonly authorization?: string | undefined;
+  readonly 'x-amz-date'?: string | readonly string[] | undefined;
+  readonly date?: string | undefined;
+}
+
+const parts = ['Credential', 'Signature', 'SignedHeaders'] as const;
+
+/** @throws {DynamoError} MissingAuthenticationTokenException, IncompleteSignatureException */
+function checkSignature(headers: SignedHeaders): void {
+  const { authorization } = headers;
+  if (authorization === undefined || !authorization.startsWith('AWS4-')) {
+    const problem = 'Request is missing Authentication Token';
+    throw new DynamoError('MissingAuthenticationTokenException', problem);
+  }
+  const missing = parts
+    .filter((part) => !authorization.includes(`${part}=`))
+    .map((part) => `Authorization header requires '${part}' parameter.`);
+  if (headers['x-amz-date'] === undefined && headers.date === undefined) {
+    missing.push(
+      "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.",
+    );
+  }
+  if (missing.length > 0) throw new DynamoError('IncompleteSignatureException', missing.join(' '));
+}
+
+// Refuses operations that are not there, and names another way if there is one.
+
+const ways: ReadonlyMap<string, string> = new Map([
+  ['ExportTableToPointInTime', '`ringlet export --dynamodb` writes the same files'],
+  ['ImportTable', '`ringlet import` reads the same files'],
+  ['EnableKinesisStreamingDestination', 'the stream of a table has the same changes'],
+]);
+
+/** @param name '' if the request names none. */
+export function unsupported(name: string): DynamoError {
+  const way = ways.get(name);
+  const problem = `${name} is not supported by Ringlet${way === undefined ? '' : `: ${way}`}`;
+  return new DynamoError('UnknownOperationException', name === '' ? '' : problem);
 }

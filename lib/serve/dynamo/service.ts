@@ -1,10 +1,10 @@
 /** DynamoDB's operations by their names, without HTTP around them. */
+
 import { type FaultDraws, lagsOf } from '../faults.ts';
 import { attempt } from '../pause.ts';
 import { callLater } from '../real-time.ts';
 import type { Sender } from '../tried/sender.ts';
 import { toDynamoError } from './errors.ts';
-import { withGivenNames } from './given-names.ts';
 import { type WriteRequest, withItemCollections } from './item-collections.ts';
 import { JsonText } from './json-text.ts';
 import * as account from './operations/account.ts';
@@ -37,9 +37,16 @@ import * as tableRequests from './requests/table-requests.ts';
 import * as tagRequests from './requests/tag-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';
 import * as transactionRequests from './requests/transaction-requests.ts';
+import { isArn, tableNameOf } from './tables/arns.ts';
 import { Catalogue } from './tables/catalogue.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
-import { type CountedRequest, type RequestKind, refill, withCapacity } from './throughput.ts';
+import {
+  type Consumed,
+  type CountedRequest,
+  type RequestKind,
+  refill,
+  withCapacity,
+} from './throughput.ts';
 
 /** @param address By which the program reached the server. */
 type Operation = (
@@ -319,4 +326,17 @@ export class DynamoService {
   private clearDropped(): Promise<unknown> {
     return attempt(() => this.catalogue.clearDropped(this.closing.signal));
   }
+}
+
+/** Calls tables what the request has called them: one that it has named by its ARN has that in the answer too. */
+function withGivenNames(answer: object, names: readonly string[]): object {
+  const { ConsumedCapacity: consumed } = answer as {
+    readonly ConsumedCapacity?: Consumed | readonly Consumed[];
+  };
+  const arns = new Map(names.filter(isArn).map((arn) => [tableNameOf(arn), arn]));
+  if (consumed === undefined || arns.size === 0) return answer;
+  const all = [consumed]
+    .flat()
+    .map((one) => ({ ...one, TableName: arns.get(one.TableName) ?? one.TableName }));
+  return { ...answer, ConsumedCapacity: Array.isArray(consumed) ? all : all[0] };
 }

@@ -7,15 +7,22 @@
  * 2. An item is written only if it differs, and only if the target still has what the move has seen there.
  * 3. Unless it is replacing, the move overwrites and deletes only items that it has written itself.
  */
+
+import { equalBytes } from '../../base/bytes.ts';
 import { formatItemKey } from '../../base/json-form.ts';
 import type { ItemKey } from '../../base/key.ts';
 import { inParallel, partsOf } from '../../base/parallel.ts';
 import { type ErrorCode, isRingletError, problemOf } from '../../errors.ts';
-import { bytes, type ItemChanges, type MapStore } from '../../index.ts';
-import { keyTextsOf } from '../../map/instruments.ts';
+import {
+  bytes,
+  type ClusterMap,
+  type ItemChanges,
+  json,
+  type ListedItem,
+  type MapStore,
+} from '../../index.ts';
+import { indexesOf, keyTextsOf } from '../../map/instruments.ts';
 import type { Difference, Sides } from './comparison.ts';
-import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
-import { copyIndexes } from './map-indexes.ts';
 import type { OwnItems } from './own-items.ts';
 import { RefusedMoveError } from './table-move.ts';
 
@@ -306,4 +313,75 @@ async function readItem(map: ByteMap, key: ItemKey): Promise<ByteItem | null> {
     if (isRingletError(error, 'RINGLET_KEY_TOO_LARGE')) return null;
     throw error;
   }
+}
+
+// Walks through a map of two stores at once, in the order of its keys, so that neither has to be in memory.
+
+type ByteMap = ClusterMap<Uint8Array>;
+type ByteItem = ListedItem<Uint8Array>;
+
+/** The items of a key in the source and in the target; `null` where there is none. */
+interface ItemPair extends Sides<ByteItem | null> {
+  readonly key: ItemKey;
+  /** See `keyTextsOf`. */
+  readonly text: string;
+}
+
+/** @throws {RingletError} as `map.items` */
+async function* listPairs(maps: Sides<ByteMap>): AsyncGenerator<ItemPair, void, void> {
+  const textOf = keyTextsOf(maps.from);
+  const lists = { from: maps.from.items(), to: maps.to.items() };
+  const next = async (side: keyof Sides<unknown>) => {
+    const { value: item } = await lists[side].next();
+    return item ? { item, text: textOf(item.key) } : null;
+  };
+  let [from, to] = await Promise.all([next('from'), next('to')]);
+  while (from !== null || to !== null) {
+    const first = from === null || (to !== null && to.text < from.text) ? to! : from;
+    const { text } = first;
+    const [isHere, isThere] = [from?.text === text, to?.text === text];
+    const { key } = first.item;
+    yield { key, text, from: isHere ? from!.item : null, to: isThere ? to!.item : null };
+    if (isHere) from = await next('from');
+    if (isThere) to = await next('to');
+  }
+}
+
+function isEqual({ from, to }: ItemPair): boolean {
+  if (from === null || to === null) return from === to;
+  return from.expiresMs === to.expiresMs && equalBytes(from.value, to.value);
+}
+
+// Gives a map of the target the indexes that it has in the source.
+
+/** Every store reads the values of this codec, whichever codec writes them. Others are the program's own. */
+const KNOWN_CODEC = json().name;
+
+/**
+ * Call this before the first item is copied: the indexes are then whole at once.
+ *
+ * @returns the indexes that the target still lacks, in words
+ * @throws {RingletError} as `map.indexNames`
+ */
+async function copyIndexes(stores: Sides<MapStore>, map: string): Promise<string[]> {
+  const wanted = await indexesOf(stores.from.map(map));
+  if (wanted.length === 0) return [];
+  const present = await indexesOf(stores.to.map(map));
+  const added: [string, readonly string[]][] = [];
+  const missing: string[] = [];
+  for (const { name, fields, codec } of wanted) {
+    const other = present.find((one) => one.name === name || one.codec !== codec);
+    if (other === undefined && codec === KNOWN_CODEC) added.push([name, fields]);
+    else if (other === undefined) {
+      const cure = 'it is built when the program opens the map with it';
+      missing.push(`the index ${name}, which needs the codec ${codec}: ${cure}`);
+    } else if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields)) {
+      const cure = '`removeIndex` takes that away';
+      missing.push(`the index ${name}, because another index ${other.name} is in its way: ${cure}`);
+    }
+  }
+  if (added.length > 0) {
+    await stores.to.map(map, { indexes: Object.fromEntries(added) }).indexNames();
+  }
+  return missing;
 }

@@ -4,10 +4,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import { endpointOf } from '../../../lib/serve/move/api-client.ts';
+import { endpointOf, signedHeaders } from '../../../lib/serve/move/api-client.ts';
 import { writeImportFiles } from '../../../lib/serve/move/import-files.ts';
 import { canonicalText, type Item, showKey } from '../../../lib/serve/move/items.ts';
-import { signedHeaders } from '../../../lib/serve/move/signature.ts';
 import {
   creationOf,
   definitionDifferences,

@@ -1,10 +1,10 @@
 /** What DynamoDB's operations answer, without HTTP. */
 import test from 'ava';
+import { unsupported } from '../../../lib/serve/dynamo/answers.ts';
 import { prepareBatchGet } from '../../../lib/serve/dynamo/operations/batches.ts';
 import { unfailing } from '../../../lib/serve/dynamo/request-faults.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import type { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
-import { unsupported } from '../../../lib/serve/dynamo/unsupported.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { openSimulatedService, tableRequest } from '../../helpers/serve/simulated-service.ts';

@@ -10,8 +10,7 @@ import type { AttributeValue } from '../values/attribute-value.ts';
 import { overlapOf, type Path } from './paths.ts';
 import type { Placeholders } from './placeholders.ts';
 import { isReservedWord } from './reserved-words.ts';
-import { type Token, TokenReader } from './token-reader.ts';
-import { type Placeholder, tokensOf } from './tokens.ts';
+import { splitTokens, type Token, TokenReader } from './token-reader.ts';
 
 const EXPRESSION_BYTES_MAX = 4096;
 /** Names and indexes of a document path. */
@@ -197,4 +196,27 @@ export function readProjection(
   reader.checkPaths(paths);
   reader.finish();
   return paths;
+}
+
+/** `#`: a placeholder for a name. `:`: one for a value. */
+type Placeholder = '#' | ':';
+
+const TOKEN =
+  /([A-Za-z][A-Za-z0-9_]*)|(#[A-Za-z0-9_]+)|(:[A-Za-z0-9_]+)|([0-9]+)|(<>|<=|>=|[=<>()[\],.+-])|(\S)/g;
+const kinds = ['word', '#', ':', 'number', 'symbol', 'unknown'] as const;
+
+const KEPT_COUNT_MAX = 250;
+/** Longer texts are rare, and their tokens take much memory. */
+const KEPT_LENGTH_MAX = 1000;
+const kept = new Map<string, readonly Token<Placeholder>[]>();
+
+/** Splits the text of an expression into tokens. Programs use few texts, so their tokens are kept. */
+function tokensOf(text: string): readonly Token<Placeholder>[] {
+  const known = kept.get(text);
+  if (known !== undefined) return known;
+  const tokens = splitTokens<Placeholder>(text, TOKEN, kinds, '<EOF>');
+  // Programs that write values into their expressions would fill the memory.
+  if (kept.size >= KEPT_COUNT_MAX) kept.clear();
+  if (text.length <= KEPT_LENGTH_MAX) kept.set(text, tokens);
+  return tokens;
 }

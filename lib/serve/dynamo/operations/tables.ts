@@ -1,7 +1,8 @@
 /** CreateTable, UpdateTable, DescribeTable, ListTables, DeleteTable, and the time to live of a table. */
-import { DynamoError, validationError } from '../errors.ts';
+import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import type {
   CreateTable,
+  IndexUpdate,
   ListTables,
   NamedTable,
   UpdateTable,
@@ -13,7 +14,6 @@ import type { TableRecord } from '../tables/table-record.ts';
 import { describeRecord } from './describe-table.ts';
 import { changed } from './table-changes.ts';
 import { readSettings } from './table-settings.ts';
-import { checkUpdate } from './update-checks.ts';
 
 const LIST_COUNT_MAX = 100;
 
@@ -111,4 +111,95 @@ export async function listTables(
   const page = names.slice(0, limit);
   const next = names.length > limit ? { LastEvaluatedTableName: page.at(-1) } : {};
   return { TableNames: page, ...next };
+}
+
+// Mistakes of an `UpdateTable` that can be seen without the table. The service takes one kind of change in a
+// request, and few together.
+
+/** @throws {DynamoError} ValidationException */
+function checkUpdate(request: UpdateTable): void {
+  const { GlobalSecondaryIndexUpdates: updates } = request;
+  const changes = changesIn(request);
+  if (changes.length === 0 || (changes.length === 1 && updates?.length === 0)) {
+    throw validationError(
+      'At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates, SSESpecification, ReplicaUpdates, MultiAccountReplicaReady, ReplicaTransitRoleArn, MultiRegionConsistency, DeletionProtectionEnabled, OnDemandThroughput, WarmThroughput or TableClass is required',
+    );
+  }
+  if (updates?.length === 0) throw invalidParameter('List of GlobalSecondaryIndexUpdates is empty');
+  if (request.BillingMode === 'PROVISIONED' && request.ProvisionedThroughput === undefined) {
+    throw invalidParameter(
+      'ProvisionedThroughput must be specified when BillingMode is PROVISIONED',
+    );
+  }
+  checkIndexUpdates(updates ?? []);
+  const problem = problemOfCompany(request, changes);
+  if (problem !== null) throw invalidParameter(problem);
+}
+
+type Change = Exclude<keyof UpdateTable, 'TableName' | 'AttributeDefinitions'>;
+
+function changesIn(request: UpdateTable): readonly Change[] {
+  const names = Object.keys(request) as (keyof UpdateTable)[];
+  return names.filter((name) => name !== 'TableName' && name !== 'AttributeDefinitions');
+}
+
+function checkIndexUpdates(updates: readonly IndexUpdate[]): void {
+  const names = new Set<string>();
+  for (const update of updates) {
+    const [action, ...others] = Object.values(update);
+    if (action === undefined) {
+      throw invalidParameter(
+        'One of GlobalSecondaryIndexUpdate.Update, GlobalSecondaryIndexUpdate.Create, GlobalSecondaryIndexUpdate.Delete must not be null',
+      );
+    }
+    if (others.length > 0) {
+      throw invalidParameter(
+        'Only one global secondary index action is allowed per GlobalSecondaryIndexUpdate object',
+      );
+    }
+    const { IndexName: name } = action;
+    if (names.has(name)) {
+      throw invalidParameter(
+        `Only one global secondary index update per index is allowed simultaneously. Index: ${name}`,
+      );
+    }
+    names.add(name);
+  }
+}
+
+/** Changes that have a request for themselves. Of several the service names the first. */
+const lonely: readonly (readonly [Change, string])[] = [
+  ['SSESpecification', 'Server-Side Encryption modification'],
+  ['TableClass', 'TableClass modification'],
+  ['DeletionProtectionEnabled', 'DeletionProtection modification'],
+];
+
+/** @returns why the changes of a request cannot be made together */
+function problemOfCompany(request: UpdateTable, changes: readonly Change[]): string | null {
+  const has = (...names: readonly Change[]) => names.some((name) => changes.includes(name));
+  // The service refuses this. Programs of earlier releases may do it.
+  const isPromised = changes.length === 2 && has('DeletionProtectionEnabled') && has('BillingMode');
+  const alone = changes.length > 1 && !isPromised && lonely.find(([name]) => has(name));
+  if (alone) return `${alone[1]} must be the only operation in the request`;
+  if (has('OnDemandThroughput') && has('StreamSpecification', 'WarmThroughput')) {
+    return 'OnDemandThroughput can only be combined with BillingMode in an UpdateTable request';
+  }
+  const isBilled = has('ProvisionedThroughput');
+  const updates = request.GlobalSecondaryIndexUpdates ?? [];
+  const changed = updates.find(({ Update }) => Update === undefined);
+  if (changed !== undefined) {
+    if (has('StreamSpecification')) {
+      return 'You cannot create or delete index while changing stream status';
+    }
+    if (has('WarmThroughput')) {
+      const action = changed.Create === undefined ? 'Delete' : 'Create';
+      return `${action} global secondary index cannot be specified when updating WarmThroughput`;
+    }
+    if (isBilled) return 'You cannot create or delete index while updating table IOPS';
+  }
+  if (has('WarmThroughput') && has('StreamSpecification', 'BillingMode', 'ProvisionedThroughput')) {
+    return 'WarmThroughput must be the only operation in the request';
+  }
+  if (!isBilled || !has('StreamSpecification')) return null;
+  return 'You cannot modify stream status while updating table IOPS';
 }

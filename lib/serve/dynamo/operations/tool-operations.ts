@@ -2,7 +2,7 @@
  * Questions of deployment tools and consoles about a table, besides its description.
  *
  * Invariant: nothing is said to exist that does not. So lists of exports are empty, and whoever wants to make one is
- * refused: see `unsupported.ts`.
+ * refused: see `answers.ts`.
  */
 import { DynamoError, type DynamoErrorType, validationError } from '../errors.ts';
 import type { NamedTable } from '../requests/table-requests.ts';

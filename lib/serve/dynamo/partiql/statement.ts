@@ -12,13 +12,24 @@
  * ```
  */
 import { validationError } from '../errors.ts';
-import type { Condition } from '../expressions/condition-nodes.ts';
-import { overlapOf, type Path } from '../expressions/paths.ts';
-import type { Action } from '../expressions/update.ts';
-import type { AttributeValue, Item } from '../values/attribute-value.ts';
-import { readSetValue } from './set-value.ts';
-import { StatementReader } from './statement-reader.ts';
-import { readWhere } from './where.ts';
+import { ConditionGrammar } from '../expressions/condition-grammar.ts';
+import type { Condition, Node, Operand } from '../expressions/condition-nodes.ts';
+import { describePath, overlapOf, type Path } from '../expressions/paths.ts';
+import type { Token } from '../expressions/token-reader.ts';
+import {
+  type Action,
+  type NewValue,
+  problemOfValue,
+  valueOfFunction,
+} from '../expressions/update.ts';
+import {
+  type AttributeValue,
+  type Item,
+  membersOf,
+  type ValueType,
+} from '../values/attribute-value.ts';
+import { arithmetic, StatementReader } from './statement-reader.ts';
+import type { Quoted } from './tokens.ts';
 
 interface Target {
   readonly table: string;
@@ -237,4 +248,193 @@ function noteAlias(reader: StatementReader): void {
   const alias = reader.takeName();
   if (alias !== null) reader.note('Aliasing is not supported');
   else if (isNamed) throw reader.malformed('Expected identifier for AS-alias');
+}
+
+/** Functions that change a set in its place. They are actions of their own. */
+const setActions: Readonly<Record<string, 'ADD' | 'DELETE'>> = {
+  SET_ADD: 'ADD',
+  SET_DELETE: 'DELETE',
+};
+
+/**
+ * Reads what an UPDATE sets a path to, as the action of an expression.
+ *
+ * ```
+ * value   = operand { + | -  operand }
+ * operand = literal | parameter | path | ( value ) | list_append( value, value )
+ *         | if_not_exists( path, value ) | set_add( path, set ) | set_delete( path, set )
+ * ```
+ */
+function readSetValue(reader: StatementReader, path: Path): Action {
+  const name = reader.token.text.toUpperCase();
+  const kind =
+    reader.isAtFunction && Object.hasOwn(setActions, name) ? setActions[name] : undefined;
+  if (kind === undefined) return { kind: 'SET', path, value: readSum(reader) };
+  const token = reader.take();
+  const operands = readOperands(reader);
+  const [first, second] = operands;
+  if (operands.length !== 2) {
+    reader.noteAt(token, `${name} must have exactly two arguments`);
+  } else if (first!.kind !== 'path' || describePath(first!.path) !== describePath(path)) {
+    reader.noteAt(token, `The first argument to ${name} must equal the assignment value`);
+  } else if (second!.kind === 'value' && membersOf(second!.value) !== undefined) {
+    return { kind, path, value: second! };
+  } else {
+    reader.note('An operand in the update expression has an incorrect data type');
+  }
+  return { kind: 'REMOVE', path };
+}
+
+function readSum(reader: StatementReader): NewValue {
+  let value = readOperand(reader);
+  while (reader.token.kind === 'symbol' && arithmetic.includes(reader.token.text)) {
+    const { text } = reader.take();
+    if (text !== '+' && text !== '-') {
+      throw validationError(`Unsupported operator in Update Expression. Operator: ${text}`);
+    }
+    const second = reader.afterOperator(() => readOperand(reader));
+    value = { kind: text, operands: [value, second] };
+    reader.note(problemOfValue(value));
+  }
+  return value;
+}
+
+function readOperand(reader: StatementReader): NewValue {
+  const value = reader.takeValue();
+  if (value !== null) return { kind: 'value', value };
+  if (reader.takeSymbol('(')) {
+    const enclosed = reader.nested(() => readSum(reader));
+    reader.expectSymbol(')', 'RIGHT_PAREN');
+    return enclosed;
+  }
+  if (reader.isAtFunction) return readFunction(reader, reader.take());
+  const path = reader.takePath();
+  if (path === null) throw reader.unexpected();
+  return { kind: 'path', path };
+}
+
+function readOperands(reader: StatementReader): NewValue[] {
+  reader.countOperator();
+  reader.takeSymbol('(');
+  return reader.readList(')', 'RIGHT_PAREN', () => readSum(reader));
+}
+
+function readFunction(reader: StatementReader, token: Token<Quoted>): NewValue {
+  const name = token.text.toLowerCase();
+  const operands = readOperands(reader);
+  if (name === 'list_append' || name === 'if_not_exists') {
+    const value = valueOfFunction(name, operands);
+    if (typeof value !== 'string') return value;
+    reader.note(value);
+  } else reader.noteAt(token, `Unrecognized function: ${token.text}`);
+  return { kind: 'value', value: { NULL: true } };
+}
+
+/** Types after `IS`. `null`: there is no value. */
+const types: Readonly<Record<string, ValueType | null>> = {
+  MISSING: null,
+  NULL: 'NULL',
+  BOOL: 'BOOL',
+  BOOLEAN: 'BOOL',
+  STRING: 'S',
+  NUMERIC: 'N',
+  BLOB: 'B',
+  STRUCT: 'M',
+  TUPLE: 'M',
+  LIST: 'L',
+};
+
+/**
+ * Reads what follows `WHERE` as the condition of an expression. Besides what those have, PartiQL has these:
+ *
+ * ```
+ * test = term [ [NOT] BETWEEN … | [NOT] IN list | IS [NOT] type ]
+ * term = value | function | path | ( or )
+ * list = ( term, … ) | [ term, … ]
+ * ```
+ */
+function readWhere(reader: StatementReader): Condition {
+  return new WhereConditions(reader).readCondition();
+}
+
+class WhereConditions extends ConditionGrammar<StatementReader> {
+  protected override readTest(first: Node): Node {
+    const { reader } = this;
+    if (reader.takeKeyword('IS')) return this.readTypeTest(this.asOperand(first));
+    if (reader.token.kind === 'symbol' && arithmetic.includes(reader.token.text)) {
+      throw unsupportedOperator(reader.token.text);
+    }
+    if (!reader.takeKeyword('NOT')) return super.readTest(first);
+    const isKnown = ['BETWEEN', 'IN'].includes(reader.token.text.toUpperCase());
+    if (!isKnown || reader.token.kind !== 'word') throw reader.unexpected();
+    return { kind: 'not', condition: this.asCondition(super.readTest(first)) };
+  }
+
+  protected override expectAnd(): void {
+    const { reader } = this;
+    if (!reader.takeKeyword('AND')) throw reader.malformed('Expected AND keyword');
+    if (reader.isAtEnd) throw reader.malformed('Expected expression after AND');
+  }
+
+  protected readOptions(): readonly Operand[] {
+    const { reader } = this;
+    if (reader.takeSymbol('(')) return reader.readList(')', 'RIGHT_PAREN', this.readOperand);
+    if (reader.takeSymbol('[')) return reader.readList(']', 'RIGHT_BRACKET', this.readOperand);
+    throw reader.unexpected();
+  }
+
+  private readTypeTest(operand: Operand): Condition {
+    const { reader } = this;
+    reader.countOperator();
+    const isNegated = reader.takeKeyword('NOT');
+    const { kind, text } = reader.take();
+    const type = kind === 'word' ? types[text.toUpperCase()] : undefined;
+    if (type === undefined) throw reader.malformed('Expected type name');
+    const condition: Condition = this.checked(
+      type === null
+        ? { kind: 'predicate', name: 'attribute_not_exists', operands: [operand] }
+        : {
+            kind: 'predicate',
+            name: 'attribute_type',
+            operands: [operand, { kind: 'value', value: { S: type } }],
+          },
+    );
+    return isNegated ? { kind: 'not', condition } : condition;
+  }
+
+  protected readTerm(): Node {
+    const { reader } = this;
+    const { token } = reader;
+    const value = reader.takeValue();
+    if (value !== null) return { kind: 'value', value };
+    if (reader.takeSymbol('(')) {
+      const node = reader.nested(() => this.readOr());
+      reader.expectSymbol(')', 'RIGHT_PAREN');
+      return node;
+    }
+    if (reader.isAtFunction) return this.readFunction();
+    const path = reader.takePath();
+    if (path !== null) return { kind: 'path', path };
+    if (token.text !== '+' && token.text !== '-') throw reader.unexpected();
+    throw unsupportedOperator(reader.take().text);
+  }
+
+  private readFunction(): Node {
+    const { reader } = this;
+    reader.countOperator();
+    const token = reader.take();
+    reader.takeSymbol('(');
+    const operands = reader.readList(')', 'RIGHT_PAREN', this.readOperand);
+    return this.functionOf(token.text.toLowerCase(), operands, () =>
+      reader.noteAt(token, `Unrecognized function: ${token.text}`),
+    );
+  }
+
+  protected note(problem: string): void {
+    this.reader.note(problem);
+  }
+}
+
+function unsupportedOperator(text: string): Error {
+  return validationError(`Unsupported operator in Condition Expression. Operator: ${text}`);
 }
