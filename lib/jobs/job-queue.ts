@@ -14,9 +14,8 @@ import { indefinite } from '../errors.ts';
 import type { ClusterMap, ItemOf } from '../index.ts';
 import { Additions } from './additions.ts';
 import { handled, type RunningJob } from './attempt.ts';
-import { Controls } from './controls.ts';
-import { type DoneJob, type Job, type JobState, jobStates } from './job.ts';
-import { type JobSource, JobStore } from './job-store.ts';
+import { type DoneJob, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
+import { CANCELLED, type JobSource, JobStore, movedTo } from './job-store.ts';
 import { lineLimits } from './line.ts';
 import {
   type AddOptions,
@@ -348,4 +347,76 @@ export async function jobMetrics(
   return formatStats(
     await Promise.all(queues.map(async (queue) => [queue.name, await queue.stats()] as const)),
   );
+}
+
+/**
+ * The steps by which people change a job. Each returns whether it has found one to change.
+ *
+ * Invariant: a step that is given a state leaves a job alone that is in another one by now.
+ */
+class Controls<Task> {
+  private readonly store: JobStore<Task>;
+
+  constructor(store: JobStore<Task>) {
+    this.store = store;
+  }
+
+  /** Makes a job due that waits. */
+  async hasten(id: string, state: JobState | null): Promise<boolean> {
+    let isWaiting = false;
+    await this.store.change(id, [], [], (job) => {
+      isWaiting = this.isIn(job, state) && job.state === 'waiting';
+      return isWaiting ? [this.dueNow(id, job!)] : null;
+    });
+    return isWaiting;
+  }
+
+  /**
+   * Revives a dead job, unless another one has taken its id. In place of a dead job that comes again, its next time
+   * is now.
+   */
+  async revive(id: string): Promise<boolean> {
+    let isRevived = false;
+    await this.store.change(id, [], [[this.store.dead, id]], (job, _, [found]) => {
+      const dead = found as Job<Task> | undefined;
+      const comesAgain = job?.repeat !== undefined && job.state === 'waiting';
+      isRevived = dead !== undefined && (job === undefined || comesAgain);
+      if (!isRevived) return null;
+      if (comesAgain) return [this.dueNow(id, job), undefined];
+      const { wallMs } = this.store;
+      const times = { dueMs: wallMs, sinceMs: wallMs, place: this.store.newPlace(null) };
+      return [{ priority: 0, ...dead!, ...times, state: 'waiting', attempts: 0 }, undefined];
+    });
+    return isRevived;
+  }
+
+  async cancel(id: string, state: JobState | null): Promise<boolean> {
+    let isFound = false;
+    await this.store.change(id, [], [[this.store.dead, id]], (job) => {
+      isFound = this.isIn(job, state);
+      return isFound ? [undefined, this.store.deadOf(job!, { problem: CANCELLED })] : null;
+    });
+    return isFound;
+  }
+
+  async remove(id: string, state: JobState | null): Promise<boolean> {
+    if (state === 'dead' || state === 'done') return this.store[state].delete(id);
+    const others =
+      state === null ? [this.store.dead, this.store.done].map((map) => [map, id] as const) : [];
+    let isFound = false;
+    await this.store.change(id, [], others, (job, _, found) => {
+      isFound = this.isIn(job, state) || found.some((one) => one !== undefined);
+      return isFound ? [undefined, ...found.map(() => undefined)] : null;
+    });
+    return isFound;
+  }
+
+  private isIn(job: Job<Task> | undefined, state: JobState | null): job is Job<Task> {
+    return isJob(job) && (state === null || stateOf(job, this.store.wallMs) === state);
+  }
+
+  private dueNow(id: string, job: Job<Task>): Job<Task> {
+    const sinceMs = this.store.wallMs;
+    return job.dueMs <= sinceMs ? job : movedTo(id, { ...job, sinceMs }, sinceMs);
+  }
 }

@@ -9,7 +9,7 @@
  * | `t` | the ticket of the last write: a random number, which the next write compares |
  * | `x` | the end in milliseconds since 1970: absent if there is none, 0 after a delete |
  * | `e` | the time to live: when the table may forget the record, in seconds since 1970 |
- * | `w` | the last write of each writer: see `last-writes.ts` |
+ * | `w` | the last write of each writer: see `table-records.ts` |
  * | `o` | true if the write has replaced a value that had ended |
  * | `c` | for an entry that was written before its item: when, in milliseconds since 1970 |
  *

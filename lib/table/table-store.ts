@@ -1,30 +1,30 @@
 /** The entry `ringlet/dynamodb`: maps whose items are in a table of DynamoDB, for any number of machines. */
 import { randomInt } from 'node:crypto';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { INDEXED_PREFIX, keyAfter } from '../base/address.ts';
+import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../base/address.ts';
 import { checkSignal, noOptions, readOptions } from '../base/check.ts';
 import { inspect } from '../base/console.ts';
 import { createHashSeed } from '../base/hash.ts';
 import { publicKey } from '../base/key.ts';
+import { checkEach } from '../base/lists.ts';
 import { inParallel } from '../base/parallel.ts';
 import { Prng } from '../base/prng.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NOTHING } from '../clock/version-vector.ts';
 import { checkTimeout, defaultLimits, defaultReplication } from '../config.ts';
-import { withCaller } from '../errors.ts';
-// Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
-import '../index.ts';
+import { codeOf, RingletError, withCaller } from '../errors.ts';
+import { itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
-import type { ItemReads } from '../map/item-reads.ts';
+import type { ItemReader, ItemReads, ItemScan } from '../map/item-reads.ts';
 import { MapAccess, type MapStore } from '../map/map-access.ts';
 import type { StoreEnvironment } from '../map/map-environment.ts';
 import type { ItemOptions } from '../map/options.ts';
+import type { CopyChoice } from '../map/single-copies.ts';
 import { createMembers, createRing } from '../ring/ring.ts';
 import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
-import { loadStreams } from './stream-client.ts';
 import type { StreamAccess } from './stream-reader.ts';
-import { VALUE_BYTES_MAX } from './table-format.ts';
+import { keyOf, VALUE_BYTES_MAX } from './table-format.ts';
 import { openTableIndexes } from './table-indexes.ts';
 import { TableItems } from './table-items.ts';
 import { TableLists } from './table-lists.ts';
@@ -34,11 +34,13 @@ import {
   type TableConfig,
   type TableOptions,
 } from './table-options.ts';
-import { openTableReads } from './table-reads.ts';
 import { RECORD_COUNT_MAX, TableRecords } from './table-records.ts';
 import { callOf, TableRequests } from './table-requests.ts';
 import { setUpTable, type TableSettings } from './table-setup.ts';
 import { TableWatches } from './table-watches.ts';
+
+// Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
+import '../index.ts';
 
 export type { TableOptions } from './table-options.ts';
 
@@ -183,4 +185,77 @@ async function fromCaller<Result>(request: Promise<Result>): Promise<Result> {
   } catch (error) {
     throw withCaller(error);
   }
+}
+
+// Loads the SDK's package for streams when the first watch needs it, and gives it a client.
+
+/** AWS has hosts of their own for streams, which the SDK knows. Other servers have one for everything. */
+const AWS_HOST = /\.(?:amazonaws\.com(?:\.cn)?|api\.aws)$/;
+
+/** Call this after a request to the table. @throws {RingletError} RINGLET_UNSUPPORTED */
+async function loadStreams(
+  { client, streams }: TableConfig,
+  { lastRequest }: TableRequests,
+): Promise<StreamAccess> {
+  const commands = await import('@aws-sdk/client-dynamodb-streams').catch((cause: unknown) => {
+    if (codeOf(cause) !== 'ERR_MODULE_NOT_FOUND') throw cause;
+    const advice = 'npm install @aws-sdk/client-dynamodb-streams';
+    const problem = "watch: the SDK's package for streams is missing";
+    throw new RingletError('RINGLET_UNSUPPORTED', problem, { cause, advice });
+  });
+  if (streams !== undefined) return { commands, client: streams };
+  if (lastRequest === null || client.config === undefined) {
+    const problem = 'watch: `client` does not tell where the table is';
+    throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice: 'pass `streams`' });
+  }
+  const { protocol, hostname, port, path } = lastRequest;
+  const endpoint = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`;
+  // With the same connections there is nothing to close.
+  const { region, credentials, requestHandler } = client.config;
+  const place = AWS_HOST.test(hostname) ? {} : { endpoint };
+  const own = new commands.DynamoDBStreamsClient({ region, credentials, requestHandler, ...place });
+  return { commands, client: own };
+}
+
+/** Lists and reads of maps whose items are in a table. A read of a single `copy` is one that may be old. */
+function openTableReads(
+  records: TableRecords,
+  lists: TableLists,
+  watches: TableWatches,
+  defaultSettings: RequestSettings,
+): ItemReads {
+  function readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
+    const isLatest = copy === undefined;
+    const nextCall = () => callOf('get', settings);
+    async function* existing(scan: ItemScan, keysOnly: boolean) {
+      if (scan.limit === 0) return;
+      await watches.awaitBeginning(scan.from, scan.to, callOf('scan', settings));
+      let count = 0;
+      for await (const found of lists.list({ ...scan, keysOnly, isLatest }, settings)) {
+        const item = itemAt(found.record, hostTime.wallMs);
+        if (item.value === null) continue;
+        yield { key: found.key, partition: found.partition, item, isSure: true };
+        if (++count === scan.limit) return;
+      }
+    }
+    return {
+      list: (scan) => existing(scan, false),
+      keys: (scan) => existing(scan, true),
+      async read(location) {
+        const call = nextCall();
+        await watches.awaitBeginning(location.recordKey, keyAfter(location.recordKey), call);
+        return itemAt(await records.get(location, call, isLatest), hostTime.wallMs);
+      },
+      async readMany(locations, name) {
+        if (locations.length === 0) return [];
+        if (name !== null) checkEach(name, locations, keyOf);
+        const keys: RecordKey[] = locations.map(({ recordKey }) => recordKey).sort();
+        await watches.awaitBeginning(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
+        const found = await records.getMany(locations, nextCall, isLatest);
+        return found.map((record) => itemAt(record, hostTime.wallMs));
+      },
+      isOfCopies: !isLatest,
+    };
+  }
+  return { settings: defaultSettings, readerOf };
 }

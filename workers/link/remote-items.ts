@@ -9,27 +9,28 @@ import type { Client, RequestSettings } from '../../lib/client/client.ts';
 import type { Limits } from '../../lib/config.ts';
 import { abortError, checkAborted, RingletError, withCaller } from '../../lib/errors.ts';
 import type { IndexAccess } from '../../lib/map/index/index-access.ts';
-import type { Indexer } from '../../lib/map/index/item-indexes.ts';
+import type { Indexer, ItemEntries } from '../../lib/map/index/item-indexes.ts';
+import type { MapIndex } from '../../lib/map/index/map-index.ts';
 import { findItem, type Item, itemAt } from '../../lib/map/item.ts';
 import type { ItemAccess } from '../../lib/map/item-access.ts';
-import type { Decide } from '../../lib/map/item-keeper.ts';
+import type { Decide, NewValue } from '../../lib/map/item-keeper.ts';
 import type { ItemLocation } from '../../lib/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/map/many-writes.ts';
 import { mayHaveKey } from '../../lib/map/shared-key-map.ts';
 import { hostTime } from '../system/host-time.ts';
 import { type CallMessage, CallPort } from './call-port.ts';
-import type {
-  ClientMethods,
-  ItemAnswer,
-  ItemMethods,
-  ItemRequest,
-  SentValue,
-  WatchMethods,
+import {
+  type ClientMethods,
+  type ItemAnswer,
+  type ItemMethods,
+  type ItemRequest,
+  type SentValue,
+  sendable,
+  type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import type { CallEnd, Wait } from './pending-calls.ts';
 import { ReadBatches } from './read-batches.ts';
-import { type RequestIndexers, SharedIndexers } from './shared-indexers.ts';
 
 interface RemoteItemsOptions {
   /** The client's end of the port that the host's thread serves. */
@@ -376,4 +377,53 @@ function requestOf(
 /** A location may have more members, and a message would carry them all. */
 function plain({ partition, recordKey }: ItemLocation): ItemLocation {
   return { partition, recordKey };
+}
+
+/** The functions that the keeper may call for one request. */
+interface RequestIndexers {
+  send(next: NewValue): SentValue;
+  numberOf(indexer: Indexer): number;
+  /** The request has ended. */
+  close(): void;
+}
+
+/**
+ * Lets the cluster's thread read what indexes want of values that a client in another thread writes. Only
+ * the client has their codec.
+ */
+class SharedIndexers {
+  private readonly indexers = new Map<number, Indexer>();
+  private lastNumber = 0;
+
+  open(): RequestIndexers {
+    const numbers = new Map<Indexer, number>();
+    const numberOf = (indexer: Indexer) => {
+      const known = numbers.get(indexer);
+      if (known !== undefined) return known;
+      const number = ++this.lastNumber;
+      numbers.set(indexer, number);
+      this.indexers.set(number, indexer);
+      return number;
+    };
+    return {
+      numberOf,
+      send: ({ value, ttlMs, expiresMs, indexer }) => ({
+        ...sendable({ value, ttlMs, expiresMs }),
+        indexer: indexer && numberOf(indexer),
+      }),
+      close: () => {
+        for (const number of numbers.values()) this.indexers.delete(number);
+      },
+    };
+  }
+
+  /** The keeper asks. It no longer needs the answer if the request has ended. */
+  async read(
+    number: number,
+    value: Uint8Array,
+    indexes: readonly MapIndex[],
+  ): Promise<ItemEntries | null> {
+    const indexer = this.indexers.get(number);
+    return indexer === undefined ? indexes.map(() => []) : indexer(value, indexes);
+  }
 }

@@ -2,13 +2,24 @@
  * Checks what another process sends about items, before the keeper of all items gets it: a mistake there would end the
  * process that runs the nodes.
  */
-import { INDEXED_PREFIX, INTENT_PREFIX, MAP_START } from '../../lib/base/address.ts';
+import {
+  type ActorAddress,
+  ADDRESS_MAX,
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  MAP_START,
+} from '../../lib/base/address.ts';
 import { MalformedError } from '../../lib/base/bytes.ts';
 import { keyAfterPrefix } from '../../lib/bucket/scan.ts';
 import type { IndexAccess } from '../../lib/map/index/index-access.ts';
+import { resolveCommand } from '../../lib/network/rules.ts';
+import { FrameReader } from '../../lib/protocol/frame.ts';
+import { askerOf, type Message, MessageKind, messageTraits } from '../../lib/protocol/messages.ts';
+import type { ThreadHost } from '../host/thread-host.ts';
 import type { CallMessage } from '../link/call-port.ts';
 import type { ClientMethods, ItemMethods, WatchMethods } from '../link/item-messages.ts';
 import { BATCH_COUNT_MAX } from '../link/read-batches.ts';
+import type { PassedMethod } from './host-messages.ts';
 import {
   amount,
   bytes,
@@ -153,4 +164,61 @@ function requestShapes(partitionCount: number): CallGate['requests'] {
 
 function both(...shapes: readonly Shape[]): Shape {
   return (value) => shapes.every((shape) => shape(value));
+}
+
+// Frames of other processes, which are input from outside: a thread takes those of its own process as they are.
+
+/** @throws {MalformedError} if the frame has anything but requests of this client */
+export function checkClientFrame(frame: Uint8Array, client: ActorAddress): void {
+  new FrameReader(frame).deliver({
+    deliver(source, _target, message) {
+      if (source !== client || !isRequest(message) || askerOf(source, message) !== client) {
+        throw new MalformedError('no request of this client');
+      }
+    },
+    malformed() {
+      throw new MalformedError('no message');
+    },
+  });
+}
+
+function isRequest({ kind }: Message): boolean {
+  return kind === MessageKind.RoutedRequest || messageTraits[kind].source === 'client';
+}
+
+// Calls of the host that come from another process, with what each of them takes.
+
+const node = whole(0, ADDRESS_MAX);
+const partition = whole();
+const SKEW_MS_MAX = 2 ** 53;
+const skewMs: Shape = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
+
+const parameterShapes: Readonly<Record<PassedMethod, Shape>> = {
+  killNode: tuple(node),
+  restartNode: tuple(node),
+  wipeNode: tuple(node),
+  pauseNode: tuple(node),
+  resumeNode: tuple(node),
+  skewClock: tuple(node, skewMs),
+  applyNetwork: tuple((value) => typeof value === 'object' && value !== null),
+  networkCounters: tuple(),
+  stats: tuple(),
+  diskReport: tuple(),
+  listRecords: tuple(node, oneOf('records', 'hints'), partition, either(oneOf(null), text)),
+  ringReports: tuple(),
+  pauseTransfers: tuple(flag),
+  controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
+};
+
+/** @throws {MalformedError} unless the method may be called with these parameters; as `resolveCommand` */
+export function checkPassed(
+  method: PassedMethod,
+  parameters: readonly unknown[],
+  host: Pick<ThreadHost, 'nodes'>,
+): void {
+  const shape = Object.hasOwn(parameterShapes, method) ? parameterShapes[method] : null;
+  if (shape?.(parameters) !== true) throw new MalformedError(`a call of ${method}`);
+  if (method !== 'applyNetwork') return;
+  const addresses = host.nodes.map(({ address }) => address);
+  resolveCommand(parameters[0] as Parameters<typeof resolveCommand>[0], 1 + Math.max(...addresses));
 }

@@ -34,7 +34,7 @@ export type HostNews =
   /** Of the backup that this process has asked for. */
   | { readonly type: 'backup'; readonly progress: BackupProgress };
 
-/** The methods that another process may call: plain data in, plain data out. See `passed-calls.ts`. */
+/** The methods that another process may call: plain data in, plain data out. See `call-gate.ts`. */
 export type PassedMethod = Extract<
   keyof HostHandle,
   | 'killNode'

@@ -3,22 +3,21 @@
  * that they find it, and answers them when the nodes are up.
  */
 import type { Cluster } from 'node:cluster';
-import type { Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { MessagePort, type Transferable } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/base/address.ts';
 import { RingletError } from '../../lib/errors.ts';
 import { bytesOfFrame } from '../../lib/protocol/frame.ts';
 import type { HostEvent } from '../../lib/runtime/host.ts';
 import { CORRUPT } from '../../lib/store/contract.ts';
+import { askName, findSocket, listenIn, removeSocket, SOCKET_FILE } from '../folder/socket-path.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { type CallMessage, CallPort } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import type { ClientNotice } from '../link/thread-messages.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { readVersion } from '../system/version.ts';
-import { CallGate } from './call-gate.ts';
-import { checkClientFrame } from './client-frame.ts';
-import { FolderListener } from './folder-listener.ts';
+import { CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
 import { Heirs } from './heirs.ts';
 import {
   FIRST_LINK_CHANNEL,
@@ -29,7 +28,6 @@ import {
   ITEMS_CHANNEL,
   NEWS_CHANNEL,
 } from './host-messages.ts';
-import { checkPassed } from './passed-calls.ts';
 import { amount } from './shapes.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
@@ -302,5 +300,76 @@ function withChannels(notice: ClientNotice, channelOf: (port: MessagePort) => nu
       return { ...notice, copies: null };
     default:
       return notice;
+  }
+}
+
+/** Clients have a limit of their own. This one is for those that say nothing. */
+const CONNECTION_COUNT_MAX = 1024;
+
+/** Listens for other processes in one folder of a cluster, and does so anew if somebody has deleted the socket. */
+class FolderListener {
+  private readonly directory: string;
+  private readonly accept: (socket: Socket) => void;
+  private server: Server | null = null;
+  /** The inode of the socket; `null` on Windows, where it is no file. */
+  private socketId: bigint | null = null;
+  private isClosed = false;
+
+  constructor(directory: string, accept: (socket: Socket) => void) {
+    this.directory = directory;
+    this.accept = accept;
+  }
+
+  /**
+   * Begins to listen, unless others can find the socket. Somebody may have deleted it, or put an older
+   * copy of the folder in its place.
+   *
+   * @throws what `listen` of Node.js reports
+   */
+  async listen(): Promise<void> {
+    if (this.server !== null && (await this.isFound())) return;
+    // The former one answers at the second name until that leads to the new one. A folder that was moved
+    // away may also come back with its socket.
+    const server = this.createServer();
+    try {
+      this.socketId = await listenIn(this.directory, server, () => !this.isClosed);
+    } catch (error) {
+      server.close();
+      throw error;
+    }
+    this.server?.close();
+    this.server = server;
+    if (this.isClosed) server.close();
+  }
+
+  private async isFound(): Promise<boolean> {
+    if (this.socketId === null || findSocket(this.directory) === this.socketId) return true;
+    return (await askName(this.directory, SOCKET_FILE)) === 'accepted' || this.isClosed;
+  }
+
+  private createServer(): Server {
+    const server = createServer();
+    server.maxConnections = CONNECTION_COUNT_MAX;
+    server.on('connection', this.accept);
+    server.on('error', () => {});
+    // The nodes keep the process running, and the program that has opened them.
+    server.unref();
+    return server;
+  }
+
+  /** Nobody new finds the server from now on. Call this while the folder is locked. */
+  hide(): void {
+    this.isClosed = true;
+    try {
+      // If another process has taken the folder, the socket is its own.
+      if ([null, this.socketId].includes(findSocket(this.directory))) removeSocket(this.directory);
+    } catch {
+      // The disk has failed. A socket at which nobody listens does no harm.
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.server?.close();
   }
 }
