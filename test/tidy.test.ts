@@ -64,7 +64,7 @@ const fileRules: readonly FileRule[] = [
       ['lib/sim/sim.ts', "const load = () => import('../../workers/host/thread-host.ts');"],
       ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
-      ['lib/adapters/keyv.ts', "import { openHost } from '../../workers/host/open-host.ts';"],
+      ['lib/adapters/keyv.ts', "import { openHost } from '../../workers/instruments.ts';"],
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
       ['lib/new.ts', 'export {};'],
     ],
@@ -182,8 +182,7 @@ test('fake timers of an application do not reach what it loads', (t) => {
     'lib/index.ts',
     "const load = () => import('../workers/link/loaded.ts');",
   );
-  const source =
-    'lib/base/time.ts, workers/system/host-time.ts, lib/serve/real-time.ts, lib/serve/clock.ts';
+  const source = 'lib/base/time.ts, workers/system/host-time.ts';
   t.deepEqual(checkTime([loaded], [entry]), [
     `workers/link/loaded.ts:3: Date.now is not that of ${source}`,
     `workers/link/loaded.ts:4: performance is not that of ${source}`,

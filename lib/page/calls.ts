@@ -2,6 +2,7 @@
  * The calls of the page to a cluster, besides its views. Behind a server each call is a POST, and
  * in the browser's own simulator it is a plain call.
  */
+import type { Clocks } from '../base/time.ts';
 import { RingletError } from '../errors.ts';
 import { type Action, type ActionTarget, isAction, runAction } from './actions.ts';
 import { createFaultCalls, type FaultCalls, type FaultyServer } from './faults/fault-calls.ts';
@@ -51,12 +52,13 @@ const noJobs: JobCalls = { listQueues: refuseJobs, readQueue: refuseJobs, change
 /** Every call checks its argument, which any program on this machine can send. */
 export function createCalls(
   cluster: CallTarget,
+  time: Clocks,
   { served, load, jobs = noJobs, server = null }: CallOptions = {},
 ): Calls {
   return {
-    ...createItemCalls(cluster, served),
+    ...createItemCalls(cluster, time, served),
     ...createRequestCalls(cluster),
-    ...createFaultCalls(server),
+    ...createFaultCalls(server, time),
     ...jobs,
     async act(action) {
       if (!isAction(action)) throw mistake('this is no action');

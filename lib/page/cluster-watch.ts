@@ -1,5 +1,5 @@
 /** Reads what the page shows from a running cluster. Nothing is read, counted or kept while nobody asks. */
-import { monotonicMs } from '../serve/clock.ts';
+import type { Clocks } from '../base/time.ts';
 import type {
   ClusterConfig,
   ClusterEvents,
@@ -66,8 +66,10 @@ export class ClusterWatch<Thread extends WatchedThread> {
   private nodes: ReadonlyMap<string, NodeTotals> = new Map();
   private readonly links: LinkWatch;
   private readonly journal: Journal;
+  private readonly time: Clocks;
 
-  constructor(cluster: WatchedCluster<Thread>, journal: Journal) {
+  constructor(cluster: WatchedCluster<Thread>, journal: Journal, time: Clocks) {
+    this.time = time;
     this.cluster = cluster;
     this.links = new LinkWatch(cluster.network);
     this.journal = journal;
@@ -83,7 +85,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const threads = await cluster.stats();
     const families = await cluster.metricFamilies(threads);
     const disks = await cluster.disks?.();
-    const atMs = monotonicMs();
+    const atMs = this.time.nowMs;
     const stats = new Map(threads.flatMap(({ nodes }) => nodes.map((node) => [node.id, node])));
     // A thread lists nodes in the order in which they started.
     const running = cluster.nodeIds

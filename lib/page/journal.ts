@@ -2,8 +2,8 @@
  * The events of a cluster since its page was opened: what nodes and buckets report, and what people
  * did on any page, as code. Each page that is opened, or loaded again, gets all of it.
  */
+import type { Clocks } from '../base/time.ts';
 import { messageOf } from '../errors.ts';
-import { wallMs } from '../serve/clock.ts';
 import type { ClusterEvent, ClusterEvents } from '../simulator.ts';
 
 export interface JournalEntry {
@@ -21,16 +21,18 @@ const ENTRY_COUNT_MAX = 100;
 const TEXT_LENGTH_MAX = 10_000;
 
 export class Journal {
+  private readonly time: Clocks;
   private entries: readonly JournalEntry[] = [];
   private isRead = false;
   /** Follows the cluster no more. */
   readonly close: () => void;
 
-  constructor(events: Pick<ClusterEvents, 'on'>) {
+  constructor(events: Pick<ClusterEvents, 'on'>, time: Clocks) {
+    this.time = time;
     this.close = events.on((event) => {
       // Files that were left in good order are no news: that the node is up is told as well.
       if (event.type === 'store' && event.detail === '') return;
-      this.add({ atMs: wallMs(), text: describeEvent(event), isCode: false });
+      this.add({ atMs: this.time.wallMs, text: describeEvent(event), isCode: false });
     });
   }
 
@@ -48,7 +50,7 @@ export class Journal {
 
   /** Notes the code that does the same as `work`, and what comes of it. */
   async note<T>(code: string, work: () => Promise<T>): Promise<T> {
-    const entry = { atMs: wallMs(), text: code.slice(0, TEXT_LENGTH_MAX), isCode: true };
+    const entry = { atMs: this.time.wallMs, text: code.slice(0, TEXT_LENGTH_MAX), isCode: true };
     const settle = (problem: string | null): void => {
       this.entries = this.entries.map((other) => (other === entry ? { ...entry, problem } : other));
       this.repeat();

@@ -1,7 +1,7 @@
 /** The load that a person switches on, to see a cluster at work that has no program of its own. */
+import { hostTime } from '../../workers/system/host-time.ts';
 import { json } from '../base/json.ts';
 import { Prng } from '../base/prng.ts';
-import { callLater } from '../serve/real-time.ts';
 import { buy, CUSTOMER_COUNT } from './customers.ts';
 import { LOAD_BUCKET } from './own-buckets.ts';
 import type { RequestTarget } from './requests/request-calls.ts';
@@ -41,7 +41,7 @@ export class Load {
       void buy({
         carts,
         random: new Prng(customer),
-        sleep: (ms) => new Promise((resolve) => callLater(resolve, ms)),
+        sleep: (ms) => hostTime.sleep(ms, true),
         isOpen: () => this.switchCount === own,
         // The charts show what fails.
         ask: (request) => request().catch(() => null),

@@ -14,13 +14,13 @@
  * 1. Nothing is changed by GET.
  * 2. The cluster is asked for nothing while no page is open.
  */
+
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { hostTime } from '../../workers/system/host-time.ts';
 import { messageOf } from '../errors.ts';
 import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
-import { monotonicMs } from '../serve/clock.ts';
-import { callLater } from '../serve/real-time.ts';
 import type { MapSource } from '../serve/redis/keyspace.ts';
 import { type CallName, type Calls, type CallTarget, createCalls } from './calls.ts';
 import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';
@@ -86,10 +86,15 @@ export class PageServer {
     this.load = new Load(cluster);
     const { load } = this;
     const jobs = createJobCalls(cluster);
-    this.calls = createCalls(cluster, { served: openServedStores(cluster), load, jobs, server });
+    this.calls = createCalls(cluster, hostTime, {
+      served: openServedStores(cluster),
+      load,
+      jobs,
+      server,
+    });
     this.isServed = server !== null;
     this.local = local;
-    this.journal = new Journal(cluster.events);
+    this.journal = new Journal(cluster.events, hostTime);
   }
 
   /** Such as `http://127.0.0.1:40123/`. */
@@ -148,21 +153,21 @@ export class PageServer {
 
   /** Sends views until no page is open any more. */
   private async sendViews(): Promise<void> {
-    const watch = new ClusterWatch(this.cluster, this.journal);
+    const watch = new ClusterWatch(this.cluster, this.journal, hostTime);
     const { isServed } = this;
     try {
       while (this.pages.size > 0) {
-        const beganMs = monotonicMs();
+        const beganMs = hostTime.nowMs;
         const view = { ...(await watch.read()), hasLoad: this.load.isOn, isServed };
         const event = `data: ${JSON.stringify(view)}\n\n`;
-        const readingMs = monotonicMs() - beganMs;
+        const readingMs = hostTime.nowMs - beganMs;
         // A page that is behind misses views, so nothing piles up for it here.
         for (const page of this.pages) {
           if (page.writableNeedDrain) this.journal.repeat();
           else page.write(event);
         }
         const pauseMs = Math.max(VIEW_MS_MIN, readingMs / READING_SHARE_MAX);
-        await new Promise<void>((resolve) => callLater(resolve, Math.min(pauseMs, VIEW_MS_MAX)));
+        await hostTime.sleep(Math.min(pauseMs, VIEW_MS_MAX), true);
       }
     } catch {
       // The cluster is closed, or a thread of it has just ended. Pages connect again by themselves.

@@ -15,8 +15,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../errors.ts';
 import { RequestBodies } from './dynamo/request-bodies.ts';
-import type { FaultOptions } from './fault-options.ts';
-import type { FaultsMet } from './faults-met.ts';
+import type { FaultOptions, FaultsMet } from './fault-options.ts';
 
 /** The served cluster, as far as requests can change it. */
 export interface Controlled {

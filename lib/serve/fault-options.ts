@@ -76,3 +76,26 @@ export const faultNames = {
   killed: true,
   cutOff: true,
 } as const;
+
+/** A fault that a request met. */
+export interface MetFault {
+  readonly fault: FaultName;
+  /** Such as `GetItem` or `INCR`. */
+  readonly operation: string;
+  /** Such as `carts {"user":{"S":"ann"}}`. Long ones are cut off. */
+  readonly about: string;
+  readonly timeMs: number;
+}
+
+/** What requests have met since faults were set. */
+export interface FaultsMet {
+  /** All requests, whether they met a fault or not. */
+  readonly requestCount: number;
+  /**
+   * How many requests met each fault. A stale read counts if it found something else than the last value, and all
+   * requests meet dead nodes, slow links and late expiry.
+   */
+  readonly counts: Readonly<Partial<Record<FaultName, number>>>;
+  /** The last of them, the oldest first. What all requests meet is not among them. */
+  readonly last: readonly MetFault[];
+}

@@ -6,19 +6,20 @@
  * other requests there are, as long as few of them wait for their second attempt. Each kind has draws of its own, so switching one on does not change another.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { checkBoolean, checkNumber, invalidOption, readOptions } from '../base/check.ts';
+import { hostTime } from '../../workers/system/host-time.ts';
+import { checkBoolean, checkNumber, invalidOption, readOptions, shorten } from '../base/check.ts';
 import { Prng } from '../base/prng.ts';
 import type { Cluster, ReadOptions } from '../index.ts';
-import { wallMs } from './clock.ts';
 import type { Lags } from './dynamo/tables/catalogue.ts';
 import {
   type DrawnFault,
   drawnFaults,
   type FaultName,
   type FaultOptions,
+  type FaultsMet,
   faultNames,
+  type MetFault,
 } from './fault-options.ts';
-import { FaultNotes, type FaultsMet } from './faults-met.ts';
 import type { Sender } from './tried/sender.ts';
 import type { Trial } from './tried/trial.ts';
 
@@ -184,7 +185,7 @@ export class Faults implements FaultDraws {
     const name = `${operation} ${about}`;
     const { spared, trial } = this;
     const isSpared = spared.take(name, sender);
-    const tried = trial?.begin(operation, about, sender, wallMs()) ?? null;
+    const tried = trial?.begin(operation, about, sender, hostTime.wallMs) ?? null;
     const met = new Map<FaultName, boolean>();
     const meet = (fault: FaultName) => {
       // A request counts once, however many of its parts met the fault.
@@ -365,7 +366,7 @@ class SparedRequests {
     this.names.add(name);
     if (invocation != null) {
       this.names.add(invocation);
-      this.awaited.set(invocation, wallMs());
+      this.awaited.set(invocation, hostTime.wallMs);
     }
     for (const oldest of this.names) {
       if (this.names.size <= COUNT_MAX) break;
@@ -387,7 +388,7 @@ class SparedRequests {
   /** No further request may fail now. */
   get isFull(): boolean {
     if (this.awaited.size < AWAITED_COUNT_MAX) return false;
-    const sinceMs = wallMs() - AWAITED_MS;
+    const sinceMs = hostTime.wallMs - AWAITED_MS;
     for (const [name, timeMs] of this.awaited) if (timeMs < sinceMs) this.awaited.delete(name);
     return this.awaited.size >= AWAITED_COUNT_MAX;
   }
@@ -395,5 +396,40 @@ class SparedRequests {
   clear(): void {
     this.names.clear();
     this.awaited.clear();
+  }
+}
+
+const LAST_COUNT_MAX = 1000;
+const SHOWN_LENGTH_MAX = 300;
+
+/** Faults that no single request has. */
+const lasting = ['killed', 'cutOff', 'latencyMs', 'expiryLagMs'] as const;
+
+/** What requests have met since faults were set: how often, and the last ones by name. */
+export class FaultNotes {
+  requestCount = 0;
+  private readonly counts = new Map<FaultName, number>();
+  private last: MetFault[] = [];
+
+  add(fault: FaultName, operation: string, about: string): void {
+    this.counts.set(fault, (this.counts.get(fault) ?? 0) + 1);
+    const shown = shorten(about, SHOWN_LENGTH_MAX);
+    this.last.push({ fault, operation, about: shown, timeMs: hostTime.wallMs });
+    if (this.last.length > 2 * LAST_COUNT_MAX) this.last = this.last.slice(-LAST_COUNT_MAX);
+  }
+
+  /** @param options The faults since these notes began. */
+  read(options: FaultOptions): FaultsMet {
+    const { requestCount } = this;
+    const met = lasting.filter((name) => {
+      const given = options[name];
+      return typeof given === 'number' ? given > 0 : given !== undefined && given.length > 0;
+    });
+    const counts = [...met.map((name) => [name, requestCount] as const), ...this.counts];
+    return {
+      requestCount,
+      counts: Object.fromEntries(counts.filter(([, count]) => count > 0)),
+      last: this.last.slice(-LAST_COUNT_MAX),
+    };
   }
 }

@@ -1,7 +1,6 @@
 /** Work in the background: its pauses, which end early when it is to stop, and what it does when nodes are down. */
+import { hostTime, setTimeout } from '../../workers/system/host-time.ts';
 import { isRingletError } from '../errors.ts';
-import { wallMs } from './clock.ts';
-import { callLater } from './real-time.ts';
 
 export class Pause {
   isStopped = false;
@@ -11,7 +10,7 @@ export class Pause {
     if (this.isStopped) return Promise.resolve();
     return new Promise((resolve) => {
       this.end = resolve;
-      callLater(resolve, durationMs);
+      setTimeout(resolve, durationMs).unref();
     });
   }
 
@@ -28,9 +27,9 @@ export class Pause {
    */
   async repeat(work: () => Promise<void>, pauseMs: number, factor: number): Promise<void> {
     while (!this.isStopped) {
-      const startMs = wallMs();
+      const startMs = hostTime.wallMs;
       if (!(await attempt(work))) return;
-      await this.wait(Math.max(pauseMs, factor * (wallMs() - startMs)));
+      await this.wait(Math.max(pauseMs, factor * (hostTime.wallMs - startMs)));
     }
   }
 }

@@ -5,8 +5,7 @@
 import type { Cluster } from '../index.ts';
 import { openServed, type ServedCluster, type ServeOptions } from './served-cluster.ts';
 
-export type { FaultName, FaultOptions } from './fault-options.ts';
-export type { FaultsMet, MetFault } from './faults-met.ts';
+export type { FaultName, FaultOptions, FaultsMet, MetFault } from './fault-options.ts';
 export { ServedCluster, type ServeOptions } from './served-cluster.ts';
 
 /**

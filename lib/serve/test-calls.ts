@@ -1,8 +1,7 @@
 /** Messages between a program that is tested and the thread of its server. */
 import type { MessagePort } from 'node:worker_threads';
 import type { ErrorCode } from '../errors.ts';
-import type { FaultOptions } from './fault-options.ts';
-import type { FaultsMet } from './faults-met.ts';
+import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { OpenedTests } from './tried/tried-tests.ts';
 
 export interface TestThreadData {

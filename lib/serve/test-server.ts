@@ -17,8 +17,7 @@ import {
   Worker,
 } from 'node:worker_threads';
 import { isRingletError, RingletError } from '../errors.ts';
-import type { FaultOptions } from './fault-options.ts';
-import type { FaultsMet } from './faults-met.ts';
+import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 import { leadClients } from './test-environment.ts';
 import { readTried } from './tried/tried-tests.ts';
@@ -72,8 +71,7 @@ export class TestRuns {
   }
 }
 
-export type { FaultName, FaultOptions } from './fault-options.ts';
-export type { FaultsMet, MetFault } from './faults-met.ts';
+export type { FaultName, FaultOptions, FaultsMet, MetFault } from './fault-options.ts';
 
 /** A busy machine may need some seconds. */
 const START_MS_MAX = 60_000;

@@ -49,6 +49,13 @@ export const performance = { now: now.bind(nodePerformance) };
 /** `Date.now` may be a fake already. A new context of the engine has an original one. */
 const dateNow = isNative(Date.now) ? Date.now : (runInNewContext('Date.now') as typeof Date.now);
 
+const { Date: RealDate } = globalThis;
+
+/** A date of the class that was there when the package was loaded. */
+export function dateAt(wallMs: number): Date {
+  return new RealDate(wallMs);
+}
+
 /** The clocks for code in `lib/`, which may not use those of Node.js. */
 export const hostTime: HostTime = {
   get nowMs() {

@@ -2,8 +2,7 @@
  * Tries a program: a run without faults, which tells what its requests could meet, one for each plan, and further ones that
  * find out what made tests fail.
  */
-import type { FaultName } from '../../serve/fault-options.ts';
-import type { FaultsMet } from '../../serve/faults-met.ts';
+import type { FaultName, FaultsMet } from '../../serve/fault-options.ts';
 import { type Asked, keyOf, type Suspect } from '../../serve/tried/trial.ts';
 import {
   type Cause,

@@ -3,11 +3,11 @@
  *
  * Invariant: a page is told of each request once, however often it asks.
  */
+
 import { checkWhole } from '../../base/check.ts';
+import type { Clocks } from '../../base/time.ts';
 import { RingletError } from '../../errors.ts';
-import { wallMs } from '../../serve/clock.ts';
-import type { FaultOptions } from '../../serve/fault-options.ts';
-import type { FaultsMet, MetFault } from '../../serve/faults-met.ts';
+import type { FaultOptions, FaultsMet, MetFault } from '../../serve/fault-options.ts';
 import { quoted } from '../code-text.ts';
 
 /** The part of a served cluster that the panel uses. */
@@ -47,12 +47,12 @@ function codeOfValue(value: number | boolean | readonly string[]): string {
 }
 
 /** @param server `null` if nobody serves the cluster. */
-export function createFaultCalls(server: FaultyServer | null): FaultCalls {
+export function createFaultCalls(server: FaultyServer | null, time: Clocks): FaultCalls {
   /**
    * The number of the next request that meets a fault. It begins with the time, because a page may stay open while its
    * server is started again: what that page knows has lower numbers, and so it gets all of the new ones.
    */
-  let next = wallMs() * 1000;
+  let next = time.wallMs * 1000;
   let newest: MetFault | undefined;
   const find = (): FaultyServer => {
     if (server !== null) return server;

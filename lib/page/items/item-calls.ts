@@ -1,7 +1,8 @@
 /** The calls of the panel "Keys": what there is, what is in it, and changes. */
+
 import { bytes } from '../../base/codecs.ts';
+import type { Clocks } from '../../base/time.ts';
 import { checkTtl } from '../../config.ts';
-import { wallMs } from '../../serve/clock.ts';
 import type {
   Bucket,
   BucketOptions,
@@ -73,9 +74,9 @@ const REMOVAL_COUNT_MAX = 20;
 
 const MAY_BE_OLD = 'This copy may be old. It can be changed when more nodes are back.';
 
-export function createItemCalls(cluster: ItemTarget, served = noneServed): ItemCalls {
+export function createItemCalls(cluster: ItemTarget, time: Clocks, served = noneServed): ItemCalls {
   const { replication } = cluster.config;
-  const environment = { replication, wallMs: () => cluster.wallMs ?? wallMs() };
+  const environment = { replication, wallMs: () => cluster.wallMs ?? time.wallMs };
   const removals = new Map<number, () => Promise<void>>();
   let removalCount = 0;
 

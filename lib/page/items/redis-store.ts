@@ -1,9 +1,9 @@
 /** The keys of Redis. */
 
 import { hash } from 'node:crypto';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { textOf } from '../../base/json-form.ts';
 import type { Key } from '../../base/key.ts';
-import { wallMs } from '../../serve/clock.ts';
 import { wholeOf } from '../../serve/redis/hash-fields.ts';
 import type { Snapshot } from '../../serve/redis/items.ts';
 import { keyName } from '../../serve/redis/key-names.ts';
@@ -79,7 +79,7 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Show
       const value = text.format === 'hash' ? hashOf(text.text) : { bytes: bytesOfValue(text) };
       await change(bytesOfKey(json), version, (old) => ({
         ...value,
-        endMs: ttlMs === undefined ? (old?.endMs ?? LASTING) : wallMs() + ttlMs,
+        endMs: ttlMs === undefined ? (old?.endMs ?? LASTING) : hostTime.wallMs + ttlMs,
       }));
     },
     async remove(json, version) {

@@ -3,10 +3,10 @@
  * piece or in few, and one after the other. When anything else arrives, the connection goes to `node:http` for
  * good. So there is one place that decides about unusual and wrong requests.
  */
+
 import type { Socket } from 'node:net';
-import { wallMs } from '../clock.ts';
+import { dateAt, hostTime, setImmediate } from '../../../workers/system/host-time.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
-import { afterEvents, utcText } from '../real-time.ts';
 import { ADDRESS_HEADER, CALLER_HEADER, INVOCATION_HEADER } from '../tried/sender.ts';
 import {
   type Answer,
@@ -173,7 +173,7 @@ let answered: QuickConnection[] = [];
  * which takes longer than everything else that is done for a request.
  */
 function sendInTurn(connection: QuickConnection): void {
-  if (answered.push(connection) === 1) afterEvents(sendAnswers);
+  if (answered.push(connection) === 1) setImmediate(sendAnswers);
 }
 
 function sendAnswers(): void {
@@ -196,10 +196,10 @@ let dateText = '';
 
 /** The header `Date`. It changes once a second, and takes longer to write than all others. */
 function httpDate(): string {
-  const second = Math.floor(wallMs() / 1000);
+  const second = Math.floor(hostTime.wallMs / 1000);
   if (second !== dateSecond) {
     dateSecond = second;
-    dateText = utcText(second * 1000);
+    dateText = dateAt(second * 1000).toUTCString();
   }
   return dateText;
 }

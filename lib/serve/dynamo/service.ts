@@ -1,8 +1,8 @@
 /** DynamoDB's operations by their names, without HTTP around them. */
 
+import { setTimeout } from '../../../workers/system/host-time.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
 import { attempt } from '../pause.ts';
-import { callLater } from '../real-time.ts';
 import type { Sender } from '../tried/sender.ts';
 import { toDynamoError } from './errors.ts';
 import { type WriteRequest, withItemCollections } from './item-collections.ts';
@@ -257,7 +257,7 @@ export class DynamoService {
     this.catalogue = Catalogue.of(cluster);
     this.unfollow = this.catalogue.follow(() => lagsOf(faults.options));
     // An earlier process may have left some.
-    callLater(() => this.clearNow(), START_DELAY_MS);
+    setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
     // What goes wrong here shows again when somebody uses the table.
     void attempt(() => this.catalogue.open());
   }
@@ -311,10 +311,10 @@ export class DynamoService {
     if (this.catalogue.droppedWriteCount >= CLEAR_WRITE_COUNT) this.clearNow();
     if (this.isClearingDue) return;
     this.isClearingDue = true;
-    callLater(() => {
+    setTimeout(() => {
       this.isClearingDue = false;
       this.clearNow();
-    }, CLEAR_DELAY_MS);
+    }, CLEAR_DELAY_MS).unref();
   }
 
   private clearNow(): void {

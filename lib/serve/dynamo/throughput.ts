@@ -7,7 +7,7 @@
  * requests side by side do not slip through together, and the rest when it is known. So a bucket may owe
  * tokens, as with the service, and then refuses until it has filled again.
  */
-import { wallMs } from '../clock.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import type { FaultOptions } from '../fault-options.ts';
 import type { CapacityMode } from './operations/capacity.ts';
 import { arnOf, tableNameOf } from './tables/arns.ts';
@@ -60,7 +60,11 @@ export class Spending {
   private readonly given: Bucket[] = [];
 
   /** `null` if nothing is limited. */
-  static begin(kind: RequestKind, options: FaultOptions, now = wallMs): Spending | null {
+  static begin(
+    kind: RequestKind,
+    options: FaultOptions,
+    now = () => hostTime.wallMs,
+  ): Spending | null {
     const burstSeconds = options.burstSeconds ?? null;
     if (burstSeconds === null) return null;
     const buckets = bucketsOf.get(options) ?? new WeakMap();

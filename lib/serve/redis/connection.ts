@@ -8,11 +8,11 @@
  *    refused before it changes anything. A connection whose requests have none is ended.
  * 3. What has taken effect is answered, as long as the client reads.
  */
+
 import type { Socket } from 'node:net';
-import { wallMs } from '../clock.ts';
+import { hostTime, setImmediate, setTimeout } from '../../../workers/system/host-time.ts';
 import type { FaultDraws } from '../faults.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
-import { afterEvents, callLater } from '../real-time.ts';
 import { CALLER_COMMAND } from '../tried/redis-callers.ts';
 import { readCaller, type Sender } from '../tried/sender.ts';
 import { type Caller, GoneError, outOfMemory } from './caller.ts';
@@ -146,14 +146,14 @@ export class Connection {
       id: ++server.totals.total_connections_received,
       address: authority(socket.remoteAddress, socket.remotePort),
       localAddress: authority(socket.localAddress, socket.localPort),
-      beganMs: wallMs(),
+      beganMs: hostTime.wallMs,
       all: server.clients,
       totals: server.totals,
       database: 0,
       version: 2,
       name: Buffer.alloc(0),
       lastCommand: 'NULL',
-      lastMs: wallMs(),
+      lastMs: hostTime.wallMs,
       queuedCount: -1,
       isEnding: false,
       writtenKeys: [],
@@ -352,7 +352,7 @@ export class Connection {
       this.slots.length === 0 ? this.client.isEnding : this.slots[0]!.reply !== undefined;
     if (this.isFlushing || !isReady) return;
     this.isFlushing = true;
-    afterEvents(() => {
+    setImmediate(() => {
       this.isFlushing = false;
       this.flush();
     });
@@ -368,7 +368,7 @@ export class Connection {
     }
     if (chunks.length > 0 && !this.isGone) this.write(chunks);
     if (this.client.isEnding && this.slots.length === 0 && !this.isGone) {
-      this.socket.end(() => callLater(() => this.socket.destroy(), HANG_UP_MS));
+      this.socket.end(() => setTimeout(() => this.socket.destroy(), HANG_UP_MS).unref());
     }
     if (this.isPaused) this.proceed();
     else this.account();

@@ -2,10 +2,10 @@
  * The keys of a Redis, in maps of the cluster. Each change is one step, whatever else happens to its
  * keys at the same time.
  */
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { inParallel } from '../../base/parallel.ts';
 import { Prng } from '../../base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../index.ts';
-import { wallMs } from '../clock.ts';
 import { isOld } from '../faults.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { type Caller, nobody, withRoom } from './caller.ts';
@@ -173,7 +173,7 @@ export class Keyspace {
 
   private snapshot(values: Values, ids: string[] = [], versionOf?: VersionOf): Snapshot {
     const { valueBytesMax, random, pubSub } = this;
-    const settings = { nowMs: wallMs(), valueBytesMax, random, ids, pubSub };
+    const settings = { nowMs: hostTime.wallMs, valueBytesMax, random, ids, pubSub };
     return new Snapshot(settings, values, versionOf);
   }
 

@@ -3,7 +3,7 @@
  * keyspace carries out.
  */
 
-import { wallMs } from '../clock.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { type Caller, withRoom } from './caller.ts';
 import {
   type ClientState,
@@ -63,7 +63,7 @@ export class Session {
   handle(name: string, request: Request): Answer {
     const { client } = this;
     client.lastCommand = name;
-    client.lastMs = wallMs();
+    client.lastMs = hostTime.wallMs;
     client.totals.total_commands_processed++;
     const answer = this.answerTo(name, request);
     client.queuedCount = this.multi?.count ?? -1;
@@ -192,7 +192,7 @@ export class Session {
   /** @throws {ReplyError} */
   private write(command: KeyCommand, request: Request): KeyWrite {
     const { database } = this.client;
-    const value = command.overwrite?.(request, wallMs()) ?? null;
+    const value = command.overwrite?.(request, hostTime.wallMs) ?? null;
     if (value !== null) checkSize(value, this.keyspace.valueBytesMax);
     return { decide: (snapshot) => command.run(request, snapshot.in(database)), value };
   }

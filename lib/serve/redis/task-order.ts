@@ -5,8 +5,10 @@
  * No command waits here: the connection holds back the next one, and reads no further. Clients that
  * change the same key wait for each other in its map.
  */
+
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { queueTime } from '../real-time.ts';
+import { afterOf } from '../../base/time.ts';
 import type { Caller } from './caller.ts';
 import type { Reply } from './reply.ts';
 
@@ -30,7 +32,7 @@ export interface Task {
 
 export class TaskOrder {
   /** The keys of the tasks under way. */
-  private readonly keys = new KeyQueue(queueTime);
+  private readonly keys = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
   /** A task of all keys is under way. */
   private hasAll = false;
 

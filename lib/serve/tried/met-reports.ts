@@ -6,8 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { threadId } from 'node:worker_threads';
-import type { FaultName } from '../fault-options.ts';
-import type { FaultsMet } from '../faults-met.ts';
+import type { FaultName, FaultsMet } from '../fault-options.ts';
 import type { TrialReport } from './trial.ts';
 import type { OpenedTests } from './tried-tests.ts';
 

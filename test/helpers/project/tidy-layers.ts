@@ -197,9 +197,9 @@ const refusals: readonly Refusal[] = [
   },
   {
     paths: ['lib/adapters/', 'lib/serve/dynamo/', 'lib/serve/redis/'],
-    imports: ['workers/', 'lib/sim/'],
+    imports: ['workers/instruments.ts', 'lib/sim/'],
     names: [],
-    rule: 'no `workers/` and `lib/sim/`: they use what every application can',
+    rule: 'no inner entries of `workers/` and `lib/sim/`: they use what every application can',
   },
 ];
 
@@ -219,6 +219,7 @@ const guestImports = [
   'lib/sim/instruments.ts',
   'workers/instruments.ts',
   // What `lib/base/` would have if its files could use modules of Node.js.
+  'workers/system/host-time.ts',
   'workers/system/processes.ts',
   'workers/system/sync-files.ts',
   'workers/system/version.ts',

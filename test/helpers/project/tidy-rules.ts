@@ -119,12 +119,7 @@ export function checkForbidden(file: SourceFile): string[] {
 }
 
 /** Where time comes from in the application's thread. */
-const timeSources = [
-  'lib/base/time.ts',
-  'workers/system/host-time.ts',
-  'lib/serve/real-time.ts',
-  'lib/serve/clock.ts',
-];
+const timeSources = ['lib/base/time.ts', 'workers/system/host-time.ts'];
 
 const timeModules = ['node:timers', 'node:timers/promises'];
 

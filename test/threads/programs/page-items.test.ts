@@ -1,4 +1,5 @@
 /** The calls with which the page looks into buckets, maps and tables, and changes them. */
+
 import {
   CreateTableCommand,
   type CreateTableCommandInput,
@@ -16,13 +17,14 @@ import { codeOfChange, type ItemChange } from '../../../lib/page/items/change-co
 import type { StoreName, ValueText } from '../../../lib/page/items/item-view.ts';
 import { openServedStores } from '../../../lib/page/items/served-stores.ts';
 import { serve } from '../../../lib/serve/serve.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 
 const cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
 const server = await serve(cluster, { port: 0 });
-const calls = createCalls(cluster, { served: openServedStores(cluster) });
+const calls = createCalls(cluster, hostTime, { served: openServedStores(cluster) });
 const client = new DynamoDBClient(settingsOf(server.url));
 const redis = new Redis(server.redisUrl);
 const all = { filter: [], after: null };
@@ -540,7 +542,9 @@ test('with one node dead and one cut off, single copies are shown', async (t) =>
   t.true((await own.repair()).isComplete);
   await served.setFaults({ killed: ['b'], cutOff: ['c'] });
 
-  const { listStores, listItems, readItem } = createCalls(own, { served: openServedStores(own) });
+  const { listStores, listItems, readItem } = createCalls(own, hostTime, {
+    served: openServedStores(own),
+  });
   const isOneCopy = true;
   const stores = await listStores({ isOneCopy });
   t.deepEqual(stores, [tableOf(TableName), keysOfRedis, bucketOf('carts'), mapOf('teas')]);

@@ -1,4 +1,5 @@
 /** What the page is told of the requests that met faults, and the code that sets them. */
+
 import test from 'ava';
 import {
   codeOfFaults,
@@ -6,7 +7,8 @@ import {
   type FaultyServer,
 } from '../../../lib/page/faults/fault-calls.ts';
 import type { FaultOptions } from '../../../lib/serve/fault-options.ts';
-import { FaultNotes } from '../../../lib/serve/faults-met.ts';
+import { FaultNotes } from '../../../lib/serve/faults.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 
 class Server implements FaultyServer {
   notes = new FaultNotes();
@@ -40,7 +42,7 @@ function openPage() {
 
 test('each page is told once of each request that met a fault', async (t) => {
   const server = new Server();
-  const calls = createFaultCalls(server);
+  const calls = createFaultCalls(server, hostTime);
   const [first, second] = [openPage(), openPage()];
   t.deepEqual(await first(calls), { listed: '', addedCount: 0 });
   server.meet('a', 'b');
@@ -61,15 +63,15 @@ test('each page is told once of each request that met a fault', async (t) => {
   // The server was started again, and the page stayed open.
   const next = new Server();
   next.meet('f', 'g');
-  t.deepEqual(await first(createFaultCalls(next)), { listed: 'f g', addedCount: 2 });
+  t.deepEqual(await first(createFaultCalls(next, hostTime)), { listed: 'f g', addedCount: 2 });
 });
 
 test('what no page asks for is refused, and so is a cluster that nobody serves', async (t) => {
-  const { faultsMet } = createFaultCalls(new Server());
+  const { faultsMet } = createFaultCalls(new Server(), hostTime);
   for (const known of [null, -1, 'all']) {
     await t.throwsAsync(faultsMet(known as number), { code: 'RINGLET_OPTION_INVALID' });
   }
-  const { setFaults } = createFaultCalls(null);
+  const { setFaults } = createFaultCalls(null, hostTime);
   await t.throwsAsync(setFaults({}), { code: 'RINGLET_OPTION_INVALID' });
 });
 

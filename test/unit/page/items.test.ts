@@ -1,23 +1,28 @@
 /** The page's calls about items on a simulated cluster, whose time passes only while somebody waits. */
+
 import test from 'ava';
 import { json } from '../../../lib/base/json.ts';
 import { createItemCalls } from '../../../lib/page/items/item-calls.ts';
 import type { StoreName } from '../../../lib/page/items/item-view.ts';
 import { REQUESTS_BUCKET } from '../../../lib/page/own-buckets.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 
 test('items of a simulated cluster are listed, changed, removed and brought back', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
-  const calls = createItemCalls({
-    config: cluster.config,
-    get wallMs() {
-      return cluster.wallMs;
+  const calls = createItemCalls(
+    {
+      config: cluster.config,
+      get wallMs() {
+        return cluster.wallMs;
+      },
+      buckets: async () => [REQUESTS_BUCKET, 'own'],
+      maps: async () => ['own'],
+      bucket: (name, options) => cluster.bucket(name, options),
+      map: (name, options) => cluster.map(name, options),
     },
-    buckets: async () => [REQUESTS_BUCKET, 'own'],
-    maps: async () => ['own'],
-    bucket: (name, options) => cluster.bucket(name, options),
-    map: (name, options) => cluster.map(name, options),
-  });
+    hostTime,
+  );
   const bucket = cluster.bucket('own', { codec: json(), ttlMs: 60_000 });
   const map = cluster.map('own', { ttlMs: 60_000 });
   await cluster.settle(bucket.put('a', 1));

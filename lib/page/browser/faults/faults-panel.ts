@@ -4,8 +4,7 @@
  * Invariant: the server is asked only while the panel can be seen.
  */
 import { messageOf } from '../../../errors.ts';
-import type { FaultOptions } from '../../../serve/fault-options.ts';
-import type { MetFault } from '../../../serve/faults-met.ts';
+import type { FaultOptions, MetFault } from '../../../serve/fault-options.ts';
 import { codeOfFaults, type FaultsNews } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';

@@ -23,6 +23,15 @@ const STEP_MS_MAX = 1000;
 /** The settings of links without a fault. */
 const links = { latencyMs: 0.5, jitterMs: 1 };
 
+const browserTime = {
+  get nowMs() {
+    return performance.now();
+  },
+  get wallMs() {
+    return Date.now();
+  },
+};
+
 export function openSimulatedSource(): ViewSource {
   const options = {
     seed: Date.now(),
@@ -35,9 +44,9 @@ export function openSimulatedSource(): ViewSource {
   const company = { createFaults: () => null, watch: null, isEndless: true };
   const cluster = SimulatedCluster.openWith(options, company);
   const load = new Load(cluster);
-  const journal = new Journal(cluster.events);
-  const watch = new ClusterWatch(watched(cluster, load), journal);
-  const calls = createCalls(targetOf(cluster));
+  const journal = new Journal(cluster.events, browserTime);
+  const watch = new ClusterWatch(watched(cluster, load), journal, browserTime);
+  const calls = createCalls(targetOf(cluster), browserTime);
   passTime(cluster);
   return {
     impossible: ['join', 'leave'],

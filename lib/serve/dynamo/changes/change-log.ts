@@ -5,8 +5,8 @@
  * Invariant: who has read up to some change has missed none before it. A change that is under way, or of
  * which nobody knows whether it took place, holds readers up.
  */
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type ClusterMap, type ItemKey, isRingletError } from '../../../index.ts';
-import { wallMs } from '../../clock.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
 import type { Sequence } from './sequence.ts';
@@ -114,7 +114,7 @@ export function changeOf(
 ): Change | null {
   const isSame = before && after ? equalValues({ M: before }, { M: after }) : before === after;
   if (isSame) return null;
-  const change = { before: before ?? null, after: after ?? null, timeMs: wallMs() };
+  const change = { before: before ?? null, after: after ?? null, timeMs: hostTime.wallMs };
   return isExpiry ? { ...change, isExpiry } : change;
 }
 

@@ -2,7 +2,7 @@
  * Deletes the items of a table that have expired. As with the service they stay visible until then, and
  * the table's stream tells such a deletion from others.
  */
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { Pause } from '../../pause.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
 import { changeItems, type TableItems } from '../tables/table-items.ts';
@@ -63,7 +63,7 @@ export class ExpirySweep {
     const { expiryAttribute } = this.table.record;
     const value = expiryAttribute === null ? undefined : attributeOf(item, expiryAttribute);
     if (value === undefined || !('N' in value)) return false;
-    const ageSeconds = wallMs() / 1000 - Number(value.N);
+    const ageSeconds = hostTime.wallMs / 1000 - Number(value.N);
     return ageSeconds > this.lagMs() / 1000 && ageSeconds < AGE_SECONDS_MAX;
   }
 }

@@ -2,7 +2,7 @@
  * Makes reads old on command. The cluster has the last writes, so this remembers what changed items were before, and
  * reads that are to be old show that for a while.
  */
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Sender } from '../../tried/sender.ts';
 import { nameOfKey, type PrimaryKey } from '../tables/key-schema.ts';
 import type { Item } from '../values/attribute-value.ts';
@@ -33,7 +33,7 @@ export class Lag {
 
   misses(change: LateChange): boolean {
     const isKnown = change.knownTo.has(this.source);
-    return !isKnown && change.timeMs > wallMs() - this.ms && this.mayMiss(change);
+    return !isKnown && change.timeMs > hostTime.wallMs - this.ms && this.mayMiss(change);
   }
 
   /** Later reads of the same index know what this one has missed. */
@@ -64,7 +64,7 @@ export class LateChanges {
   /** @param before What the item is just before it changes. */
   note(key: PrimaryKey, before: Item | undefined, writer: Sender | null): void {
     const name = nameOfKey(key);
-    this.changes.push({ name, before, timeMs: wallMs(), writer, knownTo: new Set() });
+    this.changes.push({ name, before, timeMs: hostTime.wallMs, writer, knownTo: new Set() });
     if (this.changes.length % TIDY_COUNT === 0) this.forgetOld();
   }
 
@@ -85,7 +85,7 @@ export class LateChanges {
   }
 
   private forgetOld(): void {
-    const sinceMs = wallMs() - this.lagMs();
+    const sinceMs = hostTime.wallMs - this.lagMs();
     this.changes = this.changes.filter(({ timeMs }) => timeMs > sinceMs);
   }
 }

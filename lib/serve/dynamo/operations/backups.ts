@@ -6,9 +6,10 @@
  *    state CREATING, until somebody deletes it.
  * 2. It outlives its table.
  */
+
 import { randomBytes } from 'node:crypto';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { ClusterMap } from '../../../index.ts';
-import { wallMs } from '../../clock.ts';
 import { attempt } from '../../pause.ts';
 import { DynamoError } from '../errors.ts';
 import type { CreateBackup, ListBackups, NamedBackup } from '../requests/tool-requests.ts';
@@ -81,7 +82,7 @@ export async function createBackup(
   if (source === undefined) {
     throw new DynamoError('TableNotFoundException', `Table not found: ${TableName}`);
   }
-  const createdMs = wallMs();
+  const createdMs = hostTime.wallMs;
   const id = `${String(createdMs).padStart(TIME_DIGITS, '0')}-${randomBytes(4).toString('hex')}`;
   const table = source.record;
   const begun: Backup = {

@@ -4,8 +4,9 @@
  * Invariant: when a request is answered, its table has all items. If it fails, there is no table, or none
  * once the nodes are back.
  */
+
 import { randomUUID } from 'node:crypto';
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { attempt, Pause } from '../../pause.ts';
 import { DynamoError, invalidParameter } from '../errors.ts';
 import type {
@@ -92,7 +93,7 @@ async function restore(
       RestoreSummary: {
         ...origin,
         SourceTableArn: arnOf(table.name),
-        RestoreDateTime: wallMs() / 1000,
+        RestoreDateTime: hostTime.wallMs / 1000,
         RestoreInProgress: true,
       },
     },

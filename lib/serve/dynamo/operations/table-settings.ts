@@ -1,6 +1,5 @@
 /** Reads what `CreateTable` says, and what `UpdateTable` says in the same words. */
-import { wallMs } from '../../clock.ts';
-import { isoTime } from '../../real-time.ts';
+import { dateAt, hostTime } from '../../../../workers/system/host-time.ts';
 import { invalidParameter, validationError } from '../errors.ts';
 import type {
   CreateTable,
@@ -146,5 +145,7 @@ export function readStream(
   if (given === undefined) return null;
   const { StreamEnabled: isEnabled, StreamViewType: view } = given;
   if (isEnabled !== (view !== undefined)) throw invalidParameter(isEnabled ? noView : needlessView);
-  return view === undefined ? null : { view, label: isoTime(wallMs()).slice(0, -1) };
+  return view === undefined
+    ? null
+    : { view, label: dateAt(hostTime.wallMs).toISOString().slice(0, -1) };
 }

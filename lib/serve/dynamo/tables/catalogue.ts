@@ -5,12 +5,13 @@
  *
  * Invariant: all servers of a cluster share one catalogue object, since it remembers the tables.
  */
+
 import { randomUUID } from 'node:crypto';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { inParallel, partsOf as partsOfList } from '../../../base/parallel.ts';
+import { afterOf } from '../../../base/time.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
-import { wallMs } from '../../clock.ts';
-import { queueTime } from '../../real-time.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
 import { Sequence } from '../changes/sequence.ts';
 import { TransactionHolds } from '../changes/transaction-holds.ts';
@@ -90,7 +91,7 @@ export class Catalogue {
     this.cluster = cluster;
     this.environment = {
       cluster,
-      changing: new KeyQueue(queueTime),
+      changing: new KeyQueue({ time: hostTime, after: afterOf(hostTime) }),
       sequence: new Sequence(cluster),
       lagMs: () => this.lag('readMs'),
       expiryLagMs: () => this.lag('expiryMs'),
@@ -144,13 +145,13 @@ export class Catalogue {
 
   /** Lets a new table wait for its lag. */
   delay(name: string): void {
-    this.creating.set(name, wallMs());
+    this.creating.set(name, hostTime.wallMs);
   }
 
   isCreating(nameOrArn: string): boolean {
     if (this.creating.size === 0) return false;
     const name = tableNameOf(nameOrArn);
-    const isLate = (this.creating.get(name) ?? 0) + this.lag('tableMs') > wallMs();
+    const isLate = (this.creating.get(name) ?? 0) + this.lag('tableMs') > hostTime.wallMs;
     if (!isLate) this.creating.delete(name);
     return isLate;
   }
@@ -161,7 +162,7 @@ export class Catalogue {
     settings: TableSettings,
     id: string = randomUUID(),
   ): Promise<TableRecord> {
-    const record = { ...settings, name, id, createdMs: wallMs() };
+    const record = { ...settings, name, id, createdMs: hostTime.wallMs };
     const { changeCount } = this;
     if (await this.records.add([ALL, name], record)) {
       if (changeCount === this.changeCount) this.remember(record, false);

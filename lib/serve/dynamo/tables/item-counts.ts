@@ -2,9 +2,8 @@
  * How many items a table and its indexes have, and how large they are. They are counted when somebody asks,
  * unless nothing was written since the last time. A table costs nothing as long as nobody asks.
  */
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { attempt } from '../../pause.ts';
-import { later } from '../../real-time.ts';
 import { itemSize } from '../values/item-size.ts';
 import { entryKeyOf, projected } from './secondary-index.ts';
 import type { TableItems } from './table-items.ts';
@@ -49,15 +48,15 @@ export class ItemCounts {
     this.counting ??= this.count().finally(() => {
       this.counting = null;
     });
-    await Promise.race([this.counting, later(WAIT_MS)]);
+    await Promise.race([this.counting, hostTime.sleep(WAIT_MS, true)]);
     return this.last;
   }
 
   private async count(): Promise<void> {
-    if (this.nextMs > wallMs()) await later(this.nextMs - wallMs());
+    if (this.nextMs > hostTime.wallMs) await hostTime.sleep(this.nextMs - hostTime.wallMs, true);
     const { items, record } = this.table;
     const { writeCount } = items;
-    const startMs = wallMs();
+    const startMs = hostTime.wallMs;
     const counts = new Map(['', ...record.indexes.map(({ id }) => id)].map((id) => [id, none()]));
     const isFirst = this.writeCount < 0;
     if (isFirst) this.last = counts;
@@ -73,7 +72,7 @@ export class ItemCounts {
       this.last = counts;
       this.writeCount = writeCount;
     });
-    this.nextMs = wallMs() + PAUSE_FACTOR * (wallMs() - startMs);
+    this.nextMs = hostTime.wallMs + PAUSE_FACTOR * (hostTime.wallMs - startMs);
   }
 }
 

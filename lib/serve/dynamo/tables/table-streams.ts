@@ -1,5 +1,5 @@
 /** The streams of a table: the one that is on, and those that were switched off within the last day. */
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { CHANGE_TTL_MS } from '../changes/change-log.ts';
 
 /** The parts of a change that a stream shows. */
@@ -32,14 +32,14 @@ export function streamsOf({
   stream,
   endedStreams = [],
 }: WithStreams): readonly (TableStream | EndedStream)[] {
-  const ended = endedStreams.filter(({ endMs }) => endMs + CHANGE_TTL_MS > wallMs());
+  const ended = endedStreams.filter(({ endMs }) => endMs + CHANGE_TTL_MS > hostTime.wallMs);
   return stream === null ? ended : [stream, ...ended];
 }
 
 /** @param lastNumber Of the last change that the stream has. */
 export function endStream(record: WithStreams, lastNumber: number): WithStreams {
   const [last, ...earlier] = streamsOf(record);
-  const ended = { ...last!, lastNumber, endMs: wallMs() };
+  const ended = { ...last!, lastNumber, endMs: hostTime.wallMs };
   const kept = earlier.slice(0, ENDED_COUNT_MAX - 1) as readonly EndedStream[];
   return { stream: null, endedStreams: [ended, ...kept] };
 }

@@ -1,6 +1,6 @@
 /** Commands about the connection and the server. They answer at once. */
 
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { DATABASE_COUNT } from '../key-names.ts';
 import { isSubscribed } from '../pub-sub.ts';
 import { type Reply, ReplyError, ReplyMap, ReplyText } from '../reply.ts';
@@ -69,7 +69,7 @@ function checkName(name: Buffer): Buffer {
 
 /** The line of a client in `CLIENT LIST`. */
 function describe(client: ClientState): string {
-  const nowMs = wallMs();
+  const nowMs = hostTime.wallMs;
   const secondsSince = (ms: number) => Math.max(0, Math.floor((nowMs - ms) / 1000));
   const fields = {
     id: client.id,
@@ -129,7 +129,7 @@ function runConfigGet([, , ...patterns]: Request): Reply {
 
 /** The time in seconds since 1970, and the microseconds of the present one. */
 function runTime(): Reply {
-  const nowMs = wallMs();
+  const nowMs = hostTime.wallMs;
   const parts = [Math.floor(nowMs / 1000), (nowMs % 1000) * 1000];
   return parts.map((part) => Buffer.from(String(part)));
 }

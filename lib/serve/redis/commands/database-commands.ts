@@ -1,6 +1,6 @@
 /** Commands on all keys. */
 
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import {
@@ -52,10 +52,10 @@ async function runWait([, wanted, timeout]: Request, context: DatabaseContext): 
   const [count, timeoutMs] = [readInteger(wanted!), readInteger(timeout!)];
   if (timeoutMs < 0n) throw new ReplyError('ERR timeout is negative');
   const { writtenKeys } = client;
-  const endMs = timeoutMs === 0n ? Number.POSITIVE_INFINITY : wallMs() + Number(timeoutMs);
+  const endMs = timeoutMs === 0n ? Number.POSITIVE_INFINITY : hostTime.wallMs + Number(timeoutMs);
   for (let look = 1; ; look++) {
     const found = await keyspace.replicaCount(writtenKeys);
-    if (found >= count || look === WAIT_LOOK_COUNT || wallMs() >= endMs) return found;
+    if (found >= count || look === WAIT_LOOK_COUNT || hostTime.wallMs >= endMs) return found;
   }
 }
 

@@ -1,6 +1,6 @@
 /** `INFO`: what monitors and user interfaces want to know of a server. */
 
-import { wallMs } from '../../clock.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { databaseOf } from '../key-names.ts';
 import { type Reply, ReplyText } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
@@ -58,7 +58,7 @@ function textOf(sections: Sections, [, ...wanted]: Request): Reply {
 /** The keys of each database that has any, how many of them expire, and when on the average. */
 async function countKeys({ keyspace, caller }: DatabaseContext): Promise<Section> {
   const counts = new Map<number, { keys: number; expires: number; restMs: number }>();
-  const nowMs = wallMs();
+  const nowMs = hostTime.wallMs;
   for await (const [name, { endMs }] of keyspace.all(caller)) {
     const database = databaseOf(name);
     const count = counts.get(database) ?? { keys: 0, expires: 0, restMs: 0 };
