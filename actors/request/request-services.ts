@@ -6,6 +6,7 @@
  * disk are the exception: see `writes/disk-rule.ts`.
  */
 import type { ActorAddress } from '../../lib/base/address.ts';
+import { assert } from '../../lib/base/assert.ts';
 import {
   type ClientGet,
   type ClientPut,
@@ -230,4 +231,37 @@ export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress):
   if (owner >= 0) return owner;
   const fallback = fallbacks.indexOf(node);
   return fallback < 0 ? -1 : owners.length + fallback;
+}
+
+/**
+ * The size of a step as a part of the estimate. Larger steps make the estimate restless; with
+ * smaller ones it follows a change only after many hundred samples.
+ */
+const STEP_SHARE = 0.02;
+const MS_MIN = 0.05;
+
+/**
+ * Estimates one quantile of recent latencies in constant space. Each sample moves the estimate a
+ * step up or down. The sizes of the steps are chosen so that they balance at the quantile.
+ */
+export class LatencyQuantile {
+  private readonly quantile: number;
+  /** The estimate in milliseconds. */
+  value: number;
+
+  /**
+   * @param quantile Between 0 and 1, exclusive.
+   * @param startMs The estimate before the first sample.
+   */
+  constructor(quantile: number, startMs: number) {
+    assert(quantile > 0 && quantile < 1 && startMs > 0, 'quantile and start');
+    this.quantile = quantile;
+    this.value = startMs;
+  }
+
+  add(sampleMs: number): void {
+    const step = Math.max(MS_MIN, this.value) * STEP_SHARE;
+    if (sampleMs > this.value) this.value += step * this.quantile;
+    else this.value = Math.max(MS_MIN, this.value - step * (1 - this.quantile));
+  }
 }

@@ -1,17 +1,21 @@
 /** Checks the options of a map's reads and lists, and passes these to its store. */
 import { checkSignal, invalidOption, noOptions, readOptions } from '../base/check.ts';
 import type { ItemKey, Key } from '../base/key.ts';
+import { requestEach } from '../base/lists.ts';
 import { checkCoordinator } from '../bucket/options.ts';
-import { readScanOptions, type Scan } from '../bucket/scan.ts';
+import { readScanOptions, type Scan, type ScannedRecord, scanRecords } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
+import { decodeVersionSet, siblingCount } from '../clock/version-set.ts';
+import { NOTHING } from '../clock/version-vector.ts';
 import { checkTimeout } from '../config.ts';
 import { withCaller } from '../errors.ts';
-import type { Item } from './item.ts';
+import type { Ring } from '../ring/ring.ts';
+import { findItem, type Item, itemAt } from './item.ts';
 import type { ItemReader, ItemReads, ItemScan } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
-import type { MapParts, StoreEnvironment } from './map-environment.ts';
+import { scanItems } from './item-scan.ts';
+import type { MapEnvironment, MapParts, StoreEnvironment } from './map-environment.ts';
 import type { Bounds, MapFormat } from './map-format.ts';
-import { NodeReads } from './node-reads.ts';
 import {
   type ItemListOptions,
   type ItemOptions,
@@ -19,7 +23,8 @@ import {
   type ReadOptions,
   readOptionNames,
 } from './options.ts';
-import { type CopyChoice, checkCopy } from './single-copies.ts';
+import { majorityOf } from './quorum.ts';
+import { type CopyChoice, checkCopy, SingleCopies } from './single-copies.ts';
 import type { ItemRange } from './watch/change-source.ts';
 
 export class MapReads {
@@ -102,5 +107,88 @@ export class MapReads {
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {
     if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
     throw invalidOption('coordinator', coordinator, 'nothing beside `copy`');
+  }
+}
+
+/** Lists and reads of maps whose items are on nodes. */
+class NodeReads implements ItemReads {
+  private readonly environment: MapEnvironment;
+  /** Made when it is first needed: some programs open a map for each write. */
+  private copies: SingleCopies | null = null;
+  /** {@link settings}, as long as the ring stays. */
+  private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
+
+  constructor(environment: MapEnvironment) {
+    this.environment = environment;
+  }
+
+  get settings(): RequestSettings {
+    const { client, replication, requestTimeoutMs } = this.environment;
+    const { ring } = client;
+    if (this.known?.ring !== ring) {
+      const settings = {
+        replication: majorityOf(replication, ring),
+        timeoutMs: requestTimeoutMs,
+        signal: null,
+        required: NOTHING,
+        coordinatorId: undefined,
+      };
+      this.known = { ring, settings };
+    }
+    return this.known.settings;
+  }
+
+  readerOf(copy: CopyChoice | undefined, settings: RequestSettings, isWhole = false): ItemReader {
+    const { environment } = this;
+    if (copy === undefined) {
+      return this.readerFrom(
+        (scan) => scanItems(environment, scan, settings, isWhole),
+        (location) => environment.items.read(location, settings),
+        false,
+      );
+    }
+    this.copies ??= new SingleCopies(
+      environment.client,
+      environment.replication,
+      environment.random,
+    );
+    const client = this.copies.choose(copy);
+    const read = async ({ partition, recordKey }: ItemLocation) => {
+      try {
+        const { record } = await client.get(partition, recordKey, 'quorum', settings);
+        return itemAt(findItem(record, false), environment.time.wallMs);
+      } catch (error) {
+        throw withCaller(error);
+      }
+    };
+    // Without its value nobody knows how old a copy is.
+    const records = (scan: Scan) =>
+      scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
+    return this.readerFrom(records, read, true);
+  }
+
+  private readerFrom(
+    records: (scan: Scan) => AsyncIterable<ScannedRecord>,
+    read: (location: ItemLocation) => Promise<Item>,
+    isOfCopies: boolean,
+  ): ItemReader {
+    const { time } = this.environment;
+    return {
+      async *list(scan) {
+        for await (const { key, record } of records({ ...scan, keysOnly: false })) {
+          yield { key, item: itemAt(findItem(record, true), time.wallMs) };
+        }
+      },
+      async *keys(scan) {
+        for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
+          // Without their values nobody knows which of several writes is the newest.
+          yield { key, partition, isSure: siblingCount(decodeVersionSet(record)) === 1 };
+        }
+      },
+      read,
+      readMany: (locations, name) =>
+        name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
+      isOfCopies,
+    };
   }
 }

@@ -41,12 +41,12 @@ import { refusalOfRequest } from '../../../lib/protocol/refusals.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
 import { RequestList } from '../../../lib/runtime/request-list.ts';
-import { LatencyQuantile } from '../latency-quantile.ts';
 import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   awaitsOwner,
   isStalled,
+  LatencyQuantile,
   type RequestServices,
   refusalReason,
   repeatDelayMs,

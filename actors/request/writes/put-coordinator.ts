@@ -41,12 +41,12 @@ import type { MembershipView } from '../../../lib/ring/membership.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
 import { RequestList } from '../../../lib/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
-import { LatencyQuantile } from '../latency-quantile.ts';
 import { ask, giveUp } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   countUp,
   isStalled,
+  LatencyQuantile,
   type RequestServices,
   refusalReason,
   repeatDelayMs,

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
 import type { StoredChange } from '../../../lib/map/watch/change-feed.ts';
 import { ChangeQueue } from '../../../lib/map/watch/change-queue.ts';
-import { ItemWatch } from '../../../lib/map/watch/item-watch.ts';
+import { ItemWatch } from '../../../lib/map/watch/item-watches.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };
 /** A change of a key with one letter, beside its values. */
