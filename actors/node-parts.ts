@@ -57,7 +57,7 @@ interface NodePartsOptions {
   /** The memory that the node shares with all threads. @default null: none */
   readonly memory?: NodeMemory | null;
   /** True for nodes on other threads. */
-  readonly isFar: (node: ActorAddress) => boolean;
+  readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** The members that are down when the node starts. */
   readonly down: readonly ActorAddress[];
   /** The cluster is new, so no member can know more of this node's store than the node itself. */
@@ -198,7 +198,7 @@ export class NodeParts {
       pages,
       progress,
       readRepair: this.readRepair,
-      isFar: options.isFar,
+      needsOtherThread: options.needsOtherThread,
       isDurable: config.durability !== 'memory',
       coordinatorCountMax: limits.coordinatorCountMax,
       readRepairSample: config.readRepairSample,

@@ -38,7 +38,7 @@ export interface CoordinatorOptions {
   readonly ids: RequestIds;
   readonly progress: MemberProgress;
   /** True for nodes on other threads. A message to them wakes that thread. */
-  readonly isFar: (node: ActorAddress) => boolean;
+  readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** A node keeps its copies when its thread ends. */
   readonly isDurable: boolean;
   /** With this many requests under way, new ones are refused. */

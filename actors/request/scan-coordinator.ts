@@ -293,10 +293,10 @@ export class ScanCoordinator {
 
   /** @returns `false` if all owners that are up were asked */
   private askNext(context: Context, scan: ScanRequest): boolean {
-    const { load, isFar } = this.shared;
+    const { load, needsOtherThread } = this.shared;
     const candidates = unaskedOwners(this.shared, scan.owners, scan.tally);
     if (candidates.length === 0) return false;
-    const node = load.choose(candidates, context.random, isFar);
+    const node = load.choose(candidates, context.random, needsOtherThread);
     ask(scan.tally, scan.owners.indexOf(node));
     this.send(context, scan, node);
     return true;

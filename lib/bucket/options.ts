@@ -185,14 +185,14 @@ export interface Settings extends RequestSettings {
  * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_DEADLINE, RINGLET_QUORUM_IMPOSSIBLE,
  * RINGLET_SESSION_INVALID
  */
-export function requestSettings(given: RequestOptions, usual: Settings, ring: Ring): Settings {
+export function requestSettings(given: RequestOptions, defaults: Settings, ring: Ring): Settings {
   const { r, w, pr, pw, dw, strict, timeoutMs, signal, session, coordinator } = given;
   const quorum = { r, w, pr, pw, dw, strict };
   const isUsual = Object.values(quorum).every((value) => value === undefined);
   if (session !== undefined) checkSession(session, ring);
   return {
-    replication: isUsual ? usual.replication : resolveReplication(quorum, usual.replication),
-    timeoutMs: timeoutMs === undefined ? usual.timeoutMs : checkTimeout('timeoutMs', timeoutMs),
+    replication: isUsual ? defaults.replication : resolveReplication(quorum, defaults.replication),
+    timeoutMs: timeoutMs === undefined ? defaults.timeoutMs : checkTimeout('timeoutMs', timeoutMs),
     countsWaiting: timeoutMs !== undefined,
     signal: checkSignal(signal),
     required: NOTHING,

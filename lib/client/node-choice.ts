@@ -146,14 +146,14 @@ export class NodeChoice {
       }
     }
     const retryMs = operation === 'get' ? READ_RETRY_MS : WRITE_RETRY_MS;
-    const awake = this.awakeOf(owners, nowMs, retryMs);
+    const awake = this.responsiveOf(owners, nowMs, retryMs);
     const others = avoided.length === 0 ? awake : awake.filter((node) => !avoided.includes(node));
     const candidates = others.length > 0 ? others : awake;
     if (preferred === 'first') return candidates[0]!;
     if (preferred !== null && candidates.includes(preferred)) return preferred;
     this.owners = owners;
     this.needed = needed;
-    return this.load.choose(candidates, this.options.random, this.isFar);
+    return this.load.choose(candidates, this.options.random, this.needsOtherThread);
   }
 
   /** True while the host starts nodes again. A request that finds none may wait for them. */
@@ -167,7 +167,7 @@ export class NodeChoice {
   }
 
   /** The member of this id if it is up, else `null`. */
-  named(id: string): ActorAddress | null {
+  memberById(id: string): ActorAddress | null {
     const member = this.lists.ring.members.find((candidate) => candidate.id === id);
     return member === undefined || this.isDown[member.address] === 1 ? null : member.address;
   }
@@ -182,7 +182,7 @@ export class NodeChoice {
    * there is none but `avoided`.
    */
   member(avoided: readonly ActorAddress[], nowMs: number): ActorAddress | null {
-    const awake = this.awakeOf(this.membersUp, nowMs, READ_RETRY_MS);
+    const awake = this.responsiveOf(this.membersUp, nowMs, READ_RETRY_MS);
     const others = awake.filter((node) => !avoided.includes(node));
     return others.length === 0 ? null : this.options.random.pick(others);
   }
@@ -195,7 +195,7 @@ export class NodeChoice {
    * True unless the thread of `node` has as many owners as must answer. Then a request needs no
    * other thread.
    */
-  private readonly isFar = (node: ActorAddress): boolean => {
+  private readonly needsOtherThread = (node: ActorAddress): boolean => {
     const { owners } = this;
     const { link } = this.options;
     const thread = link.threadOf(node);
@@ -207,7 +207,7 @@ export class NodeChoice {
   };
 
   /** The nodes that are neither silent nor cut off; all of them if there are none. */
-  private awakeOf(
+  private responsiveOf(
     nodes: readonly ActorAddress[],
     nowMs: number,
     retryMs: number,

@@ -177,7 +177,7 @@ export class ClientRequests {
     const { coordinatorId } = request.settings;
     return coordinatorId === undefined
       ? request.chooseNode(nodes, avoided, nowMs)
-      : nodes.named(coordinatorId);
+      : nodes.memberById(coordinatorId);
   }
 
   private refuse(request: ClientRequest, refusal: RingletError): RequestId {

@@ -172,20 +172,20 @@ export class LoadEstimates {
    * Chooses two random nodes of a non-empty list and returns the better one: the less loaded, or
    * the one that replies much faster.
    *
-   * @param isFar True if a message to the node goes to another thread.
+   * @param needsOtherThread True if a message to the node goes to another thread.
    */
   choose(
     nodes: readonly ActorAddress[],
     random: Prng,
-    isFar: (node: ActorAddress) => boolean = isNever,
+    needsOtherThread: (node: ActorAddress) => boolean = isNever,
   ): ActorAddress {
     const first = random.int(nodes.length);
     if (nodes.length === 1) return nodes[0]!;
     const second = (first + 1 + random.int(nodes.length - 1)) % nodes.length;
     const a = nodes[first]!;
     const b = nodes[second]!;
-    const costOfA = this.of(a) * this.slowness(a, b) * (isFar(a) ? FAR_RATIO : 1);
-    const costOfB = this.of(b) * this.slowness(b, a) * (isFar(b) ? FAR_RATIO : 1);
+    const costOfA = this.of(a) * this.slowness(a, b) * (needsOtherThread(a) ? FAR_RATIO : 1);
+    const costOfB = this.of(b) * this.slowness(b, a) * (needsOtherThread(b) ? FAR_RATIO : 1);
     const isSecond = costOfB < costOfA;
     const other = isSecond ? a : b;
     this.reported[other]! *= 1 - FADING;

@@ -7,7 +7,7 @@ import type { OpenedTests } from './tried/tried-tests.ts';
 export interface TestThreadData {
   /** Gets {@link TestAddresses}, or a text that says why there are none. */
   readonly answers: MessagePort;
-  /** One number, which becomes 1 when there is an answer, or a report has been written. */
+  /** The program sleeps on this number (`Atomics.wait`) until it is 1: then there is an answer, or a report. */
   readonly isAnswered: Int32Array<SharedArrayBuffer>;
   /** `null` for tests that run by themselves. */
   readonly tried: OpenedTests | null;

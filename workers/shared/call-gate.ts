@@ -1,5 +1,5 @@
 /**
- * Checks what another process sends about items, before the keeper of all items gets it: a mistake there would end the
+ * Checks the calls and frames of another process, before the keeper, the host or a thread gets them: a mistake there would end the
  * process that runs the nodes.
  */
 import {

@@ -121,15 +121,15 @@ export class RemoteHost implements HostHandle {
   }
 
   freeAddresses(): never {
-    throw elsewhere('plan: the ring is changed');
+    throw refusedHere('plan: the ring is changed');
   }
 
   async addNode(): Promise<never> {
-    throw elsewhere('plan: the ring is changed');
+    throw refusedHere('plan: the ring is changed');
   }
 
   async discardNode(): Promise<never> {
-    throw elsewhere('plan: the ring is changed');
+    throw refusedHere('plan: the ring is changed');
   }
 
   learnRing(): void {
@@ -137,11 +137,11 @@ export class RemoteHost implements HostHandle {
   }
 
   async observeNetwork(): Promise<never> {
-    throw elsewhere('observe: messages are seen');
+    throw refusedHere('observe: messages are seen');
   }
 
   async openClientPort(): Promise<never> {
-    throw elsewhere('client: ports for other threads are opened');
+    throw refusedHere('client: ports for other threads are opened');
   }
 
   async close(): Promise<void> {
@@ -151,6 +151,6 @@ export class RemoteHost implements HostHandle {
   }
 }
 
-function elsewhere(what: string): RingletError {
+function refusedHere(what: string): RingletError {
   return new RingletError('RINGLET_ELSEWHERE', `${what} in the process that runs the nodes`);
 }

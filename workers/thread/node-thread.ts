@@ -159,7 +159,7 @@ export class NodeThread {
     const { store, actor } = openNode(start, random, {
       task: this.task,
       rings: this.rings,
-      isFar: (other) => this.threadOf[other] !== this.task.threadIndex,
+      needsOtherThread: (other) => this.threadOf[other] !== this.task.threadIndex,
       syncs: this.syncs,
       onProgress: this.tellProgress,
       storeOptions: {

@@ -24,7 +24,7 @@ interface NodeSurroundings {
   readonly task: ThreadTask;
   readonly rings: RingCache;
   /** True for a node on another thread. */
-  readonly isFar: (other: ActorAddress) => boolean;
+  readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** Syncs the logs of all the thread's stores. */
   readonly syncs: ThreadSyncs;
   /** Called again and again while the store is opened or closed. */
@@ -46,7 +46,7 @@ export function openNode(
 ): { store: NodeStore; actor: Node } {
   const { down, isFounding, membership } = start;
   const { address } = start.node;
-  const { task, rings, isFar } = surroundings;
+  const { task, rings, needsOtherThread } = surroundings;
   const store = openStore(start, random, surroundings);
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
@@ -54,7 +54,7 @@ export function openNode(
   const memory = memoryOf(start.memory, address);
   const { config } = task;
   try {
-    const parts = { address, config, membership, rings, store, memory, isFar };
+    const parts = { address, config, membership, rings, store, memory, needsOtherThread };
     return { store, actor: new Node({ ...parts, ...found, scrubDelayMs: SCRUB_DELAY_MS }) };
   } catch (error) {
     store.discard();

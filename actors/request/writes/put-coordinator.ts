@@ -226,7 +226,7 @@ export class PutCoordinator {
 
   /** True if a node of this thread should answer soon. */
   private isNear(node: ActorAddress): boolean {
-    return !this.shared.isFar(node) && this.shared.peers.healthOf(node) === 'up';
+    return !this.shared.needsOtherThread(node) && this.shared.peers.healthOf(node) === 'up';
   }
 
   /** True if the ring is on several disks, and a node is on another one than this node. */

@@ -208,7 +208,7 @@ export class NodeHost {
       rings: this.rings,
       store,
       memory: memoryOf(memory.shared, address),
-      isFar: (other) => this.threadOf(other) !== this.threadOf(address),
+      needsOtherThread: (other) => this.threadOf(other) !== this.threadOf(address),
       down: [...this.down].filter((member) => member !== address),
       isFounding,
       loss: mustCatchUp ? 'copies' : loss,

@@ -261,7 +261,8 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: readTargets,
-        replace: ': this.shared.load.choose(candidates, context.random, this.shared.isFar);',
+        replace:
+          ': this.shared.load.choose(candidates, context.random, this.shared.needsOtherThread);',
         by: ': candidates[Math.floor(Math.random() * candidates.length)]!;',
       },
     ],

@@ -76,12 +76,12 @@ test('nodes that are down, silent or cut off are left out while there are others
 
 test('a node that is asked by its name must be a member and up', (t) => {
   const choice = open();
-  t.is(choice.named('n1'), b);
-  t.is(choice.named('n7'), null);
+  t.is(choice.memberById('n1'), b);
+  t.is(choice.memberById('n7'), null);
   choice.onMemberStatus(b, 'down');
-  t.is(choice.named('n1'), null);
+  t.is(choice.memberById('n1'), null);
   choice.onMemberStatus(b, 'up');
-  t.is(choice.named('n1'), b);
+  t.is(choice.memberById('n1'), b);
 });
 
 test('a read waits for an owner that starts again, and leaves nodes alone that lack its writes', (t) => {

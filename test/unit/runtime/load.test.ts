@@ -16,12 +16,12 @@ function choose(
   count: number,
   load: LoadEstimates,
   onChosen: (node: ActorAddress) => void,
-  isFar?: (node: ActorAddress) => boolean,
+  needsOtherThread?: (node: ActorAddress) => boolean,
 ) {
   const random = new Prng(1);
   const counts = [0, 0, 0];
   for (let done = 0; done < count; done++) {
-    const node = load.choose(nodes, random, isFar);
+    const node = load.choose(nodes, random, needsOtherThread);
     counts[node]!++;
     load.onSent(node);
     onChosen(node);
@@ -134,14 +134,14 @@ test('one node is always chosen from a list of one, and an empty list is a bug',
 });
 
 test('nodes on another thread are asked only if those on the same thread are clearly busier', (t) => {
-  const isFar = (node: ActorAddress) => node === c;
+  const needsOtherThread = (node: ActorAddress) => node === c;
   const load = new LoadEstimates();
   const report = (workOfC: number) => () => {
     for (const [node, work] of [100, 100, workOfC].entries()) load.onReply(nodes[node]!, work);
   };
   report(100)();
-  const equal = choose(1000, load, report(100), isFar);
+  const equal = choose(1000, load, report(100), needsOtherThread);
   t.is(equal[2], 0);
-  const idle = choose(1000, load, report(40), isFar);
+  const idle = choose(1000, load, report(40), needsOtherThread);
   t.true(idle[2]! > 600, `${idle}`);
 });
