@@ -152,27 +152,34 @@ export class StoreSession {
     return isOld ? new JournalBuffer() : buffer;
   }
 
-  /** Call this in a transaction. */
+  /** Call this in a transaction. If that fails, {@link meta} has to be set back. */
   writeMeta(change: Partial<StoreMeta>): void {
     const meta = { ...this.meta, ...change };
     this.metaWriter.write(meta);
     this.meta = meta;
   }
 
+  /** Changes the file's row durably, or changes nothing. */
+  private commitMeta(change: Partial<StoreMeta>): void {
+    const meta = { ...this.meta, ...change };
+    this.database.syncedTransaction(() => this.metaWriter.write(meta));
+    this.meta = meta;
+  }
+
   renewIncarnation(incarnation: number, commitNumber: number): void {
     this.markFile.announce(incarnation, this.meta.incarnation);
-    this.database.syncedTransaction(() => this.writeMeta({ incarnation }));
+    this.commitMeta({ incarnation });
     // A mark of the incarnation before would accuse the store after a power loss.
     this.syncMark(commitNumber);
   }
 
   /** Notes that a loss of power may take copies that others have been told of. */
   allowLoss(): void {
-    this.database.syncedTransaction(() => this.writeMeta({ durability: 'early' }));
+    this.commitMeta({ durability: 'early' });
   }
 
   end(commitNumber: number): void {
-    this.database.syncedTransaction(() => this.writeMeta({ isClean: true }));
+    this.commitMeta({ isClean: true });
     this.syncMark(commitNumber);
   }
 

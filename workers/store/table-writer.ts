@@ -361,8 +361,13 @@ export class TableWriter {
   /** One transaction that nobody waits for. @returns `false` if it was refused */
   private write(work: () => void): boolean {
     this.hasWork = true;
+    const { meta } = this.session;
     this.isRefused = !untilRefused(() => this.database.transaction(work));
-    if (this.isRefused) return false;
+    if (this.isRefused) {
+      // Otherwise the next probe of the disk would store a `writtenNumber` whose records are not in the tables.
+      this.session.meta = meta;
+      return false;
+    }
     const { blocks } = this.tables.runs;
     if (blocks.unsyncedCount >= this.walPagesMax) blocks.sync();
     this.checkpoint(WAL_HARD_FACTOR * this.walPagesMax);
