@@ -101,8 +101,9 @@ class Half {
     if (kept === null) return null;
     kept.isTaken = isTaken;
     const { long, start, length, ticket, expiresMs, context, isAgreed } = kept;
-    const value =
-      length < 0 ? null : (long ?? copyBytes(this.bytes.subarray(start, start + length)));
+    const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
+    // A codec may change the bytes that it decodes, so no reader gets those that stay here.
+    const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
     return { value, ticket, expiresMs, context, isAgreed };
   }
 

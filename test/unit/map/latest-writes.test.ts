@@ -31,6 +31,15 @@ test('readers find a write until the next change takes it, or a node goes down',
   t.is(latest.peek(keyOf(2)), null);
 });
 
+test('a reader that changes the bytes of a value changes them for nobody else', (t) => {
+  const latest = new LatestWrites({ outageCount: 0 });
+  for (const length of [1, 5000]) {
+    latest.keep(keyOf(1), write(5, new Uint8Array(length)));
+    latest.peek(keyOf(1))!.value!.fill(1);
+    t.is(latest.take(keyOf(1))!.value![0], 0);
+  }
+});
+
 test('a long value is not copied, unless it is part of a larger buffer', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const buffer = new Uint8Array(100_000).fill(1);
