@@ -50,6 +50,20 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 200,
   },
   {
+    id: 'read-recalls-a-replaced-write',
+    bug: 'a read is answered from a write that an earlier read has found, although the item has changed since',
+    checkers: ['I19'],
+    changes: [
+      {
+        file: keeper,
+        replace: 'const latest = this.latest.peek(location.recordKey);',
+        by: 'const latest = ((this.recalled ??= {})[location.recordKey] ??= this.latest.peek(location.recordKey));',
+      },
+    ],
+    plan: { ...items, faults: ['pause'], loss: 0 },
+    seedCountMax: 10,
+  },
+  {
     id: 'change-in-doubt-is-not-told',
     bug: 'who watches an item is not told of a write that was finished after its caller had given up',
     checkers: ['I22'],
