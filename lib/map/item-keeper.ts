@@ -35,7 +35,7 @@ import { Leftovers } from './leftovers.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
-import { type SpentIntent, SpentIntents } from './spent-intents.ts';
+import { type RemovalLimit, type SpentIntent, SpentIntents } from './spent-intents.ts';
 import { all, runAside, type Steps, wait } from './steps.ts';
 import { Tickets } from './tickets.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
@@ -131,7 +131,7 @@ export class ItemKeeper {
     this.requests = new ItemRequests(client, time, after);
     const partition = partitionOf(ring, INTENT_PREFIX);
     this.intents = new IntentRecords(client, this.requests, partition);
-    this.spent = new SpentIntents(after, (intent, endMs) => this.removeIntent(intent, endMs));
+    this.spent = new SpentIntents(after, (intent, limit) => this.removeIntent(intent, limit));
     const settings = () => this.ownSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
     this.tickets = new Tickets({ requests, time, partition, copies: replication.n, settings });
@@ -561,7 +561,9 @@ export class ItemKeeper {
   ): Steps<FoundItem> {
     const { location, write } = written;
     if (!this.spent.isEmpty && write.expiresMs !== NO_EXPIRY) {
-      yield* this.spent.removeOf(location.recordKey, settings.endMs);
+      // The intent may have other owners than the item. If they are silent, the write has half of the time.
+      const endMs = (this.environment.time.nowMs + settings.endMs) / 2;
+      yield* this.spent.removeOf(location.recordKey, { endMs, signal: settings.signal });
     }
     if (write.value === null) this.removals.add(location);
     try {
@@ -648,9 +650,8 @@ export class ItemKeeper {
     }
   }
 
-  private *removeIntent({ location, context }: SpentIntent, endMs?: number): Steps<void> {
-    const own = this.ownSettings(FINISH_TIMEOUT_MS);
-    const settings = endMs === undefined ? own : { ...own, endMs };
+  private *removeIntent({ location, context }: SpentIntent, limit?: RemovalLimit): Steps<void> {
+    const settings = { ...this.ownSettings(FINISH_TIMEOUT_MS), ...limit };
     const write = removalWith(this.tickets.take(0), this.environment.time.wallMs);
     try {
       const removed = yield* this.requests.store(location, write, context, settings);

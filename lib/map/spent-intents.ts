@@ -10,6 +10,7 @@
 import type { RecordKey } from '../base/address.ts';
 import type { After } from '../base/time.ts';
 import type { FreeRecord } from './intent-records.ts';
+import type { TimedSettings } from './item-requests.ts';
 import { all, runAside, type Steps } from './steps.ts';
 
 export interface SpentIntent extends FreeRecord {
@@ -17,8 +18,11 @@ export interface SpentIntent extends FreeRecord {
   readonly keys: readonly RecordKey[];
 }
 
-/** Removes an intent, or has that done later. It gives up at `endMs`, and throws nothing. */
-type Remove = (intent: SpentIntent, endMs?: number) => Steps<void>;
+/** When a removal that a caller waits for gives up. */
+export type RemovalLimit = Pick<TimedSettings, 'endMs' | 'signal'>;
+
+/** Removes an intent, or has that done later. It throws nothing. */
+type Remove = (intent: SpentIntent, limit?: RemovalLimit) => Steps<void>;
 
 /** An intent waits at most this long for the next transaction. */
 const WAIT_MS_MAX = 100;
@@ -58,11 +62,11 @@ export class SpentIntents {
   }
 
   /** Removes the intents that name an item. Call this before the item is deleted or given an end. */
-  *removeOf(key: RecordKey, endMs?: number): Steps<void> {
+  *removeOf(key: RecordKey, limit?: RemovalLimit): Steps<void> {
     const named = this.waiting.filter(({ keys }) => keys.includes(key));
     if (named.length === 0) return;
     this.waiting = this.waiting.filter((intent) => !named.includes(intent));
-    yield* all(named.map((intent) => this.remove(intent, endMs)));
+    yield* all(named.map((intent) => this.remove(intent, limit)));
   }
 
   removeAll(): void {

@@ -11,12 +11,15 @@ import { SimulatedCluster } from '../../lib/simulator.ts';
 /** Time enough to collect what was deleted. */
 const COLLECTION_MS = 900_000;
 
-/** A process whose writes are counted, refused or lost. */
+/** A write to the item `slow` waits this long. */
+const SLOW_MS = 1000;
+
+/** A process whose writes are counted, delayed, refused or lost. */
 function startProcess(cluster: SimulatedCluster) {
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
-  const state = { isDead: false, refusalCount: 0, intentCount: 0 };
+  const state = { isDead: false, isSilent: false, refusalCount: 0, intentCount: 0 };
   const startPut: ClusterEnvironment['client']['startPut'] = (...request) => {
-    const [, key, { value }, , , onFailed] = request;
+    const [, key, { value }, { timeoutMs, signal }, , onFailed] = request;
     const isIntent = splitRecordKey(key).kind === 'transaction' && key !== TICKETS_KEY;
     if (state.isDead) return 0 as never;
     if (isIntent && value!.length > 0 && state.refusalCount > 0) {
@@ -24,8 +27,16 @@ function startProcess(cluster: SimulatedCluster) {
       onFailed(new RingletError('RINGLET_OVERLOADED', 'refused', { definite: true }));
       return 0 as never;
     }
+    if (isIntent && state.isSilent) {
+      const error = new RingletError('RINGLET_TIMEOUT', 'silent', { definite: false });
+      const aborted = new Promise((resolve) => signal?.addEventListener('abort', resolve));
+      void Promise.race([own.time.sleep(timeoutMs), aborted]).then(() => onFailed(error));
+      return 0 as never;
+    }
     if (isIntent) state.intentCount++;
-    return own.client.startPut(...request);
+    if (!key.endsWith('slow')) return own.client.startPut(...request);
+    void own.time.sleep(SLOW_MS).then(() => own.client.startPut(...request));
+    return 0 as never;
   };
   const client = Object.assign(Object.create(own.client), { startPut });
   const items = openItems({ ...own, client });
@@ -55,6 +66,29 @@ test('a process that closes removes its last intent', async (t) => {
   await cluster.settle(write('a', 'b', 1));
   await cluster.settle(items.close()!);
   t.is(state.intentCount, 2);
+});
+
+test('a delete succeeds although the nodes with the last intent do not answer', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const { state, map, write } = startProcess(cluster);
+  await cluster.settle(cluster.network.setDefault({ latencyMs: 20 }));
+  await cluster.settle(write('a', 'b', 1));
+  state.isSilent = true;
+  await cluster.settle(map.delete('a'));
+  t.is(await cluster.settle(map.get('a')), undefined);
+});
+
+test('a delete that waits for the removal of an intent can be aborted', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const { state, map, write } = startProcess(cluster);
+  await cluster.settle(write('a', 'b', 1));
+  state.isSilent = true;
+  const aborter = new AbortController();
+  const beganMs = cluster.wallMs;
+  const deleted = map.delete('a', { signal: aborter.signal });
+  aborter.abort();
+  await t.throwsAsync(cluster.settle(deleted), { code: 'RINGLET_ABORTED' });
+  t.true(cluster.wallMs - beganMs < 100);
 });
 
 type Process = ReturnType<typeof startProcess>;
