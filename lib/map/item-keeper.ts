@@ -597,6 +597,7 @@ export class ItemKeeper {
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
   ): Steps<void> {
+    const { outageCount } = this.environment.client;
     const replaced = this.spent.take();
     const { location: record, context } = replaced ?? this.intents.take();
     for (const { location, write } of writes) {
@@ -628,6 +629,8 @@ export class ItemKeeper {
       throw error;
     }
     this.forget(writes);
+    // Nodes that went down meanwhile may have lost the items that were written first.
+    if (this.environment.client.outageCount !== outageCount) return;
     for (const [key, stored] of transaction.firstStored) this.latest.keep(key, stored);
   }
 

@@ -91,6 +91,18 @@ test('a delete that waits for the removal of an intent can be aborted', async (t
   t.true(cluster.wallMs - beganMs < 100);
 });
 
+test('an item that the nodes lose while its transaction goes on is not remembered', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const { map, write } = startProcess(cluster);
+  const written = write('a', 'slow', 1);
+  await cluster.run(SLOW_MS / 2);
+  const nodes = ['a', 'b', 'c'].map((id) => cluster.node(id));
+  await cluster.settle(Promise.all(nodes.map((node) => node.wipe())));
+  await cluster.settle(Promise.all(nodes.map((node) => node.restart())));
+  await cluster.settle(written);
+  t.is(await cluster.settle(map.update('a', (value = 0) => value + 10)), 10);
+});
+
 type Process = ReturnType<typeof startProcess>;
 
 /** Ways to end the items `a` and `c`, which two intents name. */
