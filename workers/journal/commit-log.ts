@@ -237,9 +237,9 @@ export class CommitLog implements LogSyncListener {
     return Math.min(...commitNumbers.filter((number) => number >= firstNumber));
   }
 
-  /** True while a follower copies the store's file. @param walBytes The size of SQLite's log, which grows meanwhile. */
-  isFileCopied(walBytes: number): boolean {
-    return this.wishes(walBytes).isCopying;
+  /** True while a follower copies the store's file. @param keptBytes What the store cannot free meanwhile. */
+  isFileCopied(keptBytes: number): boolean {
+    return this.wishes(keptBytes).isCopying;
   }
 
   private wishes(keptBytes: number): FollowerWishes {

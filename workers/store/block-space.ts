@@ -5,7 +5,7 @@
  * Invariant: a page that a run has had is free again only after {@link BlockSpace.release}. Until SQLite's file durably
  * says that the run is gone, a loss of power or of the write-ahead log may bring it back.
  */
-import type { BlockFile } from './block-file.ts';
+import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 
 /** The page before it has no block. */
 const FIRST_PAGE = 1;
@@ -39,8 +39,11 @@ export class BlockSpace {
 
   /** Writes blocks to free pages, which are taken then. If that fails, none is. */
   write(bytes: Buffer, pageCount: number): number[] {
+    const isEmpty = this.end === FIRST_PAGE && pageCount > 0;
     const pages = Array.from({ length: pageCount }, () => this.take());
     try {
+      // The first stamp needs room on the disk, and `release` must work when there is none.
+      if (isEmpty) this.file.stamp();
       this.file.write(pages, bytes);
       return pages;
     } catch (error) {
@@ -79,6 +82,10 @@ export class BlockSpace {
   /** Takes pages that a run no longer has. Call this when the transaction that says so has committed. */
   retire(pages: Iterable<number>): void {
     for (const page of pages) this.retired.push(page);
+  }
+
+  get retiredBytes(): number {
+    return this.retired.length * BLOCK_BYTES;
   }
 
   /** True if {@link release} would free pages. */

@@ -25,6 +25,8 @@ export class RunMerges {
    * run.
    */
   plan(isFirst = false): void {
+    // The disk takes writes again because a merge was given up. That one waits for the next run.
+    if (isFirst && this.wasRefused) return;
     const isBusy = (run: Run) => this.merges.some(({ runs }) => runs.includes(run));
     for (;;) {
       const runs = this.tables.runs.findMergeable(isBusy);

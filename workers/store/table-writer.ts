@@ -379,8 +379,9 @@ export class TableWriter {
     if (!this.isSettled) this.checkpoint(0);
   }
 
+  /** While the log is held, no page of the file of blocks is freed either. */
   private readonly isFileCopied = (walPages: number): boolean =>
-    this.log.isFileCopied(walPages * PAGE_SIZE);
+    this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.space.retiredBytes);
 
   /** Copies the write-ahead log into the file if it has this many pages. */
   private checkpoint(pageCountMin: number): void {

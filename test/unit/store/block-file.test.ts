@@ -3,7 +3,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { BLOCK_BYTES } from '../../../workers/store/block-file.ts';
+import { CommitLog } from '../../../workers/journal/commit-log.ts';
+import { BLOCK_BYTES, STAMP_BYTES } from '../../../workers/store/block-file.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
@@ -167,6 +168,60 @@ test('a disk without room for blocks makes the store read-only, and loses nothin
     t.true(isChurned(again));
     again.close();
   }
+});
+
+test('a store at rest does not begin a merge again for which the disk had no room', (t) => {
+  const { open } = createRunFile(t, { diskPagesMax: () => 80 });
+  const store = open();
+  churn(store, 2 * ROUND_COMMITS);
+  t.true(store.stats().isReadOnly);
+  const states = Array.from({ length: 100 }, () => {
+    store.maintain(1000);
+    return store.stats().isReadOnly;
+  });
+  t.false(states.includes(true));
+  t.true(isChurned(store));
+  store.close();
+});
+
+test.serial('pages are freed although the disk has no room for another one', (t) => {
+  const { open, blocks } = createRunFile(t);
+  const store = open();
+  churn(store, 2);
+  const { writeSync } = fs;
+  // The file has a hole where nothing was written yet, and it takes room to fill that.
+  const isHole = fs.readFileSync(blocks).readUInt32LE() === 0;
+  fs.writeSync = ((...values: [number, Buffer, number, number, number]) => {
+    const isStamp = values[3] === STAMP_BYTES && values[4] === 0;
+    if (isHole && isStamp) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    return writeSync(...values);
+  }) as typeof writeSync;
+  try {
+    churn(store, 3 * ROUND_COMMITS);
+  } finally {
+    fs.writeSync = writeSync;
+  }
+  t.false(store.stats().isReadOnly);
+  store.close();
+});
+
+test.serial('pages that are kept for a follower count towards its limit', (t) => {
+  const { file, open, blockBytes } = createRunFile(t);
+  const store = open();
+  const { isFileCopied } = CommitLog.prototype;
+  let keptBytes = 0;
+  CommitLog.prototype.isFileCopied = (bytes) => {
+    keptBytes = bytes;
+    return true;
+  };
+  try {
+    churn(store, 6 * ROUND_COMMITS);
+  } finally {
+    CommitLog.prototype.isFileCopied = isFileCopied;
+  }
+  const walBytes = fs.statSync(`${file}-wal`).size;
+  t.true(keptBytes > walBytes + blockBytes() / 2, `${[keptBytes, walBytes, blockBytes()]}`);
+  store.close();
 });
 
 test.serial('a sync of blocks that fails for want of space is not tried again', (t) => {
