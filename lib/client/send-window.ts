@@ -73,7 +73,8 @@ export class SendWindow {
   /** Call this for each answer, and for each request that timed out. */
   onAnswer(bytes: number, latencyMs: number, timeoutMs: number): void {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
-    else if (this.share < 1) {
+    // The next burst begins with the first share, so the last answer of this one raises it no further.
+    else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
       const step = this.isRising ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);
     }

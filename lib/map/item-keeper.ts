@@ -39,7 +39,7 @@ import { type RemovalLimit, type SpentIntent, SpentIntents } from './spent-inten
 import { all, runAside, type Steps, wait } from './steps.ts';
 import { Tickets } from './tickets.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
-import { ChangeFeed } from './watch/change-feed.ts';
+import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
 export interface KeeperEnvironment {
   /** Without `recall` every read asks the nodes. */
@@ -76,16 +76,6 @@ export type Decide = (items: readonly Item[]) => Decision | Promise<Decision>;
 interface Unfinished {
   readonly location: ItemLocation;
   complete(settings: TimedSettings): Steps<void>;
-}
-
-/** A write and what it replaces. */
-interface WrittenItem {
-  readonly location: ItemLocation;
-  readonly write: ItemWrite;
-  /** `null` if that is not known. */
-  readonly before: FoundItem | null;
-  /** When that was looked at, by the wall clock. It may have expired since. */
-  readonly seenMs: number;
 }
 
 type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
@@ -560,7 +550,7 @@ export class ItemKeeper {
     settings: TimedSettings,
   ): Steps<FoundItem> {
     const { location, write } = written;
-    if (!this.spent.isEmpty && write.expiresMs !== NO_EXPIRY) {
+    if (write.expiresMs !== NO_EXPIRY && !this.spent.isEmpty) {
       // The intent may have other owners than the item. If they are silent, the write has half of the time.
       const endMs = (this.environment.time.nowMs + settings.endMs) / 2;
       yield* this.spent.removeOf(location.recordKey, { endMs, signal: settings.signal });
@@ -568,7 +558,7 @@ export class ItemKeeper {
     if (write.value === null) this.removals.add(location);
     try {
       const stored = yield* this.requests.store(location, write, context, settings);
-      this.publish(written);
+      this.changes.publish(written);
       return stored;
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
@@ -585,11 +575,7 @@ export class ItemKeeper {
   /** Finishes a write whose fate is unknown. */
   private *complete(written: WrittenItem, settings: TimedSettings): Steps<void> {
     yield* this.requests.complete(written.location, written.write, settings);
-    this.publish(written);
-  }
-
-  private publish({ location, write, before, seenMs }: WrittenItem): void {
-    this.changes.publish(location, before, write, seenMs);
+    this.changes.publish(written);
   }
 
   private *storeTogether(
@@ -610,7 +596,7 @@ export class ItemKeeper {
     const transaction = new Transaction(this.requests, intent, (context) => {
       const keys = writes.map(({ location }) => location.recordKey);
       this.spent.add({ location: record, context, keys });
-      for (const written of writes) this.publish(written);
+      for (const written of writes) this.changes.publish(written);
     });
     const complete = (settings: TimedSettings) => this.carryOut(transaction, record, settings);
     // From here on, a caller that wants one of the items first completes all of them.

@@ -30,6 +30,16 @@ export interface ChangeListener {
   onChange(change: StoredChange, location: ItemLocation, isExpiry: boolean): void;
 }
 
+/** A write and what it replaces. */
+export interface WrittenItem {
+  readonly location: ItemLocation;
+  readonly write: ItemWrite;
+  /** Expired or not; `null` if that is not known. */
+  readonly before: FoundItem | null;
+  /** When that was looked at, by the wall clock. It may have expired since. */
+  readonly seenMs: number;
+}
+
 export class ChangeFeed {
   /** Replaced when one comes or goes, so that a listener may leave while it is told. */
   private listeners: readonly ChangeListener[] = [];
@@ -52,16 +62,12 @@ export class ChangeFeed {
     return this.listeners.some(({ from, to }) => key >= from && key < to);
   }
 
-  /**
-   * @param found The item before the write, expired or not; `null` if that is not known.
-   * @param wallMs When the item was looked at.
-   */
-  publish(location: ItemLocation, found: FoundItem | null, write: ItemWrite, wallMs: number): void {
+  publish({ location, before: found, write, seenMs }: WrittenItem): void {
     const { recordKey } = location;
     if (write.value !== null && write.expiresMs !== NO_EXPIRY) this.onExpiring?.(recordKey);
     if (this.listeners.length === 0 || !this.isWatched(recordKey)) return;
     let before = found?.value ?? null;
-    if (before !== null && found!.expiresMs <= wallMs) {
+    if (before !== null && found!.expiresMs <= seenMs) {
       // The item had expired before, and nobody was told.
       const item = { ticket: found!.ticket, value: null, expiresMs: found!.expiresMs };
       this.tell({ recordKey, item, before, isInitial: false }, location, true);

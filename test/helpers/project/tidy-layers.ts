@@ -57,7 +57,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [['workers/system/', 'clocks, processes and files of the machine']],
   [['workers/link/', 'messages and calls between threads']],
   [['workers/journal/', "a store's log files, and the records of them that are in memory"]],
-  [['workers/store/', "a node's SQLite file"]],
+  [['workers/store/', "a node's SQLite file and its blocks"]],
   [
     ['workers/folder/', 'the data folder: its lock, its names, `cluster.json`'],
     ['workers/thread/', 'a worker thread, and the nodes on it'],

@@ -70,7 +70,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: keeper,
-        replace: 'written.write, settings);\n    this.publish(written);',
+        replace: 'written.write, settings);\n    this.changes.publish(written);',
         by: 'written.write, settings);',
       },
     ],
@@ -85,11 +85,11 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: keeper,
         replace: 'const stored = yield* this.requests.store(location, write, context, settings);',
-        by: 'this.publish(written);\n      const stored = yield* this.requests.store(location, write, context, settings);',
+        by: 'this.changes.publish(written);\n      const stored = yield* this.requests.store(location, write, context, settings);',
       },
       {
         file: keeper,
-        replace: 'settings);\n      this.publish(written);',
+        replace: 'settings);\n      this.changes.publish(written);',
         by: 'settings);',
       },
     ],
