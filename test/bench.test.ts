@@ -215,7 +215,7 @@ test('what a cluster costs its program is compared with the goals', (t) => {
     ...[0, 100_000].map((items) => ({
       name: 'process with a cluster',
       settings: { items },
-      figures: { processMegabytes: [110 + items] },
+      figures: { processMegabytes: [95 + items] },
     })),
     ...[250_000, 1_250_000].map((keys) => ({
       name: 'put of a random key',
@@ -228,7 +228,7 @@ test('what a cluster costs its program is compared with the goals', (t) => {
     goals.map(({ name, value, verdict }) => [name, value, verdict]),
     [
       ['host.restPercent', 0.6, 'missed'],
-      ['host.processMegabytes', 110, 'reached'],
+      ['host.processMegabytes', 95, 'reached'],
       ['host.growth', 5, 'missed'],
     ],
   );

@@ -84,6 +84,6 @@ export const diskMutants: readonly Mutant[] = [
     checkers: ['I8', 'I7', 'I2'],
     changes: [readsWithoutWholeDisk],
     plan: twoDisks,
-    seedCountMax: 100,
+    seedCountMax: 400,
   },
 ];

@@ -12,7 +12,7 @@ export const hintMutants: readonly Mutant[] = [
   {
     id: 'strict-is-sloppy',
     bug: 'a fallback stands in for an owner although the request allows none, so quorums need not meet',
-    checkers: ['I8', 'I7', 'I19', 'I23'],
+    checkers: ['I8', 'I7', 'I19', 'I23', 'I20'],
     changes: [
       {
         file: putTargets,

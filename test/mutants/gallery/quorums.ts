@@ -316,7 +316,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'direct-read-of-one-copy',
     bug: 'a direct read does not compare copies',
-    checkers: ['I8', 'I7', 'I2', 'I22'],
+    checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
     changes: [
       {
         file: directReads,
