@@ -14,7 +14,7 @@ import type { TimedSettings } from './item-requests.ts';
 import { all, runAside, type Steps } from './steps.ts';
 
 export interface SpentIntent extends FreeRecord {
-  /** Of its items. */
+  /** The keys of the items that the intent names. */
   readonly keys: readonly RecordKey[];
 }
 

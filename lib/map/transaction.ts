@@ -48,7 +48,7 @@ export class Transaction {
   /** The state of the intent: not stored, perhaps stored, stored, or carried out. */
   private state: 'no' | 'maybe' | 'yes' | 'done';
   private hasTried = false;
-  /** What the next write of the intent's record replaces. */
+  /** The context of the intent's record, which the next write to that record replaces. */
   private context: FoundItem['context'];
 
   /** @param onDone Called once, when all items are written, with the context of the intent's record. */

@@ -87,7 +87,7 @@ export interface MetFault {
   readonly timeMs: number;
 }
 
-/** What requests have met since faults were set. */
+/** The faults that requests have met since faults were set. */
 export interface FaultsMet {
   /** All requests, whether they met a fault or not. */
   readonly requestCount: number;

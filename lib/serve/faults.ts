@@ -405,7 +405,7 @@ const SHOWN_LENGTH_MAX = 300;
 /** Faults that no single request has. */
 const lasting = ['killed', 'cutOff', 'latencyMs', 'expiryLagMs'] as const;
 
-/** What requests have met since faults were set: how often, and the last ones by name. */
+/** Counts the faults that requests have met since faults were set, and keeps the last ones. */
 export class FaultNotes {
   requestCount = 0;
   private readonly counts = new Map<FaultName, number>();

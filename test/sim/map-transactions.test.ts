@@ -1,4 +1,4 @@
-/** What transactions write, and what the next process makes of the intents that they leave. */
+/** The writes of transactions, and the intents that they leave to the next process. */
 import test from 'ava';
 import { splitRecordKey, TICKETS_KEY } from '../../lib/base/address.ts';
 import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';

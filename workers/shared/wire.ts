@@ -149,7 +149,7 @@ export class Wire {
 }
 
 function messageOf(form: Form, content: Buffer): unknown {
-  // Whoever gets the bytes may transfer their buffer.
+  // A frame is copied, because its listener may transfer the buffer.
   if (form === 'bytes') return new Uint8Array(content);
   if (form === 'values' || content[0] === SERIALIZED) return deserialize(content);
   return readPacked(new Uint8Array(content.buffer, content.byteOffset, content.length));
