@@ -16,6 +16,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
 import { string } from '../lib/base/codecs.ts';
 import { inParallel } from '../lib/base/parallel.ts';
+import { runOperations } from '../lib/base/runner.ts';
 import type { Bucket } from '../lib/bucket/bucket.ts';
 import { Latencies, type OperationSummary } from '../lib/cli/terminal/latencies.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
@@ -28,7 +29,6 @@ import {
 } from '../lib/cli/terminal/output.ts';
 import { CoreWorkload, type Operation } from '../lib/cli/workload/core-workload.ts';
 import { Ledger } from '../lib/cli/workload/ledger.ts';
-import { runOperations } from '../lib/cli/workload/runner.ts';
 import { resolveWorkload } from '../lib/cli/workload/settings.ts';
 import { standardWorkloads } from '../lib/cli/workload/standard.ts';
 import { RunningCluster } from '../lib/cluster/cluster.ts';

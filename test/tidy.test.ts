@@ -55,7 +55,7 @@ const fileRules: readonly FileRule[] = [
       ['lib/errors.ts', "import { resolveConfig } from './config.ts';"],
       ['lib/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
       ['lib/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
-      ['lib/cli/workload/runner.ts', "import type { Turn } from '../runtime/turn.ts';"],
+      ['lib/cli/workload/ledger.ts', "import type { Turn } from '../runtime/turn.ts';"],
       ['lib/sim/world/world.ts', "import { simulate } from '../simulate.ts';"],
       ['workers/store/store-file.ts', "import { lock } from '../folder/directory-lock.ts';"],
       ['actors/node.ts', "import { Network } from '../lib/network/network.ts';"],

@@ -3,9 +3,10 @@
  * latency counts from the intended start.
  */
 import { setTimeout } from 'node:timers/promises';
+import { runOperations } from '../../lib/base/runner.ts';
+import type { Timing } from '../../lib/base/time.ts';
 import { Latencies } from '../../lib/cli/terminal/latencies.ts';
 import { round } from '../../lib/cli/terminal/output.ts';
-import { type RunnerClock, runOperations } from '../../lib/cli/workload/runner.ts';
 import { isRingletError, messageOf } from '../../lib/errors.ts';
 import type { Measurement } from './measurement.ts';
 import { startMeter } from './meter.ts';
@@ -15,11 +16,12 @@ import { countWakes } from './wakes.ts';
  * A clock that uses timers only. An open loop is late by up to a millisecond, which counts as latency. The clock of
  * `ringlet bench` is more exact, but it keeps a core busy that the nodes could use.
  */
-export const timerClock: RunnerClock = {
-  nowMs: () => performance.now(),
-  async waitUntil(timeMs) {
-    const leftMs = timeMs - performance.now();
-    if (leftMs > 0) await setTimeout(Math.ceil(leftMs));
+export const timerClock: Timing = {
+  get nowMs() {
+    return performance.now();
+  },
+  async sleep(durationMs) {
+    if (durationMs > 0) await setTimeout(Math.ceil(durationMs));
   },
 };
 
@@ -124,15 +126,5 @@ export async function performAll<Operation>(
   perform: (operation: Operation) => Promise<void>,
   inFlight = IN_FLIGHT,
 ): Promise<void> {
-  await runOperations<Operation>({
-    clock: timerClock,
-    clients: inFlight,
-    targetPerSecond: null,
-    next,
-    perform,
-    finish: (_operation, _latencyMs, error) => {
-      if (error !== null) throw error;
-    },
-    isStopped: () => false,
-  });
+  await runOperations({ clock: timerClock, clients: inFlight, next, perform });
 }

@@ -19,6 +19,9 @@ export interface HostTime {
  */
 export type After = (durationMs: number, task: () => void, isIdle?: boolean) => void;
 
+/** Enough to measure and to wait. A simulated cluster has it too. */
+export type Timing = Pick<HostTime, 'nowMs' | 'sleep'>;
+
 export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
 
 export function afterOf(time: Pick<HostTime, 'sleep'>): After {

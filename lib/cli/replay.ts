@@ -114,7 +114,7 @@ function isSound({ replay, replayed, repair, check }: Outcome): boolean {
 async function checkCarts(replay: CartReplay): Promise<{ check: CartCheck; checkSeconds: number }> {
   const startMs = performance.now();
   let checkedCount = 0;
-  using _progress = showProgress('check', replay.cartCount, () => checkedCount);
+  using _progress = showProgress('check', replay.ledger.keyCount, () => checkedCount);
   const check = await replay.check(() => {
     checkedCount += 1;
   });
@@ -240,13 +240,14 @@ function report(
   { replay, replayed, repair, check, checkSeconds, events }: Outcome,
   output: Output,
 ): void {
-  const { counters, failures } = replay;
+  const { failures } = replay;
+  const counters = { ...replay.store.counts, retries: replay.retryCount };
   const { divergedCount, hintCount } = repair.report;
   const linesPerSecond = replayed.seconds > 0 ? replayed.lines / replayed.seconds : 0;
   const rows: [string, string][] = [
     ['lines added', formatCount(replayed.lines)],
     ['broken lines left out', formatCount(replayed.brokenLines)],
-    ['carts', formatCount(replay.cartCount)],
+    ['carts', formatCount(replay.ledger.keyCount)],
     ['seconds', replayed.seconds.toFixed(1)],
     ['lines per second', formatCount(linesPerSecond)],
     ['reads and writes', formatCount(counters.reads + counters.writes)],
@@ -268,7 +269,7 @@ function report(
   }
   output.result({
     lines: replayed.lines,
-    carts: replay.cartCount,
+    carts: replay.ledger.keyCount,
     missing: check.missing,
     invented: check.invented,
     diverged: divergedCount,

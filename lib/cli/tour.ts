@@ -5,11 +5,12 @@
  * Clients add numbers to baskets, each number once, and note the acknowledged ones. A full basket is replaced by a new
  * one, so that values stay small. At the end the tour reads every basket and looks for these numbers.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { hostTime } from '../../workers/system/host-time.ts';
 import { ByteReader, ByteWriter } from '../base/bytes.ts';
 import type { Codec } from '../base/codec.ts';
 import { inParallel } from '../base/parallel.ts';
 import { Prng } from '../base/prng.ts';
+import { runOperations } from '../base/runner.ts';
 import { isRingletError } from '../errors.ts';
 import { Faults } from './chaos/faults.ts';
 import { ExitStatus } from './terminal/exit.ts';
@@ -19,7 +20,7 @@ import { formatCount, formatMs, formatTable, type Output, plural } from './termi
 import { showProgress } from './terminal/progress.ts';
 import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 import { Ledger } from './workload/ledger.ts';
-import type { WorkloadEntry, WorkloadStore } from './workload/store.ts';
+import { CountedStore, type WorkloadStore } from './workload/store.ts';
 
 /** The options, as commander parses them. */
 export interface TourArguments extends ClusterArguments {
@@ -109,6 +110,18 @@ interface PhaseResult {
   readonly errorsByCode: Readonly<Record<string, number>>;
 }
 
+/** The result, as `--json` prints it. */
+interface Outcome {
+  readonly phases: Readonly<Record<string, OperationSummary>>;
+  readonly operations: number;
+  readonly errors: number;
+  readonly errorsByCode: Readonly<Record<string, number>>;
+  readonly siblingsResolved: number;
+  readonly indefinite: number;
+  readonly acknowledged: number;
+  readonly lost: number;
+}
+
 export async function tour(given: TourArguments, terminal: Terminal): Promise<ExitStatus> {
   const { output } = terminal;
   const options = {
@@ -136,10 +149,20 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
       for (const line of lines) output.say(`          ${line}`);
     });
     const results = await runPhases(given, shoppers, faults);
-    const lost = await shoppers.countLost();
-    report(results, shoppers, lost, output);
-    output.result(resultOf(results, shoppers, lost, clusterSettings(config)));
-    return lost === 0 && shoppers.ledger.writeCount > 0 ? ExitStatus.Ok : ExitStatus.Failed;
+    const { siblingsResolved, indefinite, writes: acknowledged } = shoppers.store.counts;
+    const outcome: Outcome = {
+      phases: Object.fromEntries(results.map(({ name, total }) => [name, total])),
+      operations: results.reduce((sum, { total }) => sum + total.operations, 0),
+      errors: results.reduce((sum, { total }) => sum + total.errors, 0),
+      errorsByCode: addCounts(results.map(({ errorsByCode }) => errorsByCode)),
+      siblingsResolved,
+      indefinite,
+      acknowledged,
+      lost: await shoppers.countLost(),
+    };
+    report(outcome, output);
+    output.result({ ...outcome, settings: clusterSettings(config) });
+    return outcome.lost === 0 && acknowledged > 0 ? ExitStatus.Ok : ExitStatus.Failed;
   });
 }
 
@@ -162,7 +185,7 @@ async function runPhases(
       const startMs = performance.now();
       const latencies = new Latencies();
       shoppers.latencies = latencies;
-      await Promise.race([sleep(totalMs * share), shopping]);
+      await Promise.race([hostTime.sleep(totalMs * share), shopping]);
       const total = latencies.total((performance.now() - startMs) / 1000);
       results.push({ name, total, errorsByCode: latencies.errorsByCode() });
     }
@@ -179,13 +202,9 @@ async function runPhases(
 export class Shoppers {
   /** The latencies of the present phase. */
   latencies = new Latencies();
-  /** Siblings beyond the first that reads found and merged. */
-  siblingsResolved = 0;
-  /** Writes that failed and may have been applied all the same. */
-  indefinite = 0;
   /** The acknowledged items. */
-  readonly ledger = new Ledger();
-  private readonly store: WorkloadStore<Basket>;
+  private readonly ledger = new Ledger();
+  readonly store: CountedStore<Basket>;
   private readonly random: Prng;
   private readonly signal: AbortSignal;
   private readonly openBaskets: number[] = Array.from({ length: OPEN_BASKETS }, (_, i) => i);
@@ -195,31 +214,29 @@ export class Shoppers {
   private isStopped = false;
 
   constructor(store: WorkloadStore<Basket>, seed: number, signal: AbortSignal) {
-    this.store = store;
+    this.store = new CountedStore(store);
     this.random = new Prng(seed).split('shoppers');
     this.signal = signal;
   }
 
   /** Runs `clientCount` clients until {@link stop} is called. */
-  async shop(clientCount: number): Promise<void> {
-    await Promise.all(Array.from({ length: clientCount }, () => this.client()));
+  shop(clients: number): Promise<void> {
+    return runOperations({
+      clock: hostTime,
+      clients,
+      restMs: PAUSE_MS,
+      next: () => (this.random.chance(0.5) ? 'READ' : 'UPDATE'),
+      perform: (kind) =>
+        kind === 'READ'
+          ? this.store.get(keyOf(this.random.pick(this.openBaskets)))
+          : this.addTo(keyOf(this.chooseForAdding())),
+      finish: (kind, latencyMs, error) => this.latencies.record(kind, latencyMs, error),
+      isStopped: () => this.isStopped || this.signal.aborted,
+    });
   }
 
   stop(): void {
     this.isStopped = true;
-  }
-
-  private async client(): Promise<void> {
-    while (!this.isStopped && !this.signal.aborted) {
-      if (this.random.chance(0.5)) {
-        const basket = this.random.pick(this.openBaskets);
-        await this.measure('READ', async () => {
-          await this.read(basket);
-        });
-      } else {
-        await this.measure('UPDATE', () => this.addTo(this.chooseForAdding()));
-      }
-    }
   }
 
   /** Picks a basket for one more item, and opens a new one in its place if this fills it. */
@@ -235,35 +252,11 @@ export class Shoppers {
     return basket;
   }
 
-  private async addTo(basket: number): Promise<void> {
+  private async addTo(key: string): Promise<void> {
     const item = this.nextItem++;
-    const { value, context } = await this.read(basket);
-    try {
-      await this.store.put(keyOf(basket), new Set(value).add(item), { context });
-    } catch (error) {
-      if (isRingletError(error) && !error.definite) this.indefinite += 1;
-      throw error;
-    }
-    this.ledger.add(keyOf(basket), item);
-  }
-
-  private async read(basket: number): Promise<WorkloadEntry<Basket>> {
-    const entry = await this.store.get(keyOf(basket));
-    this.siblingsResolved += Math.max(0, entry.siblings.length - 1);
-    return entry;
-  }
-
-  private async measure(kind: string, work: () => Promise<void>): Promise<void> {
-    const startMs = performance.now();
-    let failure: unknown = null;
-    try {
-      await work();
-    } catch (error) {
-      failure = error;
-    }
-    this.latencies.record(kind, performance.now() - startMs, failure);
-    // Some errors come at once. Without a pause the client would repeat its requests as fast as it can.
-    if (failure !== null) await sleep(PAUSE_MS);
+    const { value, context } = await this.store.get(key);
+    await this.store.put(key, new Set(value).add(item), { context });
+    this.ledger.add(key, item);
   }
 
   /**
@@ -291,7 +284,7 @@ export class Shoppers {
       } catch (error) {
         if (!isRingletError(error) || isLast) throw error;
       }
-      await sleep(PAUSE_MS * attempt);
+      await hostTime.sleep(PAUSE_MS * attempt);
     }
   }
 }
@@ -300,15 +293,11 @@ function keyOf(basket: number): string {
   return `basket:${basket}`;
 }
 
-function report(
-  results: readonly PhaseResult[],
-  shoppers: Shoppers,
-  lost: number,
-  output: Output,
-): void {
+function report(outcome: Outcome, output: Output): void {
+  const { phases, errorsByCode, siblingsResolved, acknowledged, lost } = outcome;
   const rows = [
     ['', 'requests', 'a second', 'half within', '99 of 100 within', 'failed'],
-    ...results.map(({ name, total }) => [
+    ...Object.entries(phases).map(([name, total]) => [
       name,
       formatCount(total.operations),
       formatCount(total.opsPerSecond),
@@ -320,40 +309,15 @@ function report(
   output.say();
   for (const line of formatTable(rows)) output.say(line);
   output.say();
-  for (const [code, count] of Object.entries(countErrors(results))) {
+  for (const [code, count] of Object.entries(errorsByCode)) {
     output.say(`${plural(count, 'request')} ${errorTexts[code] ?? `failed with ${code}`}.`);
   }
-  if (shoppers.siblingsResolved > 0) {
+  if (siblingsResolved > 0) {
     output.say(
-      `${plural(shoppers.siblingsResolved, 'time')} clients had changed a basket at the same moment, and a reader put the versions together.`,
+      `${plural(siblingsResolved, 'time')} clients had changed a basket at the same moment, and a reader put the versions together.`,
     );
   }
-  const { writeCount } = shoppers.ledger;
   const verdict = lost === 0 ? 'None is lost.' : `${formatCount(lost)} are LOST.`;
-  output.say(`${plural(writeCount, 'item')} went into baskets for good. ${verdict}`);
+  output.say(`${plural(acknowledged, 'item')} went into baskets for good. ${verdict}`);
   output.say('To break a cluster yourself: `npx ringlet start --page`');
-}
-
-/** Over all phases. */
-function countErrors(results: readonly PhaseResult[]): Record<string, number> {
-  return addCounts(results.map(({ errorsByCode }) => errorsByCode));
-}
-
-function resultOf(
-  results: readonly PhaseResult[],
-  shoppers: Shoppers,
-  lost: number,
-  settings: object,
-): object {
-  return {
-    phases: Object.fromEntries(results.map(({ name, total }) => [name, total])),
-    operations: results.reduce((sum, { total }) => sum + total.operations, 0),
-    errors: results.reduce((sum, { total }) => sum + total.errors, 0),
-    errorsByCode: countErrors(results),
-    siblingsResolved: shoppers.siblingsResolved,
-    indefinite: shoppers.indefinite,
-    acknowledged: shoppers.ledger.writeCount,
-    lost,
-    settings,
-  };
 }

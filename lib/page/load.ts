@@ -1,8 +1,7 @@
 /** The load that a person switches on, to see a cluster at work that has no program of its own. */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { json } from '../base/json.ts';
-import { Prng } from '../base/prng.ts';
-import { buy, CUSTOMER_COUNT } from './customers.ts';
+import { openShop } from './customers.ts';
 import { LOAD_BUCKET } from './own-buckets.ts';
 import type { RequestTarget } from './requests/request-calls.ts';
 
@@ -37,15 +36,12 @@ export class Load {
     const own = ++this.switchCount;
     if (!this.isOn || this.isPaused) return;
     const carts = this.cluster.bucket(LOAD_BUCKET, { codec: json<string[]>(), ttlMs: TTL_MS });
-    for (let customer = 0; customer < CUSTOMER_COUNT; customer++) {
-      void buy({
-        carts,
-        random: new Prng(customer),
-        sleep: (ms) => hostTime.sleep(ms, true),
-        isOpen: () => this.switchCount === own,
-        // The charts show what fails.
-        ask: (request) => request().catch(() => null),
-      });
-    }
+    openShop({
+      clock: hostTime,
+      cartsOf: () => carts,
+      isStopped: () => this.switchCount !== own,
+      // The charts show what fails.
+      ask: (request) => request().catch(() => null),
+    });
   }
 }

@@ -1,14 +1,30 @@
 /** Runs a phase of a workload on a bucket, and measures it. */
-
-import { processClock } from '../terminal/clock.ts';
+import { setImmediate, setTimeout } from 'node:timers/promises';
+import { runOperations } from '../../base/runner.ts';
+import type { Timing } from '../../base/time.ts';
 import { Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
-import { runOperations } from '../workload/runner.ts';
 import type { WorkloadStore } from '../workload/store.ts';
 import type { BenchPlan } from './plan.ts';
+
+/** Timers of Node.js may be this late. */
+const TIMER_MS = 2;
+
+/** It waits exactly. With timers alone every latency of an open loop would be up to a millisecond too long. */
+const exactClock: Timing = {
+  get nowMs() {
+    return performance.now();
+  },
+  async sleep(durationMs) {
+    const endMs = performance.now() + durationMs;
+    for (let left = durationMs; left > 0; left = endMs - performance.now()) {
+      await (left > TIMER_MS ? setTimeout(left - TIMER_MS) : setImmediate());
+    }
+  },
+};
 
 export interface RecordStore extends WorkloadStore<Uint8Array> {
   entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
@@ -69,12 +85,12 @@ export async function runPhase(
 ): Promise<PhaseReport> {
   const latencies = new Latencies();
   const performer = new Performer(store, plan.isVersioned);
-  const startMs = processClock.nowMs();
+  const startMs = performance.now();
   const endMs = startMs + (phase.secondsMax ?? Number.POSITIVE_INFINITY) * 1000;
   let doneCount = 0;
   using _progress = showProgress(phase.label, phase.count, () => doneCount);
   await runOperations<Operation>({
-    clock: processClock,
+    clock: exactClock,
     clients: plan.clients,
     targetPerSecond: plan.targetPerSecond,
     next: () => phase.next(),
@@ -84,9 +100,9 @@ export async function runPhase(
       latencies.record(operation.kind, latencyMs, error);
       if (operation.kind === 'INSERT') phase.onInserted?.(operation);
     },
-    isStopped: () => signal.aborted || processClock.nowMs() >= endMs,
+    isStopped: () => signal.aborted || performance.now() >= endMs,
   });
-  const seconds = (processClock.nowMs() - startMs) / 1000;
+  const seconds = (performance.now() - startMs) / 1000;
   return {
     seconds: round(seconds, 3),
     ...latencies.total(seconds),

@@ -1,24 +1,39 @@
 /**
  * Adds invoice lines to carts through several clients, and checks afterwards that the carts hold exactly these lines.
  *
+ * A client keeps the last version that it has seen of a cart and bases its next write on it. It reads only after an
+ * answer shows that other clients have written too. This produces siblings, as in a shop with several front ends.
+ *
  * Invariants:
  * 1. Several clients add the lines of one cart. Each client adds its lines of a cart one after the other.
- * 2. At most {@link WINDOW_LINES} lines are under way. Otherwise memory grows by a few bytes per line only: its id
+ * 2. A line is added completely or given up. Adding it twice changes nothing, so a write with an uncertain outcome is
+ *    tried again.
+ * 3. At most {@link WINDOW_LINES} lines are under way. Otherwise memory grows by a few bytes per line only: its id
  *    and a checksum, for the check.
  */
-
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { hashString } from '../../base/hash.ts';
-import { inParallel, Slots } from '../../base/parallel.ts';
-import { messageOf } from '../../errors.ts';
+import { KeyQueue } from '../../base/key-queue.ts';
+import { inParallel } from '../../base/parallel.ts';
+import { Runner } from '../../base/runner.ts';
+import { afterOf } from '../../base/time.ts';
+import { isRingletError, messageOf } from '../../errors.ts';
 import { Ledger } from '../workload/ledger.ts';
-import type { WorkloadStore } from '../workload/store.ts';
-import { type Cart, type CartLine, checksumOf } from './cart.ts';
-import { CartClient, CartCounters } from './cart-client.ts';
+import { CountedStore, type WorkloadStore } from '../workload/store.ts';
+import { type Cart, cartOf, idOf, linesOf } from './cart.ts';
 import type { InvoiceLine } from './invoices.ts';
 
 const WINDOW_LINES = 8192;
 
 const CLIENTS_PER_CART = 3;
+
+/** Carts that one client remembers. A cart that is forgotten costs one more read. */
+const VIEWS_MAX = 512;
+
+/** Attempts at a request before it is given up: with the pauses between them, more than a minute. */
+const ATTEMPT_COUNT_MAX = 150;
+const PAUSE_MS_MIN = 5;
+const PAUSE_MS_MAX = 500;
 
 /** The check reads this many carts at a time. */
 const CHECK_WINDOW_CARTS = 256;
@@ -28,131 +43,130 @@ const DIFFERENCES_MAX = 20;
 
 export interface CartCheck {
   /** Lines of the file that are not in their cart, or there with other contents. */
-  readonly missing: number;
+  missing: number;
   /** Lines in a cart that the file does not have for it, or has with other contents. */
-  readonly invented: number;
+  invented: number;
   /** Descriptions of the first ones. */
-  readonly differences: readonly string[];
+  readonly differences: string[];
+}
+
+/** A cart as a client last saw it. */
+interface View {
+  readonly value: Cart | undefined;
+  readonly context: string;
+}
+
+interface Addition {
+  readonly client: number;
+  readonly invoice: string;
+  readonly line: Cart;
 }
 
 export class CartReplay {
-  readonly counters = new CartCounters();
+  readonly store: CountedStore<Cart>;
   /** Lines added so far. */
   doneCount = 0;
+  retryCount = 0;
   /** Called after each line that was added. */
   onDone: () => void = () => {};
   /** Descriptions of the lines that could not be added. */
   readonly failures: string[] = [];
-  private readonly clients: readonly CartClient[];
-  private readonly slots = new Slots(WINDOW_LINES);
-  /** For each client and cart, settles when the client's last line for the cart is done. */
-  private readonly tails = new Map<string, Promise<void>>();
   /** The lines that each cart must have, by their ids. */
-  private readonly ledger = new Ledger();
-  private readonly checksums = new Checksums();
+  readonly ledger = new Ledger();
+  /** The checksum of each line, by its id. */
+  private readonly checksums: number[] = [];
+  /** For each client the carts that it has seen last, oldest first. */
+  private readonly views: readonly Map<string, View>[];
+  private readonly signal: AbortSignal;
+  private readonly turns = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
+  private readonly runner = new Runner<Addition>({
+    clock: hostTime,
+    clients: WINDOW_LINES,
+    perform: (addition) =>
+      this.turns.run([`${addition.client} ${addition.invoice}`], { operation: 'add' }, () =>
+        this.retry(() => this.write(addition)),
+      ),
+    finish: ({ line }, _, error) => {
+      if (error !== null) this.failures.push(`line ${idOf(line)}: ${messageOf(error)}`);
+      else {
+        this.doneCount += 1;
+        this.onDone();
+      }
+    },
+  });
 
   constructor(store: WorkloadStore<Cart>, clientCount: number, signal: AbortSignal) {
-    this.clients = Array.from(
-      { length: clientCount },
-      () => new CartClient(store, this.counters, signal),
-    );
+    this.store = new CountedStore(store);
+    this.views = Array.from({ length: clientCount }, () => new Map());
+    this.signal = signal;
   }
 
-  get cartCount(): number {
-    return this.ledger.keyCount;
-  }
-
-  /** Starts to add a line, after a wait if too many are under way. */
+  /** Starts to add a line, after a wait if too many are under way. Neighbouring lines of a cart go to different clients. */
   async add({ invoice, cartLine }: InvoiceLine): Promise<void> {
-    const client = this.clientOf(invoice, this.ledger.of(invoice).length);
+    const { length } = this.views;
+    const offset = this.ledger.of(invoice).length % Math.min(CLIENTS_PER_CART, length);
+    const client = (hashString(invoice, 0) + offset) % length;
+    const line = cartOf(cartLine);
     this.ledger.add(invoice, cartLine.id);
-    this.checksums.set(cartLine.id, checksumOf(cartLine));
-    await this.slots.take();
-    this.enqueue(client, invoice, cartLine);
+    this.checksums[cartLine.id] = hashString(line, 0);
+    await this.runner.start(() => ({ client, invoice, line }));
   }
 
   /** Settles when no line is under way. */
   drain(): Promise<void> {
-    return this.slots.allFree();
+    return this.runner.drain();
   }
 
-  /** Picks different clients for neighbouring lines of a cart. */
-  private clientOf(invoice: string, position: number): number {
-    const spread = Math.min(CLIENTS_PER_CART, this.clients.length);
-    return (hashString(invoice, 0) + (position % spread)) % this.clients.length;
+  private async write({ client, invoice, line }: Addition): Promise<void> {
+    const views = this.views[client]!;
+    const key = `cart:${invoice}`;
+    const view = views.get(key) ?? (await this.store.get(key));
+    const value = (view.value ?? '') + line;
+    views.delete(key);
+    const { context } = await this.store.put(key, value, { context: view.context });
+    // Without a context there are versions that this client has not seen. It reads before its next write.
+    if (context !== undefined) views.set(key, { value, context });
+    if (views.size > VIEWS_MAX) views.delete(views.keys().next().value!);
   }
 
-  private enqueue(client: number, invoice: string, line: CartLine): void {
-    const queue = `${client} ${invoice}`;
-    const tail = (this.tails.get(queue) ?? Promise.resolve())
-      .then(() => this.clients[client]!.add(invoice, line))
-      .then(
-        () => {
-          this.doneCount += 1;
-          this.onDone();
-        },
-        (error: unknown) => {
-          this.failures.push(`line ${line.id}: ${messageOf(error)}`);
-        },
-      )
-      .then(() => {
-        if (this.tails.get(queue) === tail) this.tails.delete(queue);
-        this.slots.giveBack();
-      });
-    this.tails.set(queue, tail);
+  /** @throws {RingletError} the last error, after {@link ATTEMPT_COUNT_MAX} attempts */
+  private async retry<T>(attempt: () => Promise<T>): Promise<T> {
+    for (let attemptCount = 1; ; attemptCount++) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const isFinal = !isRingletError(error) || error.code === 'RINGLET_CLOSED';
+        if (isFinal || this.signal.aborted || attemptCount === ATTEMPT_COUNT_MAX) throw error;
+        this.retryCount += 1;
+        await hostTime.sleep(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** attemptCount));
+      }
+    }
   }
 
   /** Reads every cart and compares it with the lines of the file. @param onCart Called after each cart. */
   async check(onCart: () => void): Promise<CartCheck> {
-    const report = new DifferenceReport();
+    const check: CartCheck = { missing: 0, invented: 0, differences: [] };
+    const note = (kind: 'missing' | 'invented', text: string) => {
+      check[kind] += 1;
+      if (check.differences.length < DIFFERENCES_MAX) check.differences.push(text);
+    };
     await inParallel(this.ledger.keys, CHECK_WINDOW_CARTS, async (invoice) => {
-      this.compare(invoice, await this.clients[0]!.read(invoice), report);
+      const { value = '' } = await this.retry(() => this.store.get(`cart:${invoice}`));
+      const lines = [...linesOf(value)];
+      for (const id of this.ledger.lostOf(invoice, lines.map(idOf))) {
+        note('missing', `line ${id} is not in cart ${invoice}`);
+      }
+      const ids = new Set(this.ledger.of(invoice));
+      for (const line of lines) {
+        const id = idOf(line);
+        if (!ids.has(id)) note('invented', `cart ${invoice} has line ${id}`);
+        else if (hashString(line, 0) !== this.checksums[id]) {
+          note('missing', `line ${id} is not as it was in cart ${invoice}`);
+          note('invented', `cart ${invoice} has other contents for line ${id}`);
+        }
+      }
       onCart();
     });
-    return report;
-  }
-
-  private compare(invoice: string, { lines }: Cart, report: DifferenceReport): void {
-    const found = lines.map(({ id }) => id);
-    for (const id of this.ledger.lostOf(invoice, found)) {
-      report.add('missing', `line ${id} is not in cart ${invoice}`);
-    }
-    const ids = new Set(this.ledger.of(invoice));
-    for (const line of lines) {
-      if (!ids.has(line.id)) report.add('invented', `cart ${invoice} has line ${line.id}`);
-      else if (checksumOf(line) !== this.checksums.get(line.id)) {
-        report.add('missing', `line ${line.id} is not as it was in cart ${invoice}`);
-        report.add('invented', `cart ${invoice} has other contents for line ${line.id}`);
-      }
-    }
-  }
-}
-
-class DifferenceReport implements CartCheck {
-  missing = 0;
-  invented = 0;
-  readonly differences: string[] = [];
-
-  add(kind: 'missing' | 'invented', text: string): void {
-    this[kind] += 1;
-    if (this.differences.length < DIFFERENCES_MAX) this.differences.push(text);
-  }
-}
-
-/** A checksum for each line number, in four bytes. */
-class Checksums {
-  private values = new Uint32Array(1024);
-
-  set(line: number, checksum: number): void {
-    if (line >= this.values.length) {
-      const grown = new Uint32Array(Math.max(line + 1, this.values.length * 2));
-      grown.set(this.values);
-      this.values = grown;
-    }
-    this.values[line] = checksum;
-  }
-
-  get(line: number): number {
-    return this.values[line]!;
+    return check;
   }
 }

@@ -5,9 +5,10 @@ import {
   type Cart,
   type CartLine,
   cartCodec,
-  emptyCart,
+  cartOf,
+  idOf,
+  linesOf,
   mergeCarts,
-  withLine,
 } from '../../../lib/cli/carts/cart.ts';
 import { CartReplay } from '../../../lib/cli/carts/cart-replay.ts';
 import { RingletError } from '../../../lib/errors.ts';
@@ -20,37 +21,39 @@ function line(id: number, stockCode = `s${id}`, quantity = id): CartLine {
   return { id, stockCode, quantity, priceThousandths: -id };
 }
 
-function cartOf(lines: readonly CartLine[]): Cart {
-  return lines.reduce(withLine, emptyCart);
+function cartWith(lines: readonly CartLine[]): Cart {
+  return lines.map(cartOf).join('');
 }
 
+function linesIn(cart: Cart): CartLine[] {
+  const lines = [...linesOf(cart)].map((text): CartLine => {
+    const [, stockCode, quantity, priceThousandths] = JSON.parse(text);
+    return { id: idOf(text), stockCode, quantity, priceThousandths };
+  });
+  return lines.sort((a, b) => a.id - b.id);
+}
+
+const unusual = [
+  line(91, 'é☃'),
+  line(400_000, ''),
+  line(400_001, 'x\n"\u2028', -80_995),
+  line(2 ** 40),
+];
+
 test('carts come back from their bytes', (t) => {
-  const carts: CartLine[][] = [
-    [],
-    [line(1)],
-    [line(3, 'é☃'), line(400_000, ''), line(400_001, 'x', -80_995), line(2 ** 40)],
-  ];
-  for (const lines of carts) {
-    const cart = cartCodec.decode(cartCodec.encode(cartOf(lines)));
-    t.deepEqual(cart.lines, lines);
-    t.is(cart.lastId, lines.at(-1)?.id ?? 0);
-  }
-  const bytes = cartCodec.encode(cartOf([line(1), line(2)]));
-  for (let end = 1; end < bytes.length; end++) {
-    if (end !== bytes.length / 2) t.throws(() => cartCodec.decode(bytes.subarray(0, end)));
+  for (const lines of [[], [line(1)], unusual, [line(2 ** 52)]]) {
+    t.deepEqual(linesIn(cartCodec.decode(cartCodec.encode(cartWith(lines)))), lines);
   }
 });
 
-test('a union of carts has every line once, in order', (t) => {
-  const a = cartOf([line(1), line(4)]);
-  const b = cartOf([line(2), line(4), line(9)]);
-  const c = cartOf([line(3)]);
-  const ids = ({ lines }: Cart) => lines.map(({ id }) => id);
-  t.deepEqual(ids(mergeCarts([a, b, c])), [1, 2, 3, 4, 9]);
-  t.deepEqual(mergeCarts([a, b, c]), mergeCarts([c, b, a]));
-  t.deepEqual(ids(withLine(a, line(2))), [1, 2, 4]);
-  t.deepEqual(ids(withLine(a, line(5))), [1, 4, 5]);
-  t.is(withLine(a, line(4)), a);
+test('the packed carts of earlier releases are read whole', (t) => {
+  // Its first byte is that of a cart as text.
+  const bytes = Buffer.from(
+    '5b05c3a9e29883b601b501a5b4180080ea30ffe9300106780a22e280a8c5f10981ea30ffcae7ffff1f0e7331303939353131363237373736808080808040ffffffffff3f',
+    'hex',
+  );
+  t.is(cartCodec.decode(bytes), cartWith(unusual));
+  t.throws(() => cartCodec.decode(bytes.subarray(0, -1)));
 });
 
 /** The slow twin of {@link mergeCarts}, with objects. */
@@ -64,9 +67,9 @@ testProp(
   [fc.array(fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 12 }), { minLength: 1 })],
   (t, lists) => {
     const carts = lists.map((ids) => ids.map((id) => line(id)));
-    const merged = mergeCarts(carts.map(cartOf));
-    t.deepEqual(merged.lines, unionOf(carts));
-    t.is(merged.lastId, merged.lines.at(-1)?.id ?? 0);
+    const merged = mergeCarts(carts.map(cartWith));
+    t.deepEqual(linesIn(merged), unionOf(carts));
+    t.is(merged.length, cartWith(unionOf(carts)).length, 'each line once');
   },
 );
 
@@ -89,7 +92,7 @@ test('replay: stale contexts make siblings, and no line is lost', async (t) => {
   t.like(check, { missing: 0, invented: 0 });
   t.is(checkedCount, 20);
   t.is(replay.doneCount, 600);
-  t.true(replay.counters.siblingsResolved > 100, `${replay.counters.siblingsResolved}`);
+  t.true(replay.store.counts.siblingsResolved > 100, `${replay.store.counts.siblingsResolved}`);
   t.true(store.siblingCountMax <= 3, 'one stale write per client of a cart');
 });
 
@@ -106,7 +109,7 @@ test('replay: whatever fails is tried again', async (t) => {
   for (const item of invoiceLines(5, 8)) await replay.add(item);
   await replay.drain();
   t.like(await replay.check(() => {}), { missing: 0, invented: 0 });
-  t.true(replay.counters.retries > 10 && replay.counters.indefinite > 10);
+  t.true(replay.retryCount > 10 && replay.store.counts.indefinite > 5);
   t.deepEqual(replay.failures, []);
 });
 
@@ -116,7 +119,7 @@ test('replay: the check finds what is missing, invented and changed', async (t) 
   for (const item of invoiceLines(1, 4)) await replay.add(item);
   await replay.drain();
   store.versions.set('cart:i0', [
-    { dot: 99, value: cartOf([line(2), line(3), line(4, 'other'), line(77)]) },
+    { dot: 99, value: cartWith([line(2), line(3), line(4, 'other'), line(77)]) },
   ]);
   const check = await replay.check(() => {});
   t.is(check.missing, 2);

@@ -22,8 +22,8 @@ test('tour: shoppers meet siblings, and a lost write is found', async (t) => {
   });
   const shoppers = new Shoppers(store, 1, never);
   await shoppers.shop(32);
-  t.true(shoppers.ledger.writeCount > 500);
-  t.true(shoppers.siblingsResolved > 0);
+  t.true(shoppers.store.counts.writes > 500);
+  t.true(shoppers.store.counts.siblingsResolved > 0);
   t.is(await shoppers.countLost(), 0);
 
   const [key, versions] = [...store.versions][0]!;

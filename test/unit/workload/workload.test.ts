@@ -2,13 +2,13 @@
 import test from 'ava';
 import { ByteReader } from '../../../lib/base/bytes.ts';
 import { Prng } from '../../../lib/base/prng.ts';
+import { runOperations } from '../../../lib/base/runner.ts';
 import {
   CoreWorkload,
   createValuePool,
   type Operation,
   recordName,
 } from '../../../lib/cli/workload/core-workload.ts';
-import { delayOf, type RunnerClock, runOperations } from '../../../lib/cli/workload/runner.ts';
 import { resolveWorkload, type WorkloadSettings } from '../../../lib/cli/workload/settings.ts';
 import { RingletError } from '../../../lib/errors.ts';
 
@@ -157,18 +157,12 @@ test('a workload whose new records never get finished still ends', (t) => {
 });
 
 /** A clock that jumps to the next time for which something waits, once everything else is done. */
-class FakeClock implements RunnerClock {
+class FakeClock {
   private timeMs = 1000;
   private sleepers: { readonly timeMs: number; readonly wake: () => void }[] = [];
-  readonly waits: number[] = [];
 
-  nowMs(): number {
+  get nowMs(): number {
     return this.timeMs;
-  }
-
-  waitUntil(timeMs: number): Promise<void> {
-    this.waits.push(timeMs);
-    return this.sleep(timeMs - this.timeMs);
   }
 
   sleep(durationMs: number): Promise<void> {
@@ -193,9 +187,30 @@ function counter(count: number): () => number | null {
   return () => (next < count ? next++ : null);
 }
 
-test('an open-loop schedule is fixed and does not drift', (t) => {
-  t.is(delayOf(0, 3), 0);
-  t.is(delayOf(3_000_000, 3), 1_000_000_000);
+/** The times at which a loop of one client starts its operations. */
+async function startsOf(count: number, loop: object, fails = false): Promise<number[]> {
+  const clock = new FakeClock();
+  const starts: number[] = [];
+  const perform = async () => {
+    starts.push(clock.nowMs);
+    if (fails) throw new Error('failed');
+  };
+  await runOperations({ clock, clients: 1, next: counter(count), perform, finish() {}, ...loop });
+  return starts;
+}
+
+test('an open-loop schedule is fixed and does not drift', async (t) => {
+  t.deepEqual(await startsOf(3, { targetPerSecond: 100 }), [1000, 1010, 1020]);
+  t.is((await startsOf(3001, { targetPerSecond: 3 })).at(-1), 1_001_000);
+});
+
+test('a client of a closed loop rests after a failure only', async (t) => {
+  t.deepEqual(await startsOf(3, { restMs: 50 }, true), [1000, 1050, 1100]);
+  t.deepEqual(await startsOf(3, { restMs: 50 }), [1000, 1000, 1000]);
+});
+
+test('without `finish` the first error ends a loop', async (t) => {
+  await t.throwsAsync(startsOf(3, { finish: undefined }, true), { message: 'failed' });
 });
 
 test('an open loop charges a stall to every operation that should have started meanwhile', async (t) => {
@@ -212,7 +227,6 @@ test('an open loop charges a stall to every operation that should have started m
     isStopped: () => false,
   });
   t.deepEqual(latencies, [1, 35, 26, 17, 8, 1]);
-  t.deepEqual(clock.waits, [1000, 1010, 1020, 1030, 1040, 1050, 1060]);
 });
 
 test('a closed loop measures from the actual start', async (t) => {

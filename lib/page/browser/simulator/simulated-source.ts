@@ -1,7 +1,6 @@
 /** A simulated cluster in the browser, whose time passes as fast as that of the clock on the wall. */
 import { nodeAddress, splitRecordKey } from '../../../base/address.ts';
 import { json } from '../../../base/json.ts';
-import { Prng } from '../../../base/prng.ts';
 import { storedKeys } from '../../../sim/instruments.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
 import { type CallTarget, createCalls } from '../../calls.ts';
@@ -11,7 +10,7 @@ import {
   type WatchedNode,
   type WatchedThread,
 } from '../../cluster-watch.ts';
-import { buy, CUSTOMER_COUNT } from '../../customers.ts';
+import { openShop } from '../../customers.ts';
 import { Journal } from '../../journal.ts';
 import type { RequestMetric } from '../../request-window.ts';
 import type { ViewSource } from '../../view.ts';
@@ -163,16 +162,14 @@ class Load {
   constructor(cluster: SimulatedCluster) {
     this.cluster = cluster;
     const { clients } = cluster.world;
-    for (let customer = 0; customer < CUSTOMER_COUNT; customer++) {
-      const client = cluster.client(1 + (customer % (clients.length - 1)));
-      void buy({
-        carts: client.bucket('carts', { codec: json<string[]>() }),
-        random: new Prng(customer),
-        sleep: (ms) => cluster.sleep(ms),
-        isOpen: () => true,
-        ask: (request) => this.measure(request),
-      });
-    }
+    const codec = json<string[]>();
+    openShop({
+      clock: cluster,
+      cartsOf: (customer) =>
+        cluster.client(1 + (customer % (clients.length - 1))).bucket('carts', { codec }),
+      isStopped: () => false,
+      ask: (request) => this.measure(request),
+    });
   }
 
   /** @returns `null` if the request failed */
