@@ -45,7 +45,7 @@ export function regenerate(document: string): string {
   return result;
 }
 
-/** A section for each error code, from its entry and docstring in `lib/errors.ts`. `error.help` names its heading. */
+/** A section for each error code of `lib/errors.ts`, which `error.help` names. The advice is left to the error's message. */
 function errorSections(): string {
   const { tree, text } = parseSource('lib/errors.ts', readText('lib/errors.ts'));
   const sections: string[] = [];
@@ -54,10 +54,9 @@ function errorSections(): string {
     const group = text.slice(node.pos, node.getStart(tree)).match(/^ *\/\/ (.+)$/m);
     if (group !== null) sections.push(`## ${group[1]}`);
     const name = node.name.getText() as ErrorCode;
-    const { definite, advice } = errorCodes[name];
+    const { definite } = errorCodes[name];
     const certainty = { true: '', reads: '*Definite for reads.* ', false: '*Not definite.* ' };
-    const toDo = `**${advice[0]!.toUpperCase()}${advice.slice(1)}.**`;
-    sections.push(`### ${name}`, `${certainty[`${definite}`]}${docOf(node)} ${toDo}`);
+    sections.push(`### ${name}`, `${certainty[`${definite}`]}${docOf(node)}`);
   });
   return sections.join('\n\n');
 }

@@ -74,17 +74,18 @@ test('scripts that the documents name are there', (t) => {
   }
 });
 
-test('every error has a section that says what happened and what to do', (t) => {
+test('every error says what to do, and has a section that says what happened', (t) => {
   const [, ...sections] = readText('docs/errors.md').split('\n### ');
   const names = sections.map((section) => section.slice(0, section.indexOf('\n')));
   t.deepEqual(names, Object.keys(errorCodes));
   for (const [code, { advice, definite }] of Object.entries(errorCodes)) {
     const section = sections[names.indexOf(code)]!;
-    t.regex(section, /^\*?[A-Z`].+\. \*\*[A-Z`].*\.\*\*$/m, code);
+    t.regex(section, /^\*?[A-Z`].+\.$/m, code);
     t.is(section.includes('*Definite for reads.* '), definite === 'reads', code);
     t.is(section.includes('*Not definite.* '), !definite, code);
-    t.true(section.includes(`${advice.slice(1)}.**`), code);
-    const [file, anchor] = new RingletError(code as ErrorCode, '').help.split('#');
+    const { message, help } = new RingletError(code as ErrorCode, '');
+    t.true(message.endsWith(`(${advice})`), code);
+    const [file, anchor] = help.split('#');
     // The path leads there from the folder of a program that has installed the package.
     t.is(file, 'node_modules/ringlet/docs/errors.md');
     t.true(anchorsOf(readText('docs/errors.md')).includes(anchor!), code);
