@@ -91,7 +91,7 @@ function markdownTable({ goals }: Report): string[] {
   const rows = [...Map.groupBy(lines, ([what]) => what).values()].map((states) =>
     head!.map((_, column) => [...new Set(states.map((cells) => cells[column]!))].join(' / ')),
   );
-  return [head!, head!.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`);
+  return [head!, ...rows].map((cells) => `| ${cells.join(' | ')} |`).toSpliced(1, 0, '|-|-|');
 }
 
 function readReport(file: string): Report {

@@ -119,7 +119,7 @@ function code(name: string): string {
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]) =>
     `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
-  return [line(head), line(head.map(() => '---')), ...rows.map(line)].join('\n');
+  return [line(head), `${'|-'.repeat(head.length)}|`, ...rows.map(line)].join('\n');
 }
 
 /** A code block of a document. */

@@ -259,13 +259,13 @@ const unlisted = ['lib/cli/', 'lib/page/', 'lib/serve/', 'lib/sim/'];
 export function layerTable(): string {
   const rows = layers
     .filter(({ path }) => !unlisted.some((folder) => path !== folder && isWithin(path, folder)))
-    .map(({ rank, path, what }) => `| ${rank} | ${code(path)} | ${what} |`);
+    .map(({ path, what }) => `| ${code(path)} | ${what} |`);
   return [
-    '| rank | folder or file | what is in it |',
-    '| --- | --- | --- |',
+    '| folder or file | what is in it |',
+    '|-|-|',
     ...rows,
     '',
-    `Files of the ranks 0 to ${HOST_RANK - 1} use no packages, no modules of Node.js, and no clocks, timers or random numbers of the engine. \`test/tidy.test.ts\` checks this and more.`,
+    'Files above `workers/system/` use no packages, no modules of Node.js, and no clocks, timers or random numbers of the engine. `test/tidy.test.ts` checks this and more.',
   ].join('\n');
 }
 
