@@ -13,10 +13,7 @@ type Certainty = boolean | 'reads';
 
 interface CodeEntry {
   readonly definite: Certainty;
-  /**
-   * Advice to the user, in the imperative. It ends the error's message and stands in
-   * `docs/errors.md`.
-   */
+  /** Advice to the user, in the imperative. It ends the error's message. */
   readonly advice: string;
   /** Replaces {@link advice} in definite errors. */
   readonly adviceIfDefinite?: string;

@@ -4,11 +4,12 @@
  *
  * Invariants:
  * 1. A key goes to its callers in the order in which they asked.
- * 2. Who asks for several keys stands in all their lines at once. So no two wait for each other.
- * 3. Who waits has done nothing yet, so an error that ends the wait is definite.
+ * 2. A caller that asks for several keys stands in all their lines at once. So no two wait for each other.
+ * 3. A caller that waits has done nothing yet, so an error that ends the wait is definite.
  */
 import { abortError, RingletError, withCaller } from '../errors.ts';
-import type { After } from './time.ts';
+import { Alarm } from './alarm.ts';
+import type { StepTiming } from './time.ts';
 
 /** A request that wants keys, and how long it waits for them. */
 export interface Caller {
@@ -30,8 +31,7 @@ export interface Caller {
 }
 
 interface QueueOptions {
-  readonly time: { readonly nowMs: number };
-  readonly after: After;
+  readonly time: StepTiming;
   /** The most callers that may wait, over all keys. @default 100,000 */
   readonly waitingCountMax?: number;
   /** Memory of all callers that wait, and of those in {@link KeyQueue.run}. @default Infinity */
@@ -81,22 +81,24 @@ const ALONE: Line = Object.freeze(lineOf(null));
 
 const WAITING_COUNT_MAX = 100_000;
 
+/** With more deadlines there is more time between two looks at them, so that looking takes little of it. */
+const LOOKED_AT_PER_MS = 1000;
+
 export class KeyQueue {
   private readonly options: QueueOptions;
   private readonly lines = new Map<string, Line>();
   private waitingCount = 0;
   private heldBytes = 0;
-  private readonly deadlines: Deadlines<Waiting>;
+  /** The callers with a deadline. One alarm serves all, which costs less than a timer for each: most end long before. */
+  private readonly timed = new Set<Waiting>();
+  private readonly alarm: Alarm;
   /** Callers that have got their keys, in the order in which they begin. */
   private beginning: Waiting[] = [];
   private isBeginning = false;
 
   constructor(options: QueueOptions) {
     this.options = options;
-    this.deadlines = new Deadlines(options.time, options.after, (late) => {
-      for (const waiting of late) this.refuseLate(waiting);
-      this.beginNext();
-    });
+    this.alarm = new Alarm(options.time, () => this.refuseLate());
   }
 
   /** Nobody has a key. */
@@ -248,7 +250,8 @@ export class KeyQueue {
       };
       signal.addEventListener('abort', waiting.onAbort);
     }
-    this.deadlines.add(waiting);
+    if (endMs !== Number.POSITIVE_INFINITY) this.timed.add(waiting);
+    this.alarm.set(endMs);
   }
 
   /** Adds a caller to those that have a key. */
@@ -311,7 +314,7 @@ export class KeyQueue {
     waiting.isOver = true;
     this.waitingCount--;
     this.heldBytes -= bytes;
-    this.deadlines.delete(waiting);
+    this.timed.delete(waiting);
     if (waiting.onAbort !== null) signal!.removeEventListener('abort', waiting.onAbort);
   }
 
@@ -346,10 +349,20 @@ export class KeyQueue {
     }
   }
 
-  private refuseLate(waiting: Waiting): void {
-    const { operation } = waiting.caller;
-    const problem = `${operation}: not begun, for requests before it with the same key took too long`;
-    this.refuse(waiting, new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+  private refuseLate(): void {
+    const { nowMs } = this.options.time;
+    const late: Waiting[] = [];
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const waiting of this.timed) {
+      if (waiting.endMs <= nowMs) late.push(waiting);
+      else nextMs = Math.min(nextMs, waiting.endMs);
+    }
+    this.alarm.set(Math.max(nextMs, nowMs + (this.timed.size - late.length) / LOOKED_AT_PER_MS));
+    for (const waiting of late) {
+      const problem = `${waiting.caller.operation}: not begun, for requests before it with the same key took too long`;
+      this.refuse(waiting, new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+    }
+    this.beginNext();
   }
 
   /** A request without bytes always has room, and so has any request if no other holds bytes. */
@@ -374,74 +387,4 @@ function lineOf(share: string | null): Line {
 function isFree(line: Line | undefined, share: string | null): boolean {
   if (line === undefined) return true;
   return share !== null && line.share === share && line.first === null;
-}
-
-interface Timed {
-  /** `Infinity`: it has no deadline. */
-  readonly endMs: number;
-}
-
-/** With more entries there is more time between two looks, so that they take little of it. */
-const LOOKED_AT_PER_MS = 1000;
-
-/**
- * Tells when the time of something is over. One timer serves all of it, and from time to time all of it
- * is looked at. That costs less than a timer for each: most of it ends long before its deadline.
- */
-class Deadlines<Entry extends Timed> {
-  private readonly time: { readonly nowMs: number };
-  private readonly after: After;
-  private readonly onLate: (late: readonly Entry[]) => void;
-  private readonly entries = new Set<Entry>();
-  /** When the entries are looked at next. */
-  private alarmMs = Number.POSITIVE_INFINITY;
-
-  /** @param onLate Gets the entries whose time is over. They are removed. */
-  constructor(
-    time: { readonly nowMs: number },
-    after: After,
-    onLate: (late: readonly Entry[]) => void,
-  ) {
-    this.time = time;
-    this.after = after;
-    this.onLate = onLate;
-  }
-
-  add(entry: Entry): void {
-    if (entry.endMs === Number.POSITIVE_INFINITY) return;
-    this.entries.add(entry);
-    this.setAlarm(entry.endMs);
-  }
-
-  delete(entry: Entry): void {
-    this.entries.delete(entry);
-  }
-
-  private setAlarm(timeMs: number): void {
-    if (timeMs >= this.alarmMs) return;
-    this.alarmMs = timeMs;
-    const ring = () => {
-      // Otherwise an earlier alarm was set since.
-      if (this.alarmMs === timeMs) this.look();
-    };
-    // A process need not stay alive for it.
-    this.after(Math.max(1, timeMs - this.time.nowMs), ring, true);
-  }
-
-  private look(): void {
-    const { nowMs } = this.time;
-    const late: Entry[] = [];
-    let nextMs = Number.POSITIVE_INFINITY;
-    for (const entry of this.entries) {
-      // If the timer was early, none is late.
-      if (entry.endMs > nowMs) nextMs = Math.min(nextMs, entry.endMs);
-      else {
-        late.push(entry);
-        this.entries.delete(entry);
-      }
-    }
-    this.alarmMs = Number.POSITIVE_INFINITY;
-    this.setAlarm(Math.max(nextMs, nowMs + this.entries.size / LOOKED_AT_PER_MS));
-    if (late.length > 0) this.onLate(late);
-  }
 }

@@ -12,20 +12,27 @@ export interface HostTime {
   sleep(durationMs: number, isIdle?: boolean): Promise<void>;
 }
 
-/**
- * Calls a function after this many milliseconds.
- *
- * @param isIdle True if the process may end before. @default false
- */
-export type After = (durationMs: number, task: () => void, isIdle?: boolean) => void;
-
 /** Enough to measure and to wait. A simulated cluster has it too. */
 export type Timing = Pick<HostTime, 'nowMs' | 'sleep'>;
 
 export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
 
-export function afterOf(time: Pick<HostTime, 'sleep'>): After {
-  return (durationMs, task, isIdle) => void time.sleep(durationMs, isIdle).then(task);
+/**
+ * Time for code that awaits nothing. A {@link HostTime} will do. The simulator ends a sleep without a promise, because
+ * its time stands still until a step has ended: see {@link sleepOf}.
+ */
+export interface StepTime extends Clocks {
+  sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
+}
+
+export type StepTiming = Omit<StepTime, 'wallMs'>;
+
+/** A `sleep` from a function that calls a task after some milliseconds. */
+export function sleepOf(
+  after: (durationMs: number, task: () => void, isIdle: boolean) => void,
+): StepTime['sleep'] {
+  // biome-ignore lint/suspicious/noThenProperty: it stands in for a promise.
+  return (durationMs, isIdle = false) => ({ then: (task) => after(durationMs, task, isIdle) });
 }
 
 const settled = Promise.resolve();

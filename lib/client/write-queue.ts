@@ -8,7 +8,7 @@
  */
 import type { RecordKey } from '../base/address.ts';
 import { KeyQueue } from '../base/key-queue.ts';
-import { afterOf, type HostTime } from '../base/time.ts';
+import type { Timing } from '../base/time.ts';
 import { defaultLimits } from '../config.ts';
 import { isTransient } from './retry.ts';
 
@@ -27,16 +27,13 @@ export interface QueuedWrite {
 
 const WAITING_COUNT_MAX = 1_000_000;
 
-type QueueTime = Pick<HostTime, 'nowMs' | 'sleep'>;
-
 export class WriteQueue {
-  private readonly time: QueueTime;
+  private readonly time: Timing;
   private readonly queue: KeyQueue;
 
-  constructor(time: QueueTime, bytesMax: number = defaultLimits.clientHeldBytesMax) {
+  constructor(time: Timing, bytesMax: number = defaultLimits.clientHeldBytesMax) {
     this.time = time;
-    const after = afterOf(time);
-    this.queue = new KeyQueue({ time, after, waitingCountMax: WAITING_COUNT_MAX, bytesMax });
+    this.queue = new KeyQueue({ time, waitingCountMax: WAITING_COUNT_MAX, bytesMax });
   }
 
   /**

@@ -1,6 +1,6 @@
 /** The pauses of a loop that works until it is ended, and the errors after which it goes on. */
 import { Alarm } from '../base/alarm.ts';
-import { afterOf, type HostTime } from '../base/time.ts';
+import type { HostTime } from '../base/time.ts';
 import { isRingletError, type RingletError } from '../errors.ts';
 
 /** The pause after nodes have not answered. */
@@ -8,9 +8,6 @@ export const TROUBLE_MS = 1000;
 
 /** A loop that waits for a moment looks at the clock so often: the machine may sleep, or its clock be set. */
 export const LOOK_MS = 1000;
-
-/** Timers cannot wait for a month. */
-const WAIT_MS_MAX = 86_400_000;
 
 export class Waiter {
   private readonly time: HostTime;
@@ -20,13 +17,7 @@ export class Waiter {
 
   constructor(time: HostTime) {
     this.time = time;
-    const nowMs = () => time.nowMs;
-    this.alarm = new Alarm({
-      nowMs,
-      after: afterOf(time),
-      waitMsMax: WAIT_MS_MAX,
-      ring: this.wake,
-    });
+    this.alarm = new Alarm(time, this.wake);
   }
 
   /** Ends after this time, or earlier: at once if {@link wake} was called since the last wait. */

@@ -17,7 +17,7 @@
 import { INTENT_PREFIX, type RecordKey } from '../base/address.ts';
 import { bytes } from '../base/codecs.ts';
 import { KeyQueue } from '../base/key-queue.ts';
-import type { After, Clocks } from '../base/time.ts';
+import type { StepTime } from '../base/time.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { NOTHING } from '../clock/version-vector.ts';
@@ -48,8 +48,7 @@ export interface KeeperEnvironment {
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
   > &
     Partial<Pick<Client, 'recall'>>;
-  readonly time: Clocks;
-  readonly after: After;
+  readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
@@ -113,15 +112,15 @@ export class ItemKeeper {
   isClosed = false;
 
   constructor(environment: KeeperEnvironment) {
-    const { client, time, after, ring, replication, limits } = environment;
+    const { client, time, ring, replication, limits } = environment;
     this.environment = environment;
-    this.queue = new KeyQueue({ time, after, bytesMax: limits.clientHeldBytesMax });
+    this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });
     this.latest = new LatestWrites(client);
     this.bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
-    this.requests = new ItemRequests(client, time, after);
+    this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
     this.intents = new IntentRecords(client, this.requests, partition);
-    this.spent = new SpentIntents(after, (intent, limit) => this.removeIntent(intent, limit));
+    this.spent = new SpentIntents(time, (intent, limit) => this.removeIntent(intent, limit));
     const settings = () => this.ownSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
     this.tickets = new Tickets({ requests, time, partition, copies: replication.n, settings });
@@ -130,7 +129,6 @@ export class ItemKeeper {
       client,
       requests,
       time,
-      after,
       ring,
       replication,
       takeTicket,
@@ -148,7 +146,6 @@ export class ItemKeeper {
     });
     this.recovery = new Recovery({
       time,
-      after,
       requests,
       indexes: this.indexes,
       tickets: this.tickets,
@@ -662,7 +659,7 @@ export class ItemKeeper {
     this.isFinishing = true;
     const finish = () => runAside(this.finishAll());
     // A process need not wait for this after it has closed the cluster.
-    this.environment.after(FINISH_PAUSE_MS, finish, true);
+    void this.environment.time.sleep(FINISH_PAUSE_MS, true).then(finish);
   }
 
   private *finishAll(): Steps<void> {

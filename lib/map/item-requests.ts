@@ -7,7 +7,7 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { NO_BYTES } from '../base/bytes.ts';
-import type { After, Clocks } from '../base/time.ts';
+import type { StepTime } from '../base/time.ts';
 import type {
   Client,
   ClientPutResult,
@@ -19,7 +19,7 @@ import { isTransient } from '../client/retry.ts';
 import { NOTHING } from '../clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../errors.ts';
 import { type FoundItem, findItem, headOf, type ItemWrite } from './item.ts';
-import { type Steps, wait } from './steps.ts';
+import { type Steps, sleep, wait } from './steps.ts';
 
 /** Where an item is stored. */
 export interface ItemLocation {
@@ -40,18 +40,16 @@ const PAUSE_MS_MAX = 250;
 
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'ring'>;
-  private readonly time: Clocks;
-  private readonly after: After;
+  private readonly time: StepTime;
   /**
    * For each partition the node that took the last write. It takes the next one too, because it is near,
    * and because a record that several nodes write to needs an entry for each of them.
    */
   private readonly coordinators: (ActorAddress | undefined)[] = [];
 
-  constructor(client: ItemRequests['client'], time: Clocks, after: After) {
+  constructor(client: ItemRequests['client'], time: StepTime) {
     this.client = client;
     this.time = time;
-    this.after = after;
   }
 
   /**
@@ -136,7 +134,7 @@ export class ItemRequests {
       if (reason === null || reason.definite) reason = error;
       const mayPass = isForgotten(error) || (!reason.definite && isTransient(error, true));
       if (!mayPass || this.time.nowMs + pauseMs >= settings.endMs) throw reason;
-      yield* wait<void>((onDone) => this.after(pauseMs, onDone));
+      yield* sleep(this.time, pauseMs);
       try {
         const found = yield* this.ask(location, settings);
         if (found.ticket >= newest.ticket) {

@@ -14,7 +14,7 @@
  * process has made it.
  */
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../base/address.ts';
-import type { After, Clocks } from '../base/time.ts';
+import type { StepTime } from '../base/time.ts';
 import type { Client } from '../client/client.ts';
 import { isTransient } from '../client/retry.ts';
 import type { Replication } from '../config.ts';
@@ -22,13 +22,12 @@ import { isRingletError } from '../errors.ts';
 import type { Ring } from '../ring/ring.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
-import { run, runAside, type Steps, wait } from './steps.ts';
+import { run, runAside, type Steps, sleep, wait } from './steps.ts';
 
 interface LeftoversOptions {
   readonly client: Pick<Client, 'startRepair'>;
   readonly requests: ItemRequests;
-  readonly time: Clocks;
-  readonly after: After;
+  readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
   /** A ticket for a write that replaces one with this ticket. */
@@ -118,14 +117,13 @@ export class Leftovers {
   }
 
   private *compareAll(): Steps<void> {
-    const { after } = this.options;
     for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       for (const partition of [...this.partitions]) {
         if (this.isEnded) return;
         if (yield* this.compare(partition)) this.partitions.delete(partition);
       }
       if (this.partitions.size === 0) return;
-      yield* wait<void>((onDone) => after(pauseMs, onDone, true));
+      yield* sleep(this.options.time, pauseMs, true);
     }
   }
 

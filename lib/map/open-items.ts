@@ -1,5 +1,5 @@
 /** Opens the items of a cluster, with promises, and errors that lead to the caller. */
-import { afterOf, type HostTime } from '../base/time.ts';
+import type { HostTime } from '../base/time.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import type { Limits } from '../config.ts';
@@ -10,7 +10,7 @@ import { type ItemWriter, writeMany } from './many-writes.ts';
 import { type Resume, run, runAside, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
-interface AccessEnvironment extends Omit<KeeperEnvironment, 'time' | 'after'> {
+interface AccessEnvironment extends KeeperEnvironment {
   readonly client: KeeperEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
   readonly limits: KeeperEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
   readonly time: HostTime;
@@ -29,9 +29,8 @@ const ABANDON_TIMEOUT_MS = 5000;
 const MANY_COUNT_MAX = 1024;
 
 export function openItems(environment: AccessEnvironment): OwnItems {
-  const { client, time, ring, replication, limits, traceScope } = environment;
-  const after = afterOf(time);
-  const keeper = new ItemKeeper({ client, time, after, ring, replication, limits });
+  const { client, time, ring, limits, traceScope } = environment;
+  const keeper = new ItemKeeper(environment);
   const promised = <Result>(steps: Steps<Result>): Promise<Result> =>
     new Promise((resolve) => {
       const fail = (error: unknown) => resolve(rejected(error));

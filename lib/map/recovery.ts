@@ -4,7 +4,7 @@
  *
  * Invariant: the first caller does it for all that come meanwhile.
  */
-import type { After, Clocks } from '../base/time.ts';
+import type { StepTime } from '../base/time.ts';
 import { isTransient } from '../client/retry.ts';
 import { asDefinite, isRingletError } from '../errors.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
@@ -12,13 +12,12 @@ import type { IntentRecords } from './intent-records.ts';
 import { type ItemWrite, removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { Leftovers } from './leftovers.ts';
-import { run, type Steps, wait } from './steps.ts';
+import { run, type Steps, sleep, wait } from './steps.ts';
 import type { Tickets } from './tickets.ts';
 import { type Intent, Transaction } from './transaction.ts';
 
 interface RecoveryOptions {
-  readonly time: Clocks;
-  readonly after: After;
+  readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly tickets: Tickets;
   readonly intents: IntentRecords;
@@ -87,8 +86,8 @@ export class Recovery {
   }
 
   private *carryOut(change: TimedSettings): Steps<void> {
-    const { after, time, tickets, intents, indexes, leftovers, settings } = this.options;
-    yield* wait<void>((onDone) => after(0, onDone));
+    const { time, tickets, intents, indexes, leftovers, settings } = this.options;
+    yield* sleep(time, 0);
     this.pausedMs ||= time.nowMs;
     const { caller, timeoutMs, endMs } = this.sincePause(change);
     const own = { ...settings(), caller, timeoutMs, endMs };

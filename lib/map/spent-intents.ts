@@ -8,7 +8,7 @@
  * Invariant: no item is deleted or given an end while an intent that names it waits here.
  */
 import type { RecordKey } from '../base/address.ts';
-import type { After } from '../base/time.ts';
+import type { StepTiming } from '../base/time.ts';
 import type { FreeRecord } from './intent-records.ts';
 import type { TimedSettings } from './item-requests.ts';
 import { all, runAside, type Steps } from './steps.ts';
@@ -30,13 +30,13 @@ const WAIT_MS_MAX = 100;
 const COUNT_MAX = 256;
 
 export class SpentIntents {
-  private readonly after: After;
+  private readonly time: StepTiming;
   private readonly remove: Remove;
   private waiting: SpentIntent[] = [];
   private hasTimer = false;
 
-  constructor(after: After, remove: Remove) {
-    this.after = after;
+  constructor(time: StepTiming, remove: Remove) {
+    this.time = time;
     this.remove = remove;
   }
 
@@ -49,11 +49,10 @@ export class SpentIntents {
     else runAside(this.remove(intent));
     if (this.hasTimer) return;
     this.hasTimer = true;
-    const onTime = () => {
+    void this.time.sleep(WAIT_MS_MAX, true).then(() => {
       this.hasTimer = false;
       this.removeAll();
-    };
-    this.after(WAIT_MS_MAX, onTime, true);
+    });
   }
 
   /** The latest intent. The caller must replace or remove it. */

@@ -9,6 +9,7 @@
  * }
  * run(double(client, 'a'), console.log, console.error);
  */
+import type { StepTiming } from '../base/time.ts';
 
 /** Begins something. It calls exactly one of the two, once, at once or later. */
 type Begin<Result> = (onDone: (result: Result) => void, onFailed: (error: unknown) => void) => void;
@@ -19,6 +20,10 @@ export type Steps<Result> = Generator<Begin<unknown>, Result, unknown>;
 /** Waits until something has ended. @throws what it failed with */
 export function* wait<Result>(begin: Begin<Result>): Steps<Result> {
   return (yield begin as Begin<unknown>) as Result;
+}
+
+export function sleep(time: StepTiming, durationMs: number, isIdle = false): Steps<void> {
+  return wait((onDone) => void time.sleep(durationMs, isIdle).then(onDone));
 }
 
 /** Runs a part of a procedure, in the surroundings in which the procedure was begun. */

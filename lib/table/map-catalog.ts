@@ -8,7 +8,6 @@
 import { hostTime } from '../../workers/system/host-time.ts';
 import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../base/address.ts';
 import { KeyQueue } from '../base/key-queue.ts';
-import { afterOf } from '../base/time.ts';
 import { keyAfterPrefix } from '../bucket/scan.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { asDefinite } from '../errors.ts';
@@ -62,7 +61,7 @@ export class MapCatalog {
   readonly leaseMs: number;
   private readonly records: TableRecords;
   private readonly known = new Map<string, KnownMap>();
-  private readonly queue = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
+  private readonly queue = new KeyQueue({ time: hostTime });
 
   constructor(records: TableRecords, leaseMs: number) {
     this.records = records;

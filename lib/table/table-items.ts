@@ -11,7 +11,6 @@ import { hostTime } from '../../workers/system/host-time.ts';
 import { type RecordKey, splitRecordKey } from '../base/address.ts';
 import { withOwnBuffer } from '../base/bytes.ts';
 import { KeyQueue } from '../base/key-queue.ts';
-import { afterOf } from '../base/time.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../errors.ts';
@@ -75,7 +74,7 @@ export class TableItems {
   constructor(options: TableItemsOptions) {
     const { heldBytesMax: bytesMax } = options;
     this.options = options;
-    this.queue = new KeyQueue({ time: hostTime, after: afterOf(hostTime), bytesMax });
+    this.queue = new KeyQueue({ time: hostTime, bytesMax });
   }
 
   /** See `ItemAccess.set`. */

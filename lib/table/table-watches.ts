@@ -7,7 +7,6 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { type RecordKey, splitRecordKey } from '../base/address.ts';
-import { afterOf } from '../base/time.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { problemOf, RingletError } from '../errors.ts';
@@ -71,7 +70,6 @@ export class TableWatches {
     this.options = options;
     this.ends = new ItemEnds({
       time: hostTime,
-      after: afterOf(hostTime),
       onDue: (location) => this.expire(location),
       onForgotten: () => {
         for (const watch of this.begun) void this.findEnds(watch);

@@ -3,7 +3,6 @@
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import { keyAfter, mapPrefix, type PartitionId, type RecordKey } from '../../lib/base/address.ts';
-import { afterOf } from '../../lib/base/time.ts';
 import type { Client } from '../../lib/client/client.ts';
 import type { ClusterMap, ItemChanges } from '../../lib/index.ts';
 import { ItemKeeper, type NewValue, REMOVAL } from '../../lib/map/item-keeper.ts';
@@ -263,7 +262,7 @@ test('a watch leaves nothing behind, however it ends', async (t) => {
 test('the keeper and its watches remember nothing of watches and deletes that are over', async (t) => {
   const { cluster, environment } = open();
   const parts = { ...environment, client: environment.client as Client };
-  const keeper = new ItemKeeper({ ...parts, after: afterOf(parts.time) });
+  const keeper = new ItemKeeper(parts);
   const watches = new ItemWatches(parts, keeper, environment.items);
   const settings = keeper.ownSettings(500);
   const recordKey = `${mapPrefix('m')}a` as RecordKey;

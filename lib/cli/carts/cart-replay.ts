@@ -16,7 +16,6 @@ import { hashString } from '../../base/hash.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { inParallel } from '../../base/parallel.ts';
 import { Runner } from '../../base/runner.ts';
-import { afterOf } from '../../base/time.ts';
 import { isRingletError, messageOf } from '../../errors.ts';
 import { Ledger } from '../workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from '../workload/store.ts';
@@ -78,7 +77,7 @@ export class CartReplay {
   /** For each client the carts that it has seen last, oldest first. */
   private readonly views: readonly Map<string, View>[];
   private readonly signal: AbortSignal;
-  private readonly turns = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
+  private readonly turns = new KeyQueue({ time: hostTime });
   private readonly runner = new Runner<Addition>({
     clock: hostTime,
     clients: WINDOW_LINES,

@@ -7,12 +7,11 @@
 import type { RecordKey } from '../../base/address.ts';
 import { Alarm } from '../../base/alarm.ts';
 import { DelayQueue } from '../../base/delay-queue.ts';
-import type { After } from '../../base/time.ts';
+import type { StepTime } from '../../base/time.ts';
 import type { ItemLocation } from '../item-requests.ts';
 
 interface ItemEndsOptions {
-  readonly time: { readonly wallMs: number };
-  readonly after: After;
+  readonly time: Pick<StepTime, 'wallMs' | 'sleep'>;
   readonly onDue: (location: ItemLocation) => void;
   /** Must add the ends of all items anew. */
   readonly onForgotten: () => void;
@@ -27,6 +26,7 @@ interface ItemEnd {
 }
 
 const COUNT_MAX = 100_000;
+/** The wall clock may be set meanwhile, so no timer is longer. */
 const LOOK_MS_MAX = 60_000;
 
 export class ItemEnds {
@@ -42,9 +42,14 @@ export class ItemEnds {
   constructor(options: ItemEndsOptions) {
     this.options = options;
     this.countMax = options.countMax ?? COUNT_MAX;
-    const { time, after } = options;
-    const [nowMs, ring] = [() => time.wallMs, () => this.look()];
-    this.alarm = new Alarm({ nowMs, after, waitMsMax: LOOK_MS_MAX, ring });
+    const { time } = options;
+    const wall = {
+      get nowMs() {
+        return time.wallMs;
+      },
+      sleep: (waitMs: number) => time.sleep(Math.min(waitMs, LOOK_MS_MAX), true),
+    };
+    this.alarm = new Alarm(wall, () => this.look());
   }
 
   /** Notes when an item expires: in milliseconds since 1970, `Infinity` if it does not. */

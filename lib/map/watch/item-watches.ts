@@ -6,7 +6,7 @@
  * where it knows that nothing expires.
  */
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../base/address.ts';
-import { afterOf, type HostTime } from '../../base/time.ts';
+import type { HostTime } from '../../base/time.ts';
 import { type Scan, scanRecords } from '../../bucket/scan.ts';
 import type { Client, RequestSettings } from '../../client/client.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../clock/version-set.ts';
@@ -79,7 +79,6 @@ export class ItemWatches {
     const { time } = environment;
     this.ends = new ItemEnds({
       time,
-      after: afterOf(time),
       countMax: environment.limits.watchEndCountMax,
       onDue: (location) => this.expire(location),
       onForgotten: () => {

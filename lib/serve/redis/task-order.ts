@@ -8,7 +8,6 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
-import { afterOf } from '../../base/time.ts';
 import type { Caller } from './caller.ts';
 import type { Reply } from './reply.ts';
 
@@ -32,7 +31,7 @@ export interface Task {
 
 export class TaskOrder {
   /** The keys of the tasks under way. */
-  private readonly keys = new KeyQueue({ time: hostTime, after: afterOf(hostTime) });
+  private readonly keys = new KeyQueue({ time: hostTime });
   /** A task of all keys is under way. */
   private hasAll = false;
 

@@ -5,6 +5,7 @@
  * In half of the runs all nodes die with the keeper, and what they had sent is lost. In the others they
  * live on, which is harder than any real death: writes of the dead keeper still arrive.
  */
+
 import {
   INTENT_PREFIX,
   mapPrefix,
@@ -13,6 +14,7 @@ import {
   recordKey,
 } from '../../base/address.ts';
 import type { Prng } from '../../base/prng.ts';
+import { sleepOf } from '../../base/time.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { ClientWrite, RequestSettings } from '../../client/client.ts';
 import { NO_EXPIRY } from '../../clock/version-set.ts';
@@ -476,8 +478,8 @@ class Process {
         get wallMs() {
           return world.wallMs;
         },
+        sleep: sleepOf((durationMs, task) => world.at(world.nowMs + durationMs, whileAlive(task))),
       },
-      after: (durationMs, task) => world.at(world.nowMs + durationMs, whileAlive(task)),
       ring: world.ring,
       replication: world.config.replication,
       limits: world.config.limits,

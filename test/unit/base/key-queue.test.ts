@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events';
 import test from 'ava';
 import { type Caller, KeyQueue } from '../../../lib/base/key-queue.ts';
 import { Prng } from '../../../lib/base/prng.ts';
+import { sleepOf } from '../../../lib/base/time.ts';
 import { isRingletError } from '../../../lib/errors.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
@@ -11,9 +12,9 @@ class EarlyTimers {
   nowMs = 0.9;
   private tasks: { readonly atMs: number; readonly task: () => void }[] = [];
 
-  readonly after = (durationMs: number, task: () => void): void => {
+  readonly sleep = sleepOf((durationMs, task) => {
     this.tasks.push({ atMs: this.nowMs + durationMs - 0.7, task });
-  };
+  });
 
   runUntil(endMs: number): void {
     for (;;) {
@@ -30,7 +31,7 @@ class EarlyTimers {
 /** What became of each wait: the name of a caller that began, or the code of an error. */
 function openQueue(limits: { readonly waitingCountMax?: number; readonly bytesMax?: number } = {}) {
   const time = new EarlyTimers();
-  const queue = new KeyQueue({ time, after: time.after, ...limits });
+  const queue = new KeyQueue({ time, ...limits });
   const log: unknown[] = [];
   const take = (name: unknown, keys = ['k'], caller: Partial<Caller> = {}) =>
     queue.take(

@@ -1,13 +1,20 @@
 /** The timer for the ends of watched items, under a clock that the test moves. */
 import test from 'ava';
 import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
+import { sleepOf } from '../../../lib/base/time.ts';
 import { ItemEnds } from '../../../lib/map/watch/item-ends.ts';
 
 const COUNT_MAX = 8;
 const NEVER = Number.POSITIVE_INFINITY;
 
 function open() {
-  const time = { wallMs: 0 };
+  const time = {
+    wallMs: 0,
+    sleep: sleepOf((delayMs, task) => {
+      counts.longestMs = Math.max(counts.longestMs, delayMs);
+      timers.push({ dueMs: time.wallMs + delayMs, task });
+    }),
+  };
   let timers: { readonly dueMs: number; readonly task: () => void }[] = [];
   /** The items that have not expired, as the nodes have them. */
   const stored = new Map<string, number>();
@@ -18,10 +25,6 @@ function open() {
   const ends = new ItemEnds({
     time,
     countMax: COUNT_MAX,
-    after: (delayMs, task) => {
-      counts.longestMs = Math.max(counts.longestMs, delayMs);
-      timers.push({ dueMs: time.wallMs + delayMs, task });
-    },
     onDue: ({ recordKey }) => {
       stored.delete(recordKey);
       told.push(`${recordKey} at ${time.wallMs}`);

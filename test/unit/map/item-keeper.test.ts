@@ -8,6 +8,7 @@ import {
 } from '../../../lib/base/address.ts';
 import { assert } from '../../../lib/base/assert.ts';
 import { binaryKey } from '../../../lib/base/key.ts';
+import { sleepOf } from '../../../lib/base/time.ts';
 import type { RequestSettings } from '../../../lib/client/client.ts';
 import { encodeVersionSet, NO_EXPIRY } from '../../../lib/clock/version-set.ts';
 import type { ActorId } from '../../../lib/clock/version-vector.ts';
@@ -28,10 +29,10 @@ const ANSWER_MS = 100;
 test('however many changes wait for the first one, the nodes are asked a few times only', (t) => {
   const tasks: (() => void)[] = [];
   const time = {
+    sleep: sleepOf((_ms, task) => tasks.push(task)),
     nowMs: 0,
     wallMs: 1e12,
   };
-  const after = (_ms: number, task: () => void) => void tasks.push(task);
   let askCount = 0;
   const startGet: Fake['startGet'] = (...[, , , , , onFailed]) => {
     askCount++;
@@ -40,7 +41,7 @@ test('however many changes wait for the first one, the nodes are asked a few tim
   const { ring } = membershipWith(3, []);
   const { replication, limits } = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
   const client = { startGet, ring, outageCount: 0 } as unknown as Fake;
-  const keeper = new ItemKeeper({ client, time, after, ring, replication, limits });
+  const keeper = new ItemKeeper({ client, time, ring, replication, limits });
   const settings: RequestSettings = { replication, timeoutMs: 1000, signal: null, required: [] };
   const codes: string[] = [];
   for (let index = 0; index < CHANGE_COUNT; index++) {
@@ -59,7 +60,13 @@ test('however many changes wait for the first one, the nodes are asked a few tim
 
 /** A keeper of one item, whose nodes answer after {@link ANSWER_MS}. */
 class Fixture {
-  readonly time = { nowMs: 0, wallMs: 1e12 };
+  readonly time = {
+    nowMs: 0,
+    wallMs: 1e12,
+    sleep: sleepOf((ms, task, isIdle) => {
+      if (!isIdle) this.after(ms, task);
+    }),
+  };
   /** When the last request would have ended without an answer. */
   endMs = 0;
   /** Writes of the item fail, and nobody knows whether they were stored. */
@@ -80,9 +87,6 @@ class Fixture {
     const itemKey = recordKey(bucketPrefix(binaryKey('m', 100)), binaryKey('k', 100));
     this.location = { partition: partitionOf(ring, itemKey), recordKey: itemKey };
     this.settings = { replication, timeoutMs: 1000, signal: null, required: [] };
-    const after = (ms: number, task: () => void, isIdle = false) => {
-      if (!isIdle) this.after(ms, task);
-    };
     const node = 0 as ActorAddress;
     const startGet: Fake['startGet'] = (...[, key, , settings, onDone]) =>
       this.answer(settings, () => {
@@ -104,7 +108,7 @@ class Fixture {
       return 1 as RequestId;
     };
     const client = { startGet, startScan, startPut, ring, outageCount: 0 } as unknown as Fake;
-    this.keeper = new ItemKeeper({ client, time: this.time, after, ring, replication, limits });
+    this.keeper = new ItemKeeper({ client, time: this.time, ring, replication, limits });
   }
 
   private after(ms: number, task: () => void): void {

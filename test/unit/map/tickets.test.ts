@@ -9,7 +9,7 @@ import { Tickets } from '../../../lib/map/tickets.ts';
 const HOUR_MS = 3_600_000;
 
 test('no process gets a ticket of an earlier one, although its clock leapt and was set back', (t) => {
-  const time = { nowMs: 0, wallMs: 1e12, after: () => {} };
+  const time = { nowMs: 0, wallMs: 1e12 };
   let stored: FoundItem = findItem(null, true);
   let isDown = false;
   const requests = {
@@ -44,7 +44,7 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
 });
 
 test('an owner that does not answer leaves the first write half of its time', (t) => {
-  const time = { nowMs: 100, wallMs: 1e12, after: () => {} };
+  const time = { nowMs: 100, wallMs: 1e12 };
   let storedMs = 0;
   const requests = {
     ask: () => wait((onDone) => onDone(findItem(null, true))),

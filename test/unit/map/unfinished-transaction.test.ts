@@ -1,6 +1,7 @@
 /** A transaction that was given up in the middle, and those who then want its items. */
 import test from 'ava';
 import { mapPrefix, type RecordKey, recordKey } from '../../../lib/base/address.ts';
+import { sleepOf } from '../../../lib/base/time.ts';
 import type { RequestSettings } from '../../../lib/client/client.ts';
 import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
 import { resolveConfig } from '../../../lib/config.ts';
@@ -15,13 +16,13 @@ test('two who want its items at the same time finish it once', (t) => {
   const time = {
     nowMs: 0,
     wallMs: 1e12,
-    after(durationMs: number, task: () => void, isIdle = false) {
+    sleep: sleepOf((durationMs, task, isIdle) => {
       if (isIdle) return;
       tasks.push(() => {
         time.nowMs += durationMs;
         task();
       });
-    },
+    }),
   };
   const drain = () => {
     for (let task = tasks.shift(); task !== undefined; task = tasks.shift()) task();
@@ -55,7 +56,7 @@ test('two who want its items at the same time finish it once', (t) => {
       });
     },
   } as unknown as KeeperEnvironment['client'];
-  const keeper = new ItemKeeper({ client, time, after: time.after, ring, replication, limits });
+  const keeper = new ItemKeeper({ client, time, ring, replication, limits });
   const settings: RequestSettings = { replication, timeoutMs: 1000, signal: null, required: [] };
   const outcomes: string[] = [];
   const note = (outcome: string) => () => outcomes.push(outcome);

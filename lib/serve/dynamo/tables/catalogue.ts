@@ -10,7 +10,6 @@ import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { KeyQueue } from '../../../base/key-queue.ts';
 import { inParallel, partsOf as partsOfList } from '../../../base/parallel.ts';
-import { afterOf } from '../../../base/time.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
 import { Sequence } from '../changes/sequence.ts';
@@ -91,7 +90,7 @@ export class Catalogue {
     this.cluster = cluster;
     this.environment = {
       cluster,
-      changing: new KeyQueue({ time: hostTime, after: afterOf(hostTime) }),
+      changing: new KeyQueue({ time: hostTime }),
       sequence: new Sequence(cluster),
       lagMs: () => this.lag('readMs'),
       expiryLagMs: () => this.lag('expiryMs'),
