@@ -29,8 +29,8 @@ import {
 } from '../lib/cli/terminal/output.ts';
 import { CoreWorkload, type Operation } from '../lib/cli/workload/core-workload.ts';
 import { Ledger } from '../lib/cli/workload/ledger.ts';
+import { standardWorkloads } from '../lib/cli/workload/properties.ts';
 import { resolveWorkload } from '../lib/cli/workload/settings.ts';
-import { standardWorkloads } from '../lib/cli/workload/standard.ts';
 import { RunningCluster } from '../lib/cluster/cluster.ts';
 import type { RingPlan } from '../lib/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../lib/cluster/ring/ring-transition.ts';

@@ -6,8 +6,8 @@
 import { round } from '../../lib/cli/terminal/output.ts';
 import { CoreWorkload, type Operation } from '../../lib/cli/workload/core-workload.ts';
 import type { Properties } from '../../lib/cli/workload/properties.ts';
+import { standardWorkloads } from '../../lib/cli/workload/properties.ts';
 import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
-import { standardWorkloads } from '../../lib/cli/workload/standard.ts';
 import type { Bucket, Cluster, Durability } from '../../lib/index.ts';
 import type { Point } from '../harness/matrix.ts';
 import type { Measurement } from '../harness/measurement.ts';

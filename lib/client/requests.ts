@@ -32,8 +32,7 @@ import {
   type RequestStalled,
   routedRequest,
 } from '../protocol/messages.ts';
-import { RequestList } from '../runtime/request-list.ts';
-import { RequestTable } from '../runtime/request-table.ts';
+import { RequestList, RequestTable } from '../runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
 import type { NodeChoice } from './node-choice.ts';
 import { type ClientRequest, isWriting, NO_NODES, NOT_SENT } from './request.ts';

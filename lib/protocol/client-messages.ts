@@ -1,4 +1,5 @@
 /** Requests of clients to nodes, and their answers. */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { MalformedError, NO_BYTES } from '../base/bytes.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
@@ -9,7 +10,7 @@ import {
   address,
   binaryString,
   bytes,
-  type FieldType,
+  collectionEpoch,
   flag,
   idOfRequest,
   listOf,
@@ -17,13 +18,17 @@ import {
   oneOf,
   optional,
   optionalBytes,
+  pageRequest,
   partitionId,
+  recordKeys,
+  recordPage,
   timeLimit,
   uint8,
   varint,
   versionVector,
   writeDot,
 } from './field-types.ts';
+import type { FieldType } from './layout.ts';
 import {
   fastMessage,
   type MessageOf,
@@ -33,7 +38,6 @@ import {
   type TypeOf,
 } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
-import { collectionEpoch, pageRequest, recordKeys, recordPage } from './parts.ts';
 import { TRACE_ID_COUNT } from './trace-ids.ts';
 
 const fanout = oneOf('quorum', 'all', 'copy');

@@ -9,8 +9,14 @@
  */
 import { assert } from '../base/assert.ts';
 import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
-import type { FieldType } from './field-types.ts';
 import type { MessageKind } from './message-kind.ts';
+
+export interface FieldType<T> {
+  read(reader: ByteReader): T;
+  write(writer: ByteWriter, value: T): void;
+  /** Bytes that the field counts besides the message's header. Without it: none. */
+  size?(value: T): number;
+}
 
 /** Where the values of fields come from: a `ByteReader`, as a rule. */
 export interface FieldSource {

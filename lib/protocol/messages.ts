@@ -19,9 +19,16 @@ import * as replica from './replica-messages.ts';
 import * as upkeep from './upkeep-messages.ts';
 
 export * from './client-messages.ts';
+export {
+  type CollectionEpoch,
+  emptyPage,
+  type PageOf,
+  type PageRequest,
+  type RecordPage,
+  type StoreProgress,
+} from './field-types.ts';
 export * from './message-kind.ts';
 export * from './node-messages.ts';
-export * from './parts.ts';
 export * from './replica-messages.ts';
 export * from './upkeep-messages.ts';
 

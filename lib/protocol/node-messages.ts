@@ -2,16 +2,18 @@
 import {
   address,
   bytes,
+  collectionEpoch,
   flag,
   idOfRequest,
   listOf,
   nodeLoad,
   oneOf,
+  optionalProgress,
+  storeProgress,
   varint,
 } from './field-types.ts';
 import { type MessageOf, message } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
-import { collectionEpoch, optionalProgress, storeProgress } from './parts.ts';
 
 const memberState = oneOf('up', 'down');
 

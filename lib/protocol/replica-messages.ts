@@ -1,8 +1,10 @@
 /** Requests of coordinators to the replicas of a key, and their answers. */
+
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../base/address.ts';
 import { MalformedError } from '../base/bytes.ts';
 import {
-  type FieldType,
+  type CollectionEpoch,
+  collectionEpoch,
   flag,
   idOfCopy,
   idOfRequest,
@@ -10,18 +12,15 @@ import {
   nodeLoad,
   oneOf,
   optionalAddress,
-  varint,
-} from './field-types.ts';
-import { fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
-import { MessageKind } from './message-kind.ts';
-import {
-  type CollectionEpoch,
-  collectionEpoch,
   optionalKey,
   optionalProgress,
   pageRequest,
   recordPage,
-} from './parts.ts';
+  varint,
+} from './field-types.ts';
+import type { FieldType } from './layout.ts';
+import { fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
+import { MessageKind } from './message-kind.ts';
 
 /** A record that a coordinator asks a replica for. */
 export interface RecordQuestion {

@@ -1,19 +1,23 @@
 /** How replicas compare their records, collect deleted ones and pass partitions on. */
 import {
   bytes,
+  collectionEpoch,
+  digested,
   flag,
   idOfRequest,
   listOf,
   oneOf,
   optionalBytes,
+  optionalKey,
   partitionId,
+  recordKeys,
+  soundPage,
   uint8,
   uint32,
   varint,
 } from './field-types.ts';
 import { type FieldSource, type MessageOf, message, structOf, type TypeOf } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
-import { collectionEpoch, digested, optionalKey, recordKeys, soundPage } from './parts.ts';
 
 // ------------------------------------------------------------------------- anti-entropy (Dynamo §4.7)
 

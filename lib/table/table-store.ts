@@ -1,8 +1,16 @@
 /** The entry `ringlet/dynamodb`: maps whose items are in a table of DynamoDB, for any number of machines. */
 import { randomInt } from 'node:crypto';
+import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
 import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../base/address.ts';
-import { checkSignal, noOptions, readOptions } from '../base/check.ts';
+import {
+  checkBoolean,
+  checkNumber,
+  checkSignal,
+  invalidOption,
+  noOptions,
+  readOptions,
+} from '../base/check.ts';
 import { inspect } from '../base/console.ts';
 import { createHashSeed } from '../base/hash.ts';
 import { publicKey } from '../base/key.ts';
@@ -28,12 +36,6 @@ import { keyOf, VALUE_BYTES_MAX } from './table-format.ts';
 import { openTableIndexes } from './table-indexes.ts';
 import { TableItems } from './table-items.ts';
 import { TableLists } from './table-lists.ts';
-import {
-  checkFit,
-  readTableOptions,
-  type TableConfig,
-  type TableOptions,
-} from './table-options.ts';
 import { RECORD_COUNT_MAX, TableRecords } from './table-records.ts';
 import { callOf, TableRequests } from './table-requests.ts';
 import { setUpTable, type TableSettings } from './table-setup.ts';
@@ -42,7 +44,56 @@ import { TableWatches } from './table-watches.ts';
 // Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
 import '../index.ts';
 
-export type { TableOptions } from './table-options.ts';
+/** Options of `openTable`. */
+export interface TableOptions {
+  /** The application's client. Closing the store leaves it open. */
+  readonly client: Pick<DynamoDBClient, 'send' | 'config'>;
+  /** The name of the table. It holds all maps, and nothing else. */
+  readonly table: string;
+  /**
+   * Makes the table if there is none, paid by request and with a stream, and switches its time to live on.
+   *
+   * @default false
+   */
+  readonly create?: boolean | undefined;
+  /**
+   * Partition keys over which the items of each map are spread: a power of two from 2 to 256. AWS promises 1,000 writes
+   * a second for each. A list of a whole map asks them all. A table keeps the number with which it was first opened.
+   *
+   * @default 4
+   */
+  readonly partitions?: number | undefined;
+  /**
+   * Milliseconds that an index of a map with items takes to reach all processes, before it is filled. Each reads the
+   * indexes of the maps that it writes twice in this time. A table keeps the time with which it was first opened.
+   *
+   * @default 10000
+   */
+  readonly indexDelayMs?: number | undefined;
+  /** Milliseconds until a request fails. @default 5000 */
+  readonly requestTimeoutMs?: number | undefined;
+  /** Milliseconds between two looks at the table's stream, while there is a watch. @default 250 */
+  readonly pollMs?: number | undefined;
+  /**
+   * A `DynamoDBStreamsClient`, for watches.
+   *
+   * @default one with the server, region and credentials of `client`
+   */
+  readonly streams?: { send(command: never): Promise<unknown> } | undefined;
+}
+
+const optionNames: Record<keyof TableOptions, true> = {
+  client: true,
+  table: true,
+  create: true,
+  partitions: true,
+  indexDelayMs: true,
+  requestTimeoutMs: true,
+  pollMs: true,
+  streams: true,
+};
+
+const partitionCounts = [2, 4, 8, 16, 32, 64, 128, 256];
 
 const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
 
@@ -51,6 +102,42 @@ const stepCountMax = RECORD_COUNT_MAX / 2;
 
 /** Maps in which `maps()` looks for an item at the same time. */
 const MAP_COUNT_MAX = 8;
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE */
+function readTableOptions(options: TableOptions) {
+  const given = readOptions('table option', options, optionNames);
+  const { client, table, streams, create = false, partitions = 4, indexDelayMs = 10_000 } = given;
+  const { requestTimeoutMs = 5000, pollMs = 250 } = given;
+  if (typeof client?.send !== 'function') throw invalidOption('client', client, 'a DynamoDBClient');
+  if (streams !== undefined && typeof streams?.send !== 'function') {
+    throw invalidOption('streams', streams, 'a DynamoDBStreamsClient');
+  }
+  if (typeof table !== 'string' || !/^[\w.-]{3,255}$/.test(table)) {
+    throw invalidOption('table', table, 'a name of 3 to 255 letters, digits, dots, `_` and `-`');
+  }
+  if (!partitionCounts.includes(partitions)) {
+    throw invalidOption('partitions', partitions, 'a power of two from 2 to 256');
+  }
+  return {
+    client,
+    table,
+    streams,
+    create: checkBoolean('create', create),
+    wanted: { partitions, indexDelayMs: checkNumber('indexDelayMs', indexDelayMs, 10, 600_000) },
+    requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
+    pollMs: checkNumber('pollMs', pollMs, 1, 60_000),
+  };
+}
+
+type TableConfig = ReturnType<typeof readTableOptions>;
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID if an option differs from what the table keeps */
+function checkFit(options: TableOptions, settings: TableSettings): void {
+  for (const name of ['partitions', 'indexDelayMs'] as const) {
+    if (options[name] === undefined || options[name] === settings[name]) continue;
+    throw invalidOption(name, options[name], `${settings[name]}, which the table has, or nothing`);
+  }
+}
 
 /**
  * Opens the maps in a table of DynamoDB's API. They are those of a cluster, and keep the same promises for all processes

@@ -3,7 +3,7 @@ import type { ActorAddress, RequestId } from '../../../lib/base/address.ts';
 import { mergeRecords } from '../../../lib/clock/version-set.ts';
 import type { ClientGet, CollectionEpoch } from '../../../lib/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Linked } from '../../../lib/runtime/request-list.ts';
+import type { Linked } from '../../../lib/runtime/request-table.ts';
 import { CORRUPT } from '../../../lib/store/contract.ts';
 import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';

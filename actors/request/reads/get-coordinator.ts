@@ -40,7 +40,7 @@ import {
 import { refusalOfRequest } from '../../../lib/protocol/refusals.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
-import { RequestList } from '../../../lib/runtime/request-list.ts';
+import { RequestList } from '../../../lib/runtime/request-table.ts';
 import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {

@@ -3,7 +3,7 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../l
 import type { VersionVector, VersionVectorEntry } from '../../../lib/clock/version-vector.ts';
 import type { StoreProgress } from '../../../lib/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Linked } from '../../../lib/runtime/request-list.ts';
+import type { Linked } from '../../../lib/runtime/request-table.ts';
 import { addStandIn, type PutCore } from './put-core.ts';
 
 /**

@@ -39,7 +39,7 @@ import { refusalOfPut } from '../../../lib/protocol/refusals.ts';
 import type { RingDisks } from '../../../lib/ring/disks.ts';
 import type { MembershipView } from '../../../lib/ring/membership.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
-import { RequestList } from '../../../lib/runtime/request-list.ts';
+import { RequestList } from '../../../lib/runtime/request-table.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { ask, giveUp } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';

@@ -5,8 +5,7 @@
 import { cpus } from 'node:os';
 import { readVersion } from '../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../index.ts';
-import { drawMark, shapes } from '../charts/marks.ts';
-import { Markup, markup } from '../charts/markup.ts';
+import { drawMark, Markup, markup, shapes } from '../charts/markup.ts';
 import { createScale, drawTicks, type Scale } from '../charts/scale.ts';
 import { formatMs, plural } from '../terminal/output.ts';
 import {

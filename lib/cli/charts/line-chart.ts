@@ -4,8 +4,7 @@
  * A chart has its own background, light or dark as the reader prefers, so it can stand in any page. Series differ in
  * their colour and in the shape of their marks.
  */
-import { drawMark, shapes } from './marks.ts';
-import { type Markup, markup } from './markup.ts';
+import { drawMark, type Markup, markup, shapes } from './markup.ts';
 import { createScale, drawTicks, type Scale } from './scale.ts';
 
 export type Point = readonly [x: number, y: number];

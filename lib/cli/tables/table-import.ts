@@ -22,9 +22,9 @@ import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { BadLines } from '../text/bad-lines.ts';
+import type { ExportedTable } from './exported-files.ts';
 import { checkSums, findTables } from './exported-files.ts';
 import { type ExportedLine, haveChanges, readItems } from './exported-items.ts';
-import type { ExportedTable } from './exported-table.ts';
 import { ServiceCaller } from './service-caller.ts';
 
 export interface TableImportOptions {

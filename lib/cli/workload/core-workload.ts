@@ -9,9 +9,10 @@
 import { assert } from '../../base/assert.ts';
 import { ByteWriter } from '../../base/bytes.ts';
 import { Prng } from '../../base/prng.ts';
-import { fnv64, fnvDecimal } from './fnv.ts';
 import {
   exponential,
+  fnv64,
+  fnvDecimal,
   hotspot,
   latest,
   type NumberGenerator,

@@ -2,9 +2,11 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { Prng } from '../../../lib/base/prng.ts';
-import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/cli/workload/fnv.ts';
 import {
   exponential,
+  fnv64,
+  fnvDecimal,
+  fnvModulo,
   hotspot,
   latest,
   type NumberGenerator,

@@ -8,8 +8,8 @@ import {
 } from '../../../lib/base/address.ts';
 import { json } from '../../../lib/base/json.ts';
 import { keyAfterPrefix } from '../../../lib/bucket/scan.ts';
-import { scanIndex } from '../../../lib/map/index/index-scan.ts';
 import { entriesOf } from '../../../lib/map/index/map-index.ts';
+import { scanIndex } from '../../../lib/map/index/map-indexes.ts';
 import { indexerOf } from '../../../lib/map/index/value-indexer.ts';
 import type { ItemReader } from '../../../lib/map/item-reads.ts';
 

@@ -4,7 +4,7 @@ import test from 'ava';
 import type { RequestId } from '../../../lib/base/address.ts';
 import { type Message, ping } from '../../../lib/protocol/messages.ts';
 import type { TimerId } from '../../../lib/runtime/actor.ts';
-import { Timers } from '../../../lib/runtime/timers.ts';
+import { Timers } from '../../../lib/runtime/node-cell.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function message(id: number): Message {

@@ -3,9 +3,12 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { parseOverride, parseProperties } from '../../../lib/cli/workload/properties.ts';
+import {
+  parseOverride,
+  parseProperties,
+  standardWorkloads,
+} from '../../../lib/cli/workload/properties.ts';
 import { resolveWorkload, separateForeign } from '../../../lib/cli/workload/settings.ts';
-import { standardWorkloads } from '../../../lib/cli/workload/standard.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [
   ['nothing', '', []],
