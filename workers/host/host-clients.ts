@@ -4,6 +4,7 @@
  *
  * Invariant: every client has a link to every thread that runs.
  */
+
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import {
   type ActorAddress,
@@ -13,7 +14,6 @@ import {
 } from '../../lib/base/address.ts';
 import { assert } from '../../lib/base/assert.ts';
 import type { SharedMemory } from '../../lib/client/direct-reads.ts';
-import type { NodeStatus } from '../../lib/client/node-choice.ts';
 import type { ClusterConfig } from '../../lib/config.ts';
 import { RingletError } from '../../lib/errors.ts';
 import type { OwnItems } from '../../lib/map/item-access.ts';
@@ -21,27 +21,19 @@ import type { Ring } from '../../lib/ring/ring.ts';
 import { ClientEndpoint } from '../link/client-endpoint.ts';
 import { serveItems } from '../link/item-server.ts';
 import type { MessageLink } from '../link/message-link.ts';
-import type { ClientNotice } from '../link/thread-messages.ts';
+import type { ClientNotice, ClientStart } from '../link/thread-messages.ts';
 import { randomNumber } from '../system/random.ts';
+import type { HostedNodes } from './host-state.ts';
+import type { Thread, ThreadFleet } from './thread-fleet.ts';
 
 interface HostClientsOptions {
   readonly config: ClusterConfig;
-  /** The thread of each node by its address. The array grows when nodes join. */
-  readonly threadOf: number[];
-  /** The indexes of the threads that run. */
-  readonly threads: () => readonly number[];
+  readonly nodes: HostedNodes;
+  readonly threads: ThreadFleet;
   readonly ring: () => Ring;
   readonly down: () => readonly ActorAddress[];
-  /** Those of them that quorums leave out. */
-  readonly excused: () => readonly ActorAddress[];
   /** `null` if the threads share no memory. */
   readonly memory: SharedMemory | null;
-  /** Connects a client with a thread. @returns the client's end */
-  readonly link: (threadIndex: number, client: ActorAddress) => MessagePort;
-  /** The same for a client in this thread. */
-  readonly linkNear: (threadIndex: number, client: ActorAddress) => MessageLink;
-  /** Called when a client in another thread has disconnected. */
-  readonly onGone: (client: ActorAddress) => void;
 }
 
 const CLIENT_COUNT_MAX = 1024;
@@ -65,22 +57,18 @@ export class HostClients {
     return this.endpoints.size;
   }
 
-  /** The number of clients in other threads. */
+  /** The number of clients in other threads and processes. */
   get remoteCount(): number {
     return this.remotes.size;
   }
 
   /** @param former A client that had another host until now. */
   open(former: ClientEndpoint | null = null): ClientEndpoint {
-    const { threads, linkNear } = this.options;
-    const address = this.takeAddress();
-    const state = { address, ...this.clientState() };
-    const endpoint = former ?? new ClientEndpoint(state);
-    former?.moveTo(state);
-    this.endpoints.set(address, endpoint);
-    for (const index of threads()) endpoint.attachThread(index, linkNear(index, address));
-    for (const member of this.options.excused()) endpoint.client.onMemberStatus(member, 'excused');
-    former?.arrive(state);
+    const start = this.startOf((thread, address) => this.linkNear(thread, address));
+    const endpoint = ClientEndpoint.attach(start, former);
+    this.endpoints.set(start.address, endpoint);
+    for (const notice of this.excuses()) endpoint.onNotice(notice);
+    former?.arrive(start);
     return endpoint;
   }
 
@@ -97,54 +85,62 @@ export class HostClients {
   }
 
   private forget({ client: { address } }: ClientEndpoint): void {
-    if (this.endpoints.delete(address)) this.options.onGone(address);
+    if (this.endpoints.delete(address)) this.options.threads.tellAll('detachClient', address);
   }
 
-  /** Opens a port for a client in any thread; it may be transferred before it is used. */
-  openPort(): MessagePort {
-    const { port1, port2 } = new MessageChannel();
-    this.serve(port1);
-    return port2;
-  }
-
-  /** Serves the client at the other end. */
+  /** Serves the client at the other end, which may be in another thread or process. */
   serve(port: MessageLink): void {
-    const { threads, link, onGone } = this.options;
-    const address = this.takeAddress();
     const { items } = this;
     assert(items !== null, 'a cluster has items before it has clients');
-    const links = threads().map((threadIndex) => ({
-      threadIndex,
-      port: link(threadIndex, address),
-    }));
-    const notice: ClientNotice = {
-      type: 'open',
-      address,
-      links,
-      unfinishedKeys: items.unfinishedKeys,
-      ...this.clientState(),
-    };
+    const { address, links, ...state } = this.startOf((thread, client) =>
+      this.link(thread, client),
+    );
+    const { unfinishedKeys } = items;
+    const open: ClientNotice = { type: 'open', address, links, unfinishedKeys, ...state };
     port.postMessage(
-      notice,
+      open,
       links.map((one) => one.port),
     );
-    for (const member of this.options.excused()) {
-      port.postMessage({ type: 'member', member, status: 'excused' } satisfies ClientNotice);
-    }
+    for (const notice of this.excuses()) port.postMessage(notice);
     serveItems(port, items);
     port.once('close', () => {
       this.remotes.delete(address);
-      onGone(address);
+      this.options.threads.tellAll('detachClient', address);
     });
     // An idle client must not keep the process running.
     port.unref();
     this.remotes.set(address, port);
   }
 
-  private clientState() {
-    const { config, threadOf, ring, down, memory } = this.options;
+  /** Gives a new client its address and its links. */
+  private startOf<Port>(link: (thread: Thread, client: ActorAddress) => Port): ClientStart<Port> {
+    const { config, nodes, threads, ring, down, memory } = this.options;
+    const address = this.takeAddress();
+    const links = threads.running.map((one) => ({
+      threadIndex: one.index,
+      port: link(one, address),
+    }));
+    const { threadOf } = nodes;
     const randomSeed = randomNumber();
-    return { config, ring: ring(), threadOf, down: down(), memory, randomSeed };
+    return { address, links, config, ring: ring(), threadOf, down: down(), memory, randomSeed };
+  }
+
+  /** Tells a new client of the nodes that quorums leave out. */
+  private excuses(): ClientNotice[] {
+    const excused = this.options.nodes.entries.filter(([, { isExcused }]) => isExcused);
+    return excused.map(([member]) => ({ type: 'member', member, status: 'excused' }));
+  }
+
+  /** Connects a client with a thread. @returns the client's end */
+  private link(thread: Thread, client: ActorAddress): MessagePort {
+    const { port1, port2 } = new MessageChannel();
+    this.options.threads.tell(thread, [port1], 'attachClient', client, port1);
+    return port2;
+  }
+
+  /** The same for a client in this thread. */
+  private linkNear(thread: Thread, client: ActorAddress): MessageLink {
+    return thread.linkClient?.(client) ?? this.link(thread, client);
   }
 
   /**
@@ -163,50 +159,26 @@ export class HostClients {
   }
 
   /** Call this when a thread has started. */
-  attachThread(threadIndex: number): void {
-    const { link, linkNear } = this.options;
+  attachThread(thread: Thread): void {
+    const { index: threadIndex } = thread;
     for (const [address, endpoint] of this.endpoints) {
-      endpoint.attachThread(threadIndex, linkNear(threadIndex, address));
+      endpoint.onNotice({ type: 'attach', threadIndex, port: this.linkNear(thread, address) });
     }
     for (const [address, remote] of this.remotes) {
-      const port = link(threadIndex, address);
+      const port = this.link(thread, address);
       remote.postMessage({ type: 'attach', threadIndex, port } satisfies ClientNotice, [port]);
     }
   }
 
-  /**
-   * Call this when a thread has ended, after its nodes were announced as down. Otherwise clients
-   * would find no port to a node that is up, and take the node for overloaded.
-   */
-  detachThread(threadIndex: number): void {
-    for (const endpoint of this.endpoints.values()) endpoint.detachThread(threadIndex);
-    this.notify({ type: 'detach', threadIndex });
-  }
-
-  /** Call this when a node was added. */
-  onNode(address: ActorAddress, threadIndex: number): void {
-    const copies = this.options.memory?.copies.get(address) ?? null;
-    for (const endpoint of this.endpoints.values()) endpoint.addNode(address, threadIndex, copies);
-    this.notify({ type: 'node', address, threadIndex, copies });
-  }
-
-  onMemberStatus(member: ActorAddress, status: NodeStatus): void {
-    for (const { client } of this.endpoints.values()) client.onMemberStatus(member, status);
-    this.notify({ type: 'member', member, status });
-  }
-
-  onRing(ring: Ring): void {
-    for (const { client } of this.endpoints.values()) client.updateRing(ring);
-    this.notify({ type: 'ring', ring });
+  /** Tells all clients, wherever they are. */
+  notify(notice: ClientNotice): void {
+    for (const endpoint of this.endpoints.values()) endpoint.onNotice(notice);
+    for (const port of this.remotes.values()) port.postMessage(notice);
   }
 
   close(): void {
     for (const endpoint of this.endpoints.values()) endpoint.close();
     this.notify({ type: 'close' });
     for (const port of this.remotes.values()) port.close();
-  }
-
-  private notify(notice: ClientNotice): void {
-    for (const port of this.remotes.values()) port.postMessage(notice);
   }
 }

@@ -106,7 +106,9 @@ async function openWithWorkers(
       latencies,
       dataDir: directory.path,
       environment: environmentOf(config, ring, client),
-      serveItems: (items) => host.serveItems(items),
+      serveItems: (items) => {
+        host.clients.items = items;
+      },
       openEvents,
       listeners,
     };

@@ -20,7 +20,6 @@
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
 import { HostMemory } from '../../lib/client/host-memory.ts';
 import type { NodeStatus } from '../../lib/client/node-choice.ts';
 import {
@@ -30,7 +29,6 @@ import {
   threadCountOf,
 } from '../../lib/config.ts';
 import { decodeError, isRingletError, RingletError } from '../../lib/errors.ts';
-import type { OwnItems } from '../../lib/map/item-access.ts';
 import type { LinkCounters } from '../../lib/network/link.ts';
 import type { NetworkCommand } from '../../lib/network/rules.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
@@ -94,7 +92,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly hosted: HostedNodes;
   private readonly threads: ThreadFleet;
   private readonly network: HostNetwork;
-  private readonly clients: HostClients;
+  readonly clients: HostClients;
   private readonly supervisor: NodeSupervisor;
   private readonly ring: HostRing;
   private readonly disks: HostDisks;
@@ -153,7 +151,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       createTask: (index) => this.threadTask(index),
       onStarted: (thread) => {
         this.network.onThreadStarted(thread);
-        this.clients.attachThread(thread.index);
+        this.clients.attachThread(thread);
       },
       onEnded: (index, cause, willRestart) => this.onThreadEnded(index, cause, willRestart),
       onNotice: (notice) => this.onNotice(notice),
@@ -164,15 +162,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.clients = new HostClients({
       config,
       memory,
-      threadOf: nodes.threadOf,
-      threads: () => threads.running.map(({ index }) => index),
+      nodes,
+      threads,
       ring: () => this.ring.latest.ring,
       down: () => this.supervisor.downNodes,
-      excused: () => nodes.addresses.filter((address) => nodes.get(address).isExcused),
-      link: (threadIndex, client) => this.linkClient(threadIndex, client),
-      linkNear: (threadIndex, client) =>
-        threads.get(threadIndex)!.linkClient?.(client) ?? this.linkClient(threadIndex, client),
-      onGone: (client) => threads.tellAll('detachClient', client),
     });
     const cover = new DiskCover(cluster.cover);
     const shared = { config, directory, phase, nodes, threads, cover, onEvent };
@@ -189,11 +182,12 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       supervisor: this.supervisor,
       threadCount,
       onNode: (address, threadIndex) => {
-        this.clients.onNode(address, threadIndex);
+        const copies = memory?.copies.get(address) ?? null;
+        this.clients.notify({ type: 'node', address, threadIndex, copies });
         void this.disks.begin();
       },
       onRing: (ring) => {
-        this.clients.onRing(ring);
+        this.clients.notify({ type: 'ring', ring });
         this.disks.onStatus();
       },
     });
@@ -256,7 +250,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (this.phase.current === 'opening') this.openError ??= cause;
     if (this.phase.current !== 'open') return;
     const restarted = this.supervisor.onThreadEnded(index, cause, willRestart);
-    this.clients.detachThread(index);
+    // Only now that its nodes are down: a client without a port to a node that is up takes it for overloaded.
+    this.clients.notify({ type: 'detach', threadIndex: index });
     this.threads.tellAll('detachThread', index);
     for (const address of restarted) this.supervisor.startInBackground(address);
   }
@@ -293,7 +288,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   /** Tells clients, the application and the ring of a change that the threads have been told. */
   private onStatus(member: ActorAddress, status: NodeStatus, reason: string | null): void {
     const isExcused = status !== 'up' && this.hosted.find(member)?.isExcused === true;
-    this.clients.onMemberStatus(member, isExcused ? 'excused' : status);
+    this.clients.notify({ type: 'member', member, status: isExcused ? 'excused' : status });
     if (reason === null) return;
     this.disks.onStatus();
     const type = status === 'up' ? 'up' : 'down';
@@ -477,16 +472,6 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.clients.open(former);
   }
 
-  /** Ends a client of this thread. */
-  endClient(endpoint: ClientEndpoint): void {
-    this.clients.end(endpoint);
-  }
-
-  /** Lets a client of this thread go on to another host. */
-  releaseClient(endpoint: ClientEndpoint): void {
-    this.clients.release(endpoint);
-  }
-
   /** Serves a client in another process. */
   serveClient(link: MessageLink): void {
     this.phase.checkNotClosed();
@@ -496,20 +481,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   /** Opens a port for a client in any thread; it may be transferred before it is used. */
   async openClientPort(): Promise<MessagePort> {
     this.phase.checkNotClosed();
-    return this.clients.openPort();
-  }
-
-  /** Lets clients in other threads change items of maps. Call this before they are opened. */
-  serveItems(items: OwnItems): void {
-    this.clients.items = items;
-  }
-
-  /** @returns the client's end of a new link */
-  private linkClient(threadIndex: number, client: ActorAddress): MessagePort {
-    const thread = this.threads.get(threadIndex);
-    assert(thread !== undefined, 'clients are linked with threads that run');
     const { port1, port2 } = new MessageChannel();
-    this.threads.tell(thread, [port1], 'attachClient', client, port1);
+    this.clients.serve(port1);
     return port2;
   }
 
@@ -591,15 +564,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.threads.running.length * portCount;
   }
 
-  /** Clients in other threads and processes. */
-  get remoteCount(): number {
-    return this.clients.remoteCount;
-  }
-
   /** {@link portCount}, or 0 while somebody waits for news, because the cluster is in use then. */
   private countPorts(): number {
     const isWatched = (this.clients.items?.watchCount ?? 0) > 0;
-    const isAwaited = this.ring.listenerCount > 0 || this.remoteCount > 0 || isWatched;
+    const isAwaited = this.ring.listenerCount > 0 || this.clients.remoteCount > 0 || isWatched;
     return isAwaited ? 0 : this.portCount;
   }
 

@@ -7,10 +7,9 @@
 import type { ActorAddress } from '../../lib/base/address.ts';
 import { Prng } from '../../lib/base/prng.ts';
 import { Client, type ClientLink } from '../../lib/client/client.ts';
-import { DirectReads, type SharedMemory } from '../../lib/client/direct-reads.ts';
+import { DirectReads } from '../../lib/client/direct-reads.ts';
 import type { ClusterConfig } from '../../lib/config.ts';
 import type { Message } from '../../lib/protocol/messages.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
 import {
   clearTimeout,
   type HostTimer,
@@ -21,29 +20,7 @@ import {
 import { FramePort } from './frame-port.ts';
 import type { MessageLink } from './message-link.ts';
 import { RequestLatencies } from './request-latencies.ts';
-import type { ClientNotice } from './thread-messages.ts';
-
-/** What a client learns of its host in the beginning. */
-export interface HostState {
-  readonly address: ActorAddress;
-  readonly ring: Ring;
-  readonly threadOf: number[];
-  readonly down: readonly ActorAddress[];
-  /** `null` if there is no shared memory. Then every read is a message. */
-  readonly memory: SharedMemory | null;
-}
-
-interface ClientEndpointOptions extends HostState {
-  readonly config: ClusterConfig;
-  readonly randomSeed: number;
-  /**
-   * Called when a message is for a node whose thread is not known. The notice about that node may
-   * not have been read yet.
-   */
-  readonly onUnknownNode?: () => void;
-}
-
-type NodeNotice = Extract<ClientNotice, { type: 'detach' | 'node' | 'ring' | 'member' }>;
+import type { ClientNotice, ClientStart } from './thread-messages.ts';
 
 /** How often deadlines are checked while there are requests. */
 const SWEEP_MS = 20;
@@ -53,9 +30,7 @@ export class ClientEndpoint implements ClientLink {
   readonly latencies = new RequestLatencies();
   private readonly config: ClusterConfig;
   private direct: DirectReads | null;
-  /** The thread of each node by its address. In the host's thread this is the host's own array. */
   private threads: number[];
-  private readonly onUnknownNode: () => void;
   private readonly ports = new Map<number, FramePort>();
   private isFlushScheduled = false;
   /** Callbacks for the next round of the event loop. */
@@ -63,22 +38,38 @@ export class ClientEndpoint implements ClientLink {
   private sweepTimer: HostTimer | null = null;
   /** Its requests are made for others, and do not show that this process has something to do. */
   isInBackground = false;
+  /**
+   * Called when a message is for a node whose thread is not known. The notice about that node may
+   * not have been read yet.
+   */
+  onUnknownNode = () => {};
 
-  constructor(options: ClientEndpointOptions) {
-    this.config = options.config;
-    this.threads = options.threadOf;
-    this.onUnknownNode = options.onUnknownNode ?? (() => {});
-    this.direct = options.memory === null ? null : new DirectReads(options.memory);
+  /**
+   * Links a client with the threads of a host.
+   *
+   * @param former A client that had another host until now. Its requests wait for {@link arrive}.
+   */
+  static attach(start: ClientStart, former: ClientEndpoint | null = null): ClientEndpoint {
+    const endpoint = former ?? new ClientEndpoint(start);
+    former?.moveTo(start);
+    for (const { threadIndex, port } of start.links) endpoint.attachThread(threadIndex, port);
+    return endpoint;
+  }
+
+  private constructor({ address, config, ring, threadOf, down, randomSeed, memory }: ClientStart) {
+    this.config = config;
+    this.threads = threadOf;
+    this.direct = memory && new DirectReads(memory);
     this.client = new Client({
-      address: options.address,
+      address,
       link: this,
-      ring: options.ring,
-      random: new Prng(options.randomSeed),
-      limits: options.config.limits,
+      ring,
+      random: new Prng(randomSeed),
+      limits: config.limits,
       direct: this.direct,
       onEnded: this.latencies.record,
     });
-    for (const member of options.down) this.client.onMemberStatus(member, 'down');
+    for (const member of down) this.client.onMemberStatus(member, 'down');
   }
 
   /**
@@ -90,8 +81,7 @@ export class ClientEndpoint implements ClientLink {
     this.client.leaveHost();
   }
 
-  /** Prepares for another host. Its threads have to be attached before {@link arrive}. */
-  moveTo({ address, ring, threadOf, memory }: HostState): void {
+  private moveTo({ address, ring, threadOf, memory }: ClientStart): void {
     this.threads = threadOf;
     this.direct = memory && new DirectReads(memory);
     this.client.moveTo(address, this.direct);
@@ -99,13 +89,13 @@ export class ClientEndpoint implements ClientLink {
   }
 
   /** Sends what has waited. */
-  arrive({ ring, down }: HostState): void {
+  arrive({ ring, down }: ClientStart): void {
     for (const { address } of ring.members) {
       this.client.onMemberStatus(address, down.includes(address) ? 'down' : 'up');
     }
   }
 
-  attachThread(threadIndex: number, port: MessageLink): void {
+  private attachThread(threadIndex: number, port: MessageLink): void {
     const framePort = new FramePort(port, this.config.limits, {
       deliver: (source, _target, message) => this.client.receive(source, message),
       // An unreadable frame counts as lost, as in a network. The requests in it end at their
@@ -115,24 +105,22 @@ export class ClientEndpoint implements ClientLink {
     this.ports.set(threadIndex, framePort);
   }
 
-  detachThread(threadIndex: number): void {
+  private detachThread(threadIndex: number): void {
     this.ports.get(threadIndex)?.close();
     this.ports.delete(threadIndex);
   }
 
-  /** Call this when a node was added. @param copies Its part of the shared memory. */
-  addNode(address: ActorAddress, threadIndex: number, copies: SharedArrayBuffer | null): void {
-    this.threads[address] = threadIndex;
-    if (copies !== null) this.direct?.addNode(address, copies);
-  }
-
-  /** What the host tells of its nodes. */
-  onNotice(notice: NodeNotice): void {
+  /** Follows what the host tells of its threads and nodes. */
+  onNotice(notice: ClientNotice): void {
     switch (notice.type) {
+      case 'attach':
+        return this.attachThread(notice.threadIndex, notice.port);
       case 'detach':
         return this.detachThread(notice.threadIndex);
       case 'node':
-        return this.addNode(notice.address, notice.threadIndex, notice.copies);
+        this.threads[notice.address] = notice.threadIndex;
+        if (notice.copies !== null) this.direct?.addNode(notice.address, notice.copies);
+        return;
       case 'ring':
         return this.client.updateRing(notice.ring);
       case 'member':

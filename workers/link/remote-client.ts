@@ -1,6 +1,9 @@
 /**
- * A client in another thread of the application. It receives the ring through the port that
- * `cluster.client()` gave, and then talks to the threads with the nodes directly.
+ * Clients outside the cluster's thread. Each has one link to the host, for its notices and for
+ * calls about items, and talks to the threads with the nodes directly.
+ *
+ * {@link attachClient} serves threads and processes alike. {@link RemoteClient} is the client that
+ * an application's thread gets for a port of `cluster.client()`.
  */
 import { MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { show } from '../../lib/base/check.ts';
@@ -22,9 +25,43 @@ import {
   timersKeepRunning,
 } from '../system/host-time.ts';
 import { ClientEndpoint } from './client-endpoint.ts';
+import type { MessageLink } from './message-link.ts';
 import { RemoteItems } from './remote-items.ts';
 import type { LatencyReport } from './request-latencies.ts';
-import type { ClientNotice } from './thread-messages.ts';
+import type { ClientNotice, OpenNotice } from './thread-messages.ts';
+
+interface AttachOptions {
+  /** Called when the host says that it closes. */
+  readonly onClose: () => void;
+  /** See {@link ClientEndpoint.attach}. */
+  readonly former?: ClientEndpoint | null;
+  /** See {@link RemoteItems}. */
+  readonly takesBatches?: boolean;
+}
+
+/** Sets a client up by the first notice on its link to the host. Hand all later ones to `receive`. */
+export function attachClient(
+  port: MessageLink,
+  open: OpenNotice,
+  { onClose, former = null, takesBatches = false }: AttachOptions,
+) {
+  const { config, unfinishedKeys } = open;
+  const endpoint = ClientEndpoint.attach(open, former);
+  const { client } = endpoint;
+  const items = new RemoteItems({
+    port,
+    client,
+    limits: config.limits,
+    unfinishedKeys,
+    takesBatches,
+  });
+  const receive = (notice: ClientNotice): void => {
+    if ('id' in notice) items.receive(notice);
+    else if (notice.type === 'close') onClose();
+    else endpoint.onNotice(notice);
+  };
+  return { endpoint, items, receive };
+}
 
 /** Ports that a client was already connected with. Each port serves one client. */
 const usedPorts = new WeakSet<MessagePort>();
@@ -87,14 +124,17 @@ export class RemoteClient extends MapAccess {
     });
   }
 
-  private constructor(port: MessagePort, notice: Extract<ClientNotice, { type: 'open' }>) {
+  private constructor(port: MessagePort, notice: OpenNotice) {
     super();
     const { config, ring } = notice;
     this.port = port;
-    this.endpoint = new ClientEndpoint({ ...notice, onUnknownNode: () => this.readNotices() });
-    for (const link of notice.links) this.attachThread(link.threadIndex, link.port);
+    const { endpoint, items, receive } = attachClient(port, notice, {
+      onClose: () => this.close(),
+    });
+    this.endpoint = endpoint;
+    this.items = items;
     this.environment = {
-      client: this.endpoint.client,
+      client: endpoint.client,
       ring,
       limits: config.limits,
       replication: config.replication,
@@ -103,20 +143,21 @@ export class RemoteClient extends MapAccess {
       queue: new WriteQueue(hostTime, config.limits.clientHeldBytesMax),
       random: new Prng(notice.randomSeed).split('bucket'),
     };
-    this.items = new RemoteItems({
-      port,
-      client: this.endpoint.client,
-      limits: config.limits,
-      unfinishedKeys: notice.unfinishedKeys,
-    });
-    this.mapEnvironment = {
-      ...this.environment,
-      client: this.endpoint.client,
-      items: this.items,
+    this.mapEnvironment = { ...this.environment, client: endpoint.client, items };
+    const onNotice = (later: ClientNotice) => {
+      receive(later);
+      if (later.type === 'attach') letEnd(later.port);
     };
-    port.on('message', (message: ClientNotice) => this.onNotice(message));
+    // A reply may name a node that was just added, and the host's notice about it may still be waiting.
+    endpoint.onUnknownNode = () => {
+      for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) {
+        onNotice(next.message as ClientNotice);
+      }
+    };
+    port.on('message', onNotice);
     port.once('close', () => this.close());
     letEnd(port);
+    for (const link of notice.links) letEnd(link.port);
   }
 
   /** As `cluster.bucket`. */
@@ -155,43 +196,12 @@ export class RemoteClient extends MapAccess {
   [inspect](): string {
     return `RemoteClient(${this.isClosed ? 'closed' : 'open'})`;
   }
-
-  private attachThread(threadIndex: number, port: MessagePort): void {
-    this.endpoint.attachThread(threadIndex, port);
-    letEnd(port);
-  }
-
-  /**
-   * Reads notices that have arrived and not been handled. A reply may name a node that was just
-   * added, and the host's notice about it may still be waiting.
-   */
-  private readNotices(): void {
-    for (;;) {
-      const received = receiveMessageOnPort(this.port);
-      if (received === undefined) return;
-      this.onNotice(received.message as ClientNotice);
-    }
-  }
-
-  private onNotice(notice: ClientNotice): void {
-    switch (notice.type) {
-      case 'attach':
-        return this.attachThread(notice.threadIndex, notice.port);
-      case 'open':
-      case 'close':
-        return this.close();
-      case 'detach':
-      case 'node':
-      case 'ring':
-      case 'member':
-        return this.endpoint.onNotice(notice);
-      default:
-        return this.items.receive(notice);
-    }
-  }
 }
 
-/** An idle client lets its thread end. While there are requests, their timers keep it running. */
-function letEnd(port: MessagePort): void {
+/**
+ * An idle client lets its thread end. While there are requests, their timers keep it running. Call
+ * this after the port has got its listener, which would undo it.
+ */
+function letEnd(port: MessageLink): void {
   if (timersKeepRunning) port.unref();
 }

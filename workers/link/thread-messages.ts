@@ -1,7 +1,8 @@
 /**
- * The types of what the host and its threads tell each other outside the data path: the task with
- * which a thread starts, its control methods, and the notices that it sends on its own.
+ * The messages of the host, its threads and its clients outside the data path: the task with which a
+ * thread starts, what its control methods take and return, and the notices that are sent unasked.
  */
+
 import type { MessagePort } from 'node:worker_threads';
 import type { NamedPeerStats, NodeCounters } from '../../actors/node.ts';
 import type { AdmissionStats } from '../../actors/replica/admission.ts';
@@ -19,6 +20,7 @@ import type { TransferStatus } from '../../lib/runtime/transfer.ts';
 import type { StoreStats } from '../../lib/store/contract.ts';
 import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/store/opening.ts';
 import type { CallMessage } from './call-port.ts';
+import type { MessageLink } from './message-link.ts';
 
 /** The files of a node's store. */
 export interface StoreFiles {
@@ -202,23 +204,32 @@ export type ThreadNotice =
 /** The message that shows during a long call that the thread is still working. */
 export const PROGRESS = 'progress';
 
-/** The notices of the host to a client in another thread. */
-export type ClientNotice =
-  | {
-      readonly type: 'open';
-      readonly address: ActorAddress;
-      /** The client's ends of its links to the threads that run now. */
-      readonly links: readonly { readonly threadIndex: number; readonly port: MessagePort }[];
-      readonly config: ClusterConfig;
-      readonly ring: Ring;
-      readonly threadOf: number[];
-      readonly down: readonly ActorAddress[];
-      readonly randomSeed: number;
-      readonly memory: SharedMemory | null;
-      /** See `OwnItems` in `lib/map/item-access.ts`. */
-      readonly unfinishedKeys: Int32Array;
-    }
-  | { readonly type: 'attach'; readonly threadIndex: number; readonly port: MessagePort }
+/** All that a client learns of its host in the beginning. */
+export interface ClientStart<Port = MessageLink> {
+  readonly address: ActorAddress;
+  /** The client's ends of its links to the threads that run now. */
+  readonly links: readonly { readonly threadIndex: number; readonly port: Port }[];
+  readonly config: ClusterConfig;
+  readonly ring: Ring;
+  /** The thread of each node by its address. In the host's thread this is the host's own array. */
+  readonly threadOf: number[];
+  readonly down: readonly ActorAddress[];
+  readonly randomSeed: number;
+  /** `null` if there is no shared memory. Then every read is a message. */
+  readonly memory: SharedMemory | null;
+}
+
+/** The first notice to a client in another thread or process. */
+export interface OpenNotice<Port = MessageLink> extends ClientStart<Port> {
+  readonly type: 'open';
+  /** See `OwnItems` in `lib/map/item-access.ts`; `null` in another process. */
+  readonly unfinishedKeys: Int32Array | null;
+}
+
+/** The notices of the host to its clients. On a socket a `Port` is the number of a channel. */
+export type ClientNotice<Port = MessageLink> =
+  | OpenNotice<Port>
+  | { readonly type: 'attach'; readonly threadIndex: number; readonly port: Port }
   | { readonly type: 'detach'; readonly threadIndex: number }
   | {
       readonly type: 'node';
@@ -232,3 +243,13 @@ export type ClientNotice =
   | { readonly type: 'close' }
   /** About items of maps: see `item-messages.ts`. */
   | CallMessage;
+
+/** The same notice, with each of its links to threads replaced. */
+export function withPorts<From, To>(
+  notice: ClientNotice<From>,
+  replace: (port: From) => To,
+): ClientNotice<To> {
+  if (notice.type === 'attach') return { ...notice, port: replace(notice.port) };
+  if (notice.type !== 'open') return notice;
+  return { ...notice, links: notice.links.map((link) => ({ ...link, port: replace(link.port) })) };
+}

@@ -32,8 +32,9 @@ import {
   type HostHandle,
   type OpenedHost,
 } from '../host/open-host.ts';
-import { ClientEndpoint } from '../link/client-endpoint.ts';
-import { RemoteItems } from '../link/remote-items.ts';
+import type { ClientEndpoint } from '../link/client-endpoint.ts';
+import { attachClient } from '../link/remote-client.ts';
+import type { RemoteItems } from '../link/remote-items.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import { OwnHost, traceScope } from './own-host.ts';
 import { ProcessClient } from './process-client.ts';
@@ -362,7 +363,7 @@ export class SharedFolder implements ItemSource {
       if (left !== null) return;
       this.base = null;
       this.problem = 'this process is closing the nodes';
-      own.host.releaseClient(endpoint);
+      own.host.clients.release(endpoint);
       // The next process finds what is wrong with the files.
       await leave(null)
         .then(() => own.closing)
@@ -404,33 +405,12 @@ export class SharedFolder implements ItemSource {
   private baseOfOther(client: ProcessClient, former: ClientEndpoint | null): Base {
     const { open } = client;
     const { config } = open;
-    const endpoint = former ?? new ClientEndpoint(open);
-    former?.moveTo(open);
-    for (const { threadIndex, port } of open.links) {
-      endpoint.attachThread(threadIndex, client.linkOf(port));
-    }
-    const items = new RemoteItems({
-      port: client.items,
-      client: endpoint.client,
-      limits: config.limits,
-      unfinishedKeys: null,
+    const { endpoint, items, receive } = attachClient(client.items, open, {
+      onClose: () => client.close(),
+      former,
       takesBatches: client.takesBatches,
     });
-    client.listen((notice) => {
-      switch (notice.type) {
-        case 'attach':
-          return endpoint.attachThread(notice.threadIndex, client.linkOf(notice.port));
-        case 'detach':
-        case 'node':
-        case 'ring':
-        case 'member':
-          return endpoint.onNotice(notice);
-        case 'close':
-          return client.close();
-        default:
-          return items.receive(notice);
-      }
-    });
+    client.listen(receive);
     former?.arrive(open);
     // The other process learns from the first request how fast they are, and by that which ones come too late.
     const { replication, requestTimeoutMs: timeoutMs } = config;

@@ -157,12 +157,12 @@ export class OwnHost {
     this.host = host;
     this.client = client;
     this.items = openItems({ ...environmentOf(config, ring, client), traceScope });
-    host.serveItems(this.items);
+    host.clients.items = this.items;
   }
 
   /** True if other threads of this process have ports to these nodes, which cannot follow them elsewhere. */
   private get hasThreadClients(): boolean {
-    return this.host.remoteCount > (this.server?.clientCount ?? 0);
+    return this.host.clients.remoteCount > (this.server?.clientCount ?? 0);
   }
 
   /** @param former The client of this user, if it had another host before. */
@@ -196,7 +196,7 @@ export class OwnHost {
 
   /** The last one closes the nodes. @param endpoint `null` if the user could not enter, or takes its client elsewhere. */
   async leave(endpoint: ClientEndpoint | null): Promise<void> {
-    if (endpoint !== null) this.host.endClient(endpoint);
+    if (endpoint !== null) this.host.clients.end(endpoint);
     if (--this.users.count > 0) return;
     // Whoever opens the folder from now on waits until it is free.
     if (openings.get(this.directory)?.users === this.users) openings.delete(this.directory);

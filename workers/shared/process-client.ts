@@ -4,7 +4,7 @@ import { connectIn } from '../folder/socket-path.ts';
 import { type CallMessage, CallPort } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import type { CallEnd, Wait } from '../link/pending-calls.ts';
-import type { ClientNotice } from '../link/thread-messages.ts';
+import { type ClientNotice, type OpenNotice, withPorts } from '../link/thread-messages.ts';
 import { readVersion } from '../system/version.ts';
 import {
   HOST_CHANNEL,
@@ -15,16 +15,6 @@ import {
   NEWS_CHANNEL,
 } from './host-messages.ts';
 import { Wire } from './wire.ts';
-
-/** The first notice of the host, as it comes through a socket. */
-type OpenNotice = Omit<Extract<ClientNotice, { type: 'open' }>, 'links' | 'unfinishedKeys'> & {
-  readonly links: readonly { readonly threadIndex: number; readonly port: number }[];
-};
-
-/** Later ones. */
-export type SocketNotice =
-  | Exclude<ClientNotice, { type: 'open' | 'attach' }>
-  | { readonly type: 'attach'; readonly threadIndex: number; readonly port: number };
 
 interface JoinOptions {
   /** This process may take over. */
@@ -47,8 +37,8 @@ export class ProcessClient {
   view!: HostView;
   takesBatches = false;
   /** Notices after the first one, until somebody takes them. */
-  private waiting: SocketNotice[] = [];
-  private takeNotice: ((notice: SocketNotice) => void) | null = null;
+  private waiting: ClientNotice[] = [];
+  private takeNotice: ((notice: ClientNotice) => void) | null = null;
   /** How many other processes are to take over before this one. */
   heirsBefore = 0;
   /** How long all of them wait for a new process first. */
@@ -96,7 +86,8 @@ export class ProcessClient {
     const port = wire.open(HOST_CHANNEL, 'values');
     this.calls = new CallPort(port, {});
     port.on('message', (message: CallMessage) => this.calls.receive(message));
-    this.items.on('message', (notice: OpenNotice | SocketNotice) => {
+    this.items.on('message', (sent: ClientNotice<number>) => {
+      const notice = withPorts(sent, (channel) => wire.open(channel, 'bytes'));
       if (notice.type === 'open') this.open = notice;
       else if (this.takeNotice === null) this.waiting.push(notice);
       else this.takeNotice(notice);
@@ -111,14 +102,9 @@ export class ProcessClient {
   }
 
   /** Calls back for all notices after {@link open}. */
-  listen(take: (notice: SocketNotice) => void): void {
+  listen(take: (notice: ClientNotice) => void): void {
     this.takeNotice = take;
     for (const notice of this.waiting.splice(0)) take(notice);
-  }
-
-  /** A link to a thread with nodes. */
-  linkOf(channel: number): MessageLink {
-    return this.wire.open(channel, 'bytes');
   }
 
   call<Method extends keyof HostMethods>(

@@ -4,7 +4,7 @@
  */
 import type { Cluster } from 'node:cluster';
 import { createServer, type Server, type Socket } from 'node:net';
-import { MessagePort, type Transferable } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/base/address.ts';
 import { RingletError } from '../../lib/errors.ts';
 import { bytesOfFrame } from '../../lib/protocol/frame.ts';
@@ -14,7 +14,7 @@ import { askName, findSocket, listenIn, removeSocket, SOCKET_FILE } from '../fol
 import type { ThreadHost } from '../host/thread-host.ts';
 import { type CallMessage, CallPort } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
-import type { ClientNotice } from '../link/thread-messages.ts';
+import { type ClientNotice, withPorts } from '../link/thread-messages.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { readVersion } from '../system/version.ts';
 import { CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
@@ -243,14 +243,12 @@ class Relay implements MessageLink {
     this.link = link;
   }
 
-  postMessage(message: ClientNotice, transfer: readonly Transferable[] = []): void {
+  postMessage(message: ClientNotice<MessagePort>): void {
     if (message.type === 'open') {
       this.address = message.address;
       this.gate = new CallGate(message.ring.partitionCount);
     } else if ('id' in message) this.gate.onSent(message);
-    const ports = transfer.filter((one) => one instanceof MessagePort);
-    const channels = new Map(ports.map((port) => [port, this.relay(port)]));
-    this.link.postMessage(withChannels(message, (port) => channels.get(port)!));
+    this.link.postMessage(withoutMemory(withPorts(message, (port) => this.relay(port))));
   }
 
   private relay(port: MessagePort): number {
@@ -288,19 +286,9 @@ class Relay implements MessageLink {
 }
 
 /** Another process has no part in the memory that threads share. */
-function withChannels(notice: ClientNotice, channelOf: (port: MessagePort) => number): unknown {
-  switch (notice.type) {
-    case 'open': {
-      const links = notice.links.map((link) => ({ ...link, port: channelOf(link.port) }));
-      return { ...notice, links, memory: null, unfinishedKeys: null };
-    }
-    case 'attach':
-      return { ...notice, port: channelOf(notice.port) };
-    case 'node':
-      return { ...notice, copies: null };
-    default:
-      return notice;
-  }
+function withoutMemory(notice: ClientNotice<number>): ClientNotice<number> {
+  if (notice.type === 'open') return { ...notice, memory: null, unfinishedKeys: null };
+  return notice.type === 'node' ? { ...notice, copies: null } : notice;
 }
 
 /** Clients have a limit of their own. This one is for those that say nothing. */

@@ -70,7 +70,7 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
   const news = memberStatus({ member: 0 as ActorAddress, status: 'down' });
   for (const makeFrame of [noise, (client: ActorAddress) => frameWith(client, news)]) {
     const client = await join(dataDir);
-    client.linkOf(client.open.links[0]!.port).postMessage(makeFrame(client.open.address));
+    client.open.links[0]!.port.postMessage(makeFrame(client.open.address));
     await client.closed;
   }
 

@@ -78,7 +78,7 @@ test('processes that have gone leave nothing behind, and no close waits for them
   for (let round = 0; round < 10; round++) {
     const client = (await ProcessClient.join(dataDir, WAIT_MS_MAX))!;
     ends[round % ends.length]!(client);
-    await askUntil(() => host.remoteCount === 0);
+    await askUntil(() => host.clients.remoteCount === 0);
   }
   await askUntil(countWires, (count) => count < wireCount + 5);
   // No timer runs out before the next round of the event loop, however busy the machine is.

@@ -24,7 +24,9 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
   const config = resolveConfig({ nodes: 1 }, { coreCount: 1, randomSeed: 1 });
   const hashSeed = { high: 1, low: 2 };
   const members = equalMembers(1);
-  const endpoint = new ClientEndpoint({
+  const { port1, port2 } = new MessageChannel();
+  const endpoint = ClientEndpoint.attach({
+    links: [{ threadIndex: 0, port: port1 }],
     address: clientAddress(0),
     config,
     ring: createRing({ partitionCount: 8, replicationFactor: 1, members, hashSeed }),
@@ -34,8 +36,6 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
     memory: null,
   });
   t.teardown(() => endpoint.close());
-  const { port1, port2 } = new MessageChannel();
-  endpoint.attachThread(0, port1);
   const countBefore = timerCount();
   await new Promise<void>((resolve) => {
     let refusedCount = 0;
