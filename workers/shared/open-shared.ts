@@ -26,27 +26,21 @@ import { isWritable, prepareDirectory } from '../folder/directory-names.ts';
 import { realPathOf } from '../folder/folder-search.ts';
 import { searchQuietly } from '../folder/hold-cluster.ts';
 import { findSocket, findSocketUser } from '../folder/socket-path.ts';
-import {
-  environmentOf,
-  folderOptions,
-  type HostHandle,
-  type OpenedHost,
-} from '../host/open-host.ts';
+import { environmentOf, folderOptions, type OpenedHost } from '../host/open-host.ts';
 import type { ClientEndpoint } from '../link/client-endpoint.ts';
 import { attachClient } from '../link/remote-client.ts';
 import type { RemoteItems } from '../link/remote-items.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import { OwnHost, traceScope } from './own-host.ts';
 import { ProcessClient } from './process-client.ts';
-import { RemoteHost } from './remote-host.ts';
-import { SharedHost } from './shared-host.ts';
+import { type PresentHost, SharedHost } from './shared-host.ts';
 import { type ItemSource, SharedItems } from './shared-items.ts';
 
 /** What the cluster rests on now: the nodes of this process, or a connection to another one. */
 interface Base {
   readonly config: ClusterConfig;
   readonly endpoint: ClientEndpoint;
-  readonly host: HostHandle;
+  readonly host: PresentHost;
   readonly items: ItemAccess;
   /** What happened while the nodes started, if that was for this. */
   readonly openEvents: readonly HostEvent[];
@@ -151,7 +145,7 @@ async function awaitFolder(name: string, options: ClusterOptions): Promise<void>
   }
 }
 
-export class SharedFolder implements ItemSource {
+class SharedFolder implements ItemSource {
   /** With several folders it changes when this one is lost. */
   directory: string;
   /** All folders, as they were last seen. */
@@ -419,10 +413,14 @@ export class SharedFolder implements ItemSource {
     // An idle client lets its process end: the nodes are elsewhere.
     client.unref();
     void client.closed.then(() => items.close());
+    client.onNews = (news) => {
+      if (news.type === 'event') this.onEvent(news.event);
+      if (news.type === 'leaving') void this.leave(client, endpoint, items);
+    };
     return {
       config,
       endpoint,
-      host: new RemoteHost(client, this.onEvent, () => void this.leave(client, endpoint, items)),
+      host: client,
       items,
       openEvents: [],
       ended: client.closed,
@@ -460,7 +458,7 @@ export class SharedFolder implements ItemSource {
   };
 
   get hasNodes(): boolean {
-    return !this.isClosed && this.base !== null && !(this.base.host instanceof RemoteHost);
+    return !this.isClosed && this.base !== null && !(this.base.host instanceof ProcessClient);
   }
 
   get items(): ItemAccess | null {
@@ -469,7 +467,7 @@ export class SharedFolder implements ItemSource {
   }
 
   /** The host as it was last seen. */
-  get host(): HostHandle {
+  get host(): PresentHost {
     return this.latest!.host;
   }
 
@@ -480,7 +478,7 @@ export class SharedFolder implements ItemSource {
     return (await this.next(operation, timeoutMs, signal)).items;
   }
 
-  async nextHost(operation: string): Promise<HostHandle> {
+  async nextHost(operation: string): Promise<PresentHost> {
     return (await this.next(operation, CONTROL_TIMEOUT_MS, null)).host;
   }
 

@@ -1,10 +1,25 @@
-/** A connection to the process that runs the nodes of a shared folder. */
+/**
+ * A connection to the process that runs the nodes of a shared folder. It stands for the host there:
+ * what another process may ask of that is passed on, and the rest is refused by name.
+ */
+import path from 'node:path';
+import type { ActorAddress } from '../../lib/base/address.ts';
+import { readOptions } from '../../lib/base/check.ts';
 import { abortError, RingletError } from '../../lib/errors.ts';
+import { CORRUPT } from '../../lib/store/contract.ts';
+import { checkName } from '../folder/directory-names.ts';
 import { connectIn } from '../folder/socket-path.ts';
+import type { HostHandle } from '../host/open-host.ts';
 import { type CallMessage, CallPort } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import type { CallEnd, Wait } from '../link/pending-calls.ts';
-import { type ClientNotice, type OpenNotice, withPorts } from '../link/thread-messages.ts';
+import {
+  type BackupProgress,
+  type ClientNotice,
+  type OpenNotice,
+  withPorts,
+} from '../link/thread-messages.ts';
+import { randomNumber } from '../system/random.ts';
 import { readVersion } from '../system/version.ts';
 import {
   HOST_CHANNEL,
@@ -13,8 +28,13 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NEWS_CHANNEL,
+  type PassedMethod,
 } from './host-messages.ts';
+import type { PresentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
+
+/** A copy takes as long as it takes. Its end, or that of the other process, is heard of. */
+const BACKUP_MS_MAX = 7 * 86_400_000;
 
 interface JoinOptions {
   /** This process may take over. */
@@ -24,7 +44,7 @@ interface JoinOptions {
   readonly signal?: AbortSignal | null;
 }
 
-export class ProcessClient {
+export class ProcessClient implements PresentHost {
   /** Resolves when the other process has closed the cluster or has ended. */
   readonly closed: Promise<void>;
   readonly items: MessageLink;
@@ -34,7 +54,7 @@ export class ProcessClient {
   private readonly wait: Pick<Wait, 'timeoutMs' | 'signal'>;
   /** These come before {@link join} has ended. */
   open!: OpenNotice;
-  view!: HostView;
+  private view!: HostView;
   takesBatches = false;
   /** Notices after the first one, until somebody takes them. */
   private waiting: ClientNotice[] = [];
@@ -44,6 +64,9 @@ export class ProcessClient {
   /** How long all of them wait for a new process first. */
   replacementMs = 0;
   onNews: (news: HostNews) => void = () => {};
+  /** A cluster makes one backup at a time. */
+  private onBackupProgress: (progress: BackupProgress) => void = () => {};
+  private readonly ringListeners = new Set<() => void>();
 
   /**
    * Joins the cluster, once its nodes are up.
@@ -96,6 +119,10 @@ export class ProcessClient {
       if (news.type === 'view') this.view = news.view;
       if (news.type === 'heirs') this.heirsBefore = news.count;
       if (news.type === 'leaving') this.replacementMs = news.replacementMs ?? 0;
+      if (news.type === 'backup') this.onBackupProgress(news.progress);
+      if (news.type === 'view' || news.type === 'heirs') {
+        for (const listener of [...this.ringListeners]) listener();
+      }
       this.onNews(news);
     });
     void wire.closed.then(() => this.calls.close());
@@ -107,7 +134,7 @@ export class ProcessClient {
     for (const notice of this.waiting.splice(0)) take(notice);
   }
 
-  call<Method extends keyof HostMethods>(
+  private call<Method extends keyof HostMethods>(
     method: Method,
     request: Parameters<HostMethods[Method]>[0],
     { timeoutMs, signal }: Pick<Wait, 'timeoutMs' | 'signal'> = this.wait,
@@ -128,4 +155,117 @@ export class ProcessClient {
   unref(): void {
     this.wire.unref();
   }
+
+  // -------------------------------------------------------------------------------- the host
+
+  get nodes() {
+    return this.view.nodes;
+  }
+
+  get founders() {
+    return this.view.founders;
+  }
+
+  get membership() {
+    return this.view.membership;
+  }
+
+  get isRingAtRest() {
+    return this.view.isRingAtRest;
+  }
+
+  get areTransfersPaused() {
+    return this.view.areTransfersPaused;
+  }
+
+  isUp(address: ActorAddress): boolean {
+    return this.view.up.includes(address);
+  }
+
+  onRingNews(listener: () => void): () => void {
+    this.ringListeners.add(listener);
+    return () => this.ringListeners.delete(listener);
+  }
+
+  readonly killNode = this.pass('killNode');
+  readonly restartNode = this.pass('restartNode');
+  readonly wipeNode = this.pass('wipeNode');
+  readonly pauseNode = this.pass('pauseNode');
+  readonly resumeNode = this.pass('resumeNode');
+  readonly skewClock = this.pass('skewClock');
+  readonly applyNetwork = this.pass('applyNetwork');
+  readonly networkCounters = this.pass('networkCounters');
+  readonly stats = this.pass('stats');
+  readonly diskReport = this.pass('diskReport');
+  readonly listRecords = this.pass('listRecords');
+  readonly ringReports = this.pass('ringReports');
+  readonly pauseTransfers = this.pass('pauseTransfers');
+  readonly controlTransfer = this.pass('controlTransfer');
+
+  private pass<Method extends PassedMethod>(method: Method): HostHandle[Method] {
+    const call = (...parameters: readonly unknown[]) => this.call('call', { method, parameters });
+    return call as HostHandle[Method];
+  }
+
+  readonly readRecord: HostHandle['readRecord'] = async (address, partition, key) => {
+    const { record, isDamaged } = await this.call('readRecord', { address, partition, key });
+    return isDamaged ? CORRUPT : record;
+  };
+
+  readonly backUp: HostHandle['backUp'] = async (name, options) => {
+    const given = readOptions('backup option', options, { signal: true, onProgress: true });
+    checkName(name);
+    const aborter = new AbortController();
+    const signal = AbortSignal.any([aborter.signal, ...(given.signal ? [given.signal] : [])]);
+    const thrown: unknown[] = [];
+    this.onBackupProgress = (progress) => {
+      try {
+        given.onProgress?.(progress);
+      } catch (error) {
+        thrown.push(error);
+        aborter.abort();
+      }
+    };
+    try {
+      // The other process may be in another folder.
+      const wait = { signal, timeoutMs: BACKUP_MS_MAX };
+      return await this.call('backUp', path.resolve(name), wait);
+    } catch (error) {
+      throw thrown.length > 0 ? thrown[0] : error;
+    } finally {
+      this.onBackupProgress = () => {};
+    }
+  };
+
+  createChangeId(): number {
+    return 1 + randomNumber();
+  }
+
+  freeAddresses(): never {
+    throw refusedHere('plan: the ring is changed');
+  }
+
+  async addNode(): Promise<never> {
+    throw refusedHere('plan: the ring is changed');
+  }
+
+  async discardNode(): Promise<never> {
+    throw refusedHere('plan: the ring is changed');
+  }
+
+  learnRing(): void {
+    // The host hears of it from the nodes.
+  }
+
+  async observeNetwork(): Promise<never> {
+    throw refusedHere('observe: messages are seen');
+  }
+
+  async openClientPort(): Promise<never> {
+    throw refusedHere('client: ports for other threads are opened');
+  }
+}
+
+function refusedHere(what: string): RingletError {
+  return new RingletError('RINGLET_ELSEWHERE', `${what} in the process that runs the nodes`);
 }

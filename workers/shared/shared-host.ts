@@ -6,21 +6,24 @@ import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { stoppedError } from './stopped-error.ts';
 
+/** The host in one process. The folder closes it, because other users may share it. */
+export type PresentHost = Omit<HostHandle, 'close' | 'isClosed'>;
+
 /** Finds the present host. */
-export interface HostSource {
+interface HostSource {
   readonly isClosed: boolean;
   /** The host as it was last seen. */
-  readonly host: HostHandle;
-  nextHost(operation: string): Promise<HostHandle>;
+  readonly host: PresentHost;
+  nextHost(operation: string): Promise<PresentHost>;
   onRingNews(listener: () => void): () => void;
   close(): Promise<void>;
 }
 
 type AsyncMethod = {
-  [Name in keyof HostHandle]-?: HostHandle[Name] extends (...given: never[]) => Promise<unknown>
+  [Name in keyof PresentHost]-?: HostHandle[Name] extends (...given: never[]) => Promise<unknown>
     ? Name
     : never;
-}[keyof HostHandle];
+}[keyof PresentHost];
 
 /** These change nothing, so the next host is asked if one ends before it has answered. */
 const questions: ReadonlySet<AsyncMethod> = new Set([
