@@ -6,7 +6,7 @@ import { diskOf } from '../../lib/ring/disks.ts';
 import type { ClusterShape } from './cluster-file.ts';
 import { directoryError } from './directory-error.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
-import { type FoundCluster, isSameFolder, searchCluster } from './folder-search.ts';
+import { type FoundCluster, isSameFolder, locateNode, searchCluster } from './folder-search.ts';
 
 /** The shape that the user wants the opened cluster to have. */
 export interface ShapeOptions {
@@ -81,11 +81,10 @@ function describeNodes(nodes: readonly NodeConfig[], hasDisks: boolean): string 
 }
 
 /** An option moves no files. Without this check the user would rely on a disk that has nothing. */
-function checkFolder({ cluster, folders, home }: FoundCluster, { id, folder }: NodeConfig): void {
-  if (folder === undefined || cluster.members.every((member) => member.id !== id)) return;
-  const { path: present = home, trouble = null } =
-    folders.find(({ nodes }) => nodes.includes(id)) ?? {};
-  if (trouble !== null || isSameFolder(present, folder)) return;
-  const problem = `node ${id} has its files in ${quote(present)}; \`cluster.plan().replace\` moves a node to another folder`;
+function checkFolder(found: FoundCluster, { id, folder }: NodeConfig): void {
+  if (folder === undefined || found.cluster.members.every((member) => member.id !== id)) return;
+  const present = locateNode(found, id);
+  if (present.problem !== null || isSameFolder(present.path, folder)) return;
+  const problem = `node ${id} has its files in ${quote(present.path)}; \`cluster.plan().replace\` moves a node to another folder`;
   throw directoryError('RINGLET_DATADIR_FOREIGN', folder, problem);
 }

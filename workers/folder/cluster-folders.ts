@@ -24,7 +24,7 @@ import { directoryError } from './directory-error.ts';
 import type { LockOptions } from './directory-lock.ts';
 import { createMarksFolder, prepareDirectory } from './directory-names.ts';
 import { FIRST_DISK, isNumberedDisk, newFolder, newFolderId, withNodes } from './folder-layout.ts';
-import { type FoundFolder, OF_OTHER_CLUSTER } from './folder-search.ts';
+import { type FoundFolder, folderOf, OF_OTHER_CLUSTER } from './folder-search.ts';
 import { type HeldDirectory, holdDirectory } from './held-directory.ts';
 import { type FolderCluster, NodeFolder } from './node-folder.ts';
 
@@ -86,9 +86,7 @@ export class ClusterFolders implements FolderCluster {
 
   /** For each folder with nodes the first one that counts as another disk, but is on the same device. */
   get neighbours(): Map<string, string> {
-    const used = this.folders.filter(
-      ({ entry, device }) => entry.nodes.length > 0 && device !== null,
-    );
+    const used = this.folders.filter(({ nodes, device }) => nodes.length > 0 && device !== null);
     const numbered = used.filter(({ entry }) => isNumberedDisk(entry.disk));
     const pairs = numbered.flatMap(({ entry, device }): [string, string][] => {
       const first = numbered.find((other) => other.device === device)!.entry;
@@ -97,42 +95,38 @@ export class ClusterFolders implements FolderCluster {
     return new Map(pairs);
   }
 
-  private folderOf(nodeId: string): NodeFolder | undefined {
-    return this.folders.find(({ entry }) => entry.nodes.includes(nodeId));
-  }
-
   pathOf(nodeId: string): string {
-    return this.folderOf(nodeId)?.path ?? this.home.path;
+    return folderOf(this.folders, nodeId)?.path ?? this.home.path;
   }
 
   /** True if the node's folder is there, and may be written to unless it is full. */
   isUsable(nodeId: string): boolean {
-    return this.folderOf(nodeId)?.isUsable ?? true;
+    return folderOf(this.folders, nodeId)?.isUsable ?? true;
   }
 
   /** True if the node's files can be copied, though perhaps not written to. */
   isReadable(nodeId: string): boolean {
-    return this.isUsable(nodeId) || this.folderOf(nodeId)!.trouble?.status === 'read-only';
+    return this.isUsable(nodeId) || folderOf(this.folders, nodeId)!.trouble?.status === 'read-only';
   }
 
   /** True if the node's folder has no trouble of any kind. */
   isSound(nodeId: string): boolean {
-    return (this.folderOf(nodeId)?.trouble ?? null) === null;
+    return (folderOf(this.folders, nodeId)?.trouble ?? null) === null;
   }
 
   /** True once for a folder that has come back with writes that it took alone, while others did too. */
   takeDiverged(nodeId: string): boolean {
-    return this.diverged.delete(this.folderOf(nodeId)?.id ?? '');
+    return this.diverged.delete(folderOf(this.folders, nodeId)?.id ?? '');
   }
 
   /** The error for a node that cannot start because of its folder. */
   errorOf(nodeId: string): Error {
-    const { path, detail } = reportOf(this.folderOf(nodeId)!);
+    const { path, detail } = reportOf(folderOf(this.folders, nodeId)!);
     return directoryError('RINGLET_DATADIR', path, detail);
   }
 
   async onTrouble(folder: NodeFolder): Promise<void> {
-    if (folder.entry.nodes.length > 0) await this.listener(reportOf(folder));
+    if (folder.nodes.length > 0) await this.listener(reportOf(folder));
     else this.changeIfPossible({});
   }
 
@@ -186,15 +180,13 @@ export class ClusterFolders implements FolderCluster {
 
   /** True if the node's folder has this revision of `cluster.json`, or a later one. */
   hasRevision(nodeId: string, revision: number): boolean {
-    return (
-      (this.folderOf(nodeId) ?? { savedRevision: this.savedRevision }).savedRevision >= revision
-    );
+    return (folderOf(this.folders, nodeId)?.savedRevision ?? this.savedRevision) >= revision;
   }
 
   /** A folder whose nodes have left stays while it is there, because programs may open the cluster by it. */
   private dropAbandoned(): void {
     const gone = this.folders.filter(
-      ({ entry, trouble }) => entry.nodes.length === 0 && trouble !== null,
+      ({ nodes, trouble }) => nodes.length === 0 && trouble !== null,
     );
     for (const folder of gone) folder.close();
     this.folders = this.folders.filter((folder) => !gone.includes(folder));
@@ -233,7 +225,7 @@ export class ClusterFolders implements FolderCluster {
   async addNode(node: NodeConfig, prepare?: (folder: string) => Promise<void>): Promise<void> {
     const layout = this.layoutWith([node]);
     if (layout === null) return;
-    const { trouble, ...entry } = layout.find(({ nodes }) => nodes.includes(node.id))!;
+    const { trouble, ...entry } = folderOf(layout, node.id)!;
     if (trouble !== null) throw directoryError('RINGLET_DATADIR', entry.path, trouble.detail);
     const folder = this.folders.find(({ id }) => id === entry.id) ?? this.addFolder(entry);
     await this.saved();
@@ -285,8 +277,8 @@ export class ClusterFolders implements FolderCluster {
    * @throws {RingletError} RINGLET_DATADIR* if the folder has other trouble
    */
   async renewFolderOf(nodeId: string): Promise<void> {
-    await this.folderOf(nodeId)?.update();
-    const old = this.folderOf(nodeId);
+    await folderOf(this.folders, nodeId)?.update();
+    const old = folderOf(this.folders, nodeId);
     if (old === undefined || old.isUsable) return;
     if (old.trouble?.status !== 'missing') throw this.errorOf(nodeId);
     const at = this.folders.indexOf(old);

@@ -31,7 +31,7 @@ export interface FoundCluster {
 }
 
 /** The content of a path. */
-export interface FolderLook {
+interface FolderLook {
   readonly path: string;
   /** `null` if `cluster.json` is missing, or cannot be read. */
   readonly file: ClusterFile | null;
@@ -80,6 +80,23 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   );
   const diverged = apart.map(({ file }) => file.folderId!);
   return { cluster: withAloneOf(latest.file, apart), folders, home, diverged };
+}
+
+/** The one of several folders that has a node's files. */
+export function folderOf<Folder extends Pick<ClusterFolder, 'nodes'>>(
+  folders: readonly Folder[],
+  nodeId: string,
+): Folder | undefined {
+  return folders.find(({ nodes }) => nodes.includes(nodeId));
+}
+
+/** The path of a node's folder, and why that cannot be read, if so. A disk that was given up has old files. */
+export function locateNode(
+  { folders, home }: Pick<FoundCluster, 'folders' | 'home'>,
+  nodeId: string,
+) {
+  const { path = home, trouble = null } = folderOf(folders, nodeId) ?? {};
+  return { path, problem: trouble && `${quote(path)}: ${trouble.detail}` };
 }
 
 export function lookInto(folder: string): FolderLook {

@@ -16,14 +16,14 @@ import { directoryError } from './directory-error.ts';
 import type { LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { withNodes } from './folder-layout.ts';
-import { type FoundCluster, type FoundFolder, searchCluster } from './folder-search.ts';
+import { type FoundCluster, type FoundFolder, folderOf, searchCluster } from './folder-search.ts';
 import { HANGING, isHanging, untilAnswering } from './hanging-disk.ts';
 import { type HeldDirectory, holdDirectory, openTemporaryDirectory } from './held-directory.ts';
 import { troubleBy } from './node-folder.ts';
 import type { Owner } from './owner.ts';
 
 /** The owners that have gone, by the paths of their folders. A folder whose disk hangs is not locked. */
-export type Departures = ReadonlyMap<string, Owner | null | 'hanging'>;
+type Departures = ReadonlyMap<string, Owner | null | 'hanging'>;
 
 export interface HoldOptions extends LockOptions {
   /** The result of {@link awaitDepartures}, in the place of `departed`. */
@@ -127,8 +127,7 @@ function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCl
   for (const folder of entries) checkUnused(folder.path);
   const folders = entries.map((folder) => locks.take(folder.path));
   if (searchCluster(entries.map((folder) => folder.path)) !== null) throw changedError(name);
-  const diskOf = (id: string) => entries.find(({ nodes }) => nodes.includes(id))!.disk;
-  const nodes = placed.map(({ id, weight }) => ({ id, weight, rack: diskOf(id) }));
+  const nodes = placed.map(({ id, weight }) => ({ id, weight, rack: folderOf(entries, id)!.disk }));
   const shape: ClusterShape = { ...options.shape, nodes };
   const cluster = { ...newCluster(shape), folders: entries };
   for (const { id, path } of entries) writeCluster(path, { ...cluster, folderId: id });

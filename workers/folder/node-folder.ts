@@ -66,6 +66,10 @@ export class NodeFolder {
     return this.owner.cluster.folders.find(({ id }) => id === this.id)!;
   }
 
+  get nodes(): readonly string[] {
+    return this.entry.nodes;
+  }
+
   /** The real path while the folder is locked. */
   get path(): string {
     return this.held?.path ?? this.entry.path;

@@ -6,12 +6,11 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote } from '../../lib/errors.ts';
 import { encodeMembershipState } from '../../lib/ring/membership-codec.ts';
 import type { ClusterFile } from '../folder/cluster-file.ts';
 import { directoryError } from '../folder/directory-error.ts';
 import { storeFilesIn } from '../folder/directory-names.ts';
-import { type FoundCluster, type FoundFolder, searchCluster } from '../folder/folder-search.ts';
+import { type FoundCluster, locateNode, searchCluster } from '../folder/folder-search.ts';
 import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../journal/follower-notes.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -72,17 +71,12 @@ export class FollowedSource {
   }
 
   filesOf(id: string): StoreFiles {
-    return storeFilesIn(this.folderOf(id)?.path ?? this.found.home, id);
+    return storeFilesIn(locateNode(this.found, id).path, id);
   }
 
-  /** Why the folder of a member cannot be read; `null` if it can. A disk that was given up has old files. */
+  /** Why the folder of a member cannot be read; `null` if it can. */
   problemOf(id: string): string | null {
-    const folder = this.folderOf(id);
-    return folder?.trouble ? `${quote(folder.path)}: ${folder.trouble.detail}` : null;
-  }
-
-  private folderOf(id: string): FoundFolder | undefined {
-    return this.found.folders.find(({ nodes }) => nodes.includes(id));
+    return locateNode(this.found, id).problem;
   }
 
   private get notePaths(): string[] {

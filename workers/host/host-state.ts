@@ -6,6 +6,7 @@ import type { ActorAddress } from '../../lib/base/address.ts';
 import type { HostMemory } from '../../lib/client/host-memory.ts';
 import { RingletError } from '../../lib/errors.ts';
 import type { FolderReport } from '../../lib/runtime/host.ts';
+import { folderOf } from '../folder/folder-search.ts';
 import type { NodeState } from '../link/thread-messages.ts';
 
 /** The phase of the host. The meaning of a failure depends on it. */
@@ -104,10 +105,7 @@ export class HostedNodes {
   chooseThread(threadCount: number, folders: readonly FolderReport[], id: string): number {
     const used = folders.filter(({ nodes }) => nodes.length > 0);
     const disks = [...new Set(used.map(({ disk }) => disk))];
-    const own = Math.max(
-      0,
-      disks.indexOf(used.find(({ nodes }) => nodes.includes(id))?.disk ?? ''),
-    );
+    const own = Math.max(0, disks.indexOf(folderOf(used, id)?.disk ?? ''));
     const step = Math.max(1, Math.min(disks.length, threadCount));
     const counts = Array.from({ length: threadCount }, (_, index) =>
       index % step === own % step ? this.onThread(index).length : Number.POSITIVE_INFINITY,

@@ -15,7 +15,7 @@ import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
 import { attempt, directoryError } from '../folder/directory-error.ts';
 import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
-import { searchCluster } from '../folder/folder-search.ts';
+import { locateNode, searchCluster } from '../folder/folder-search.ts';
 import { type HeldDirectory, openTemporaryDirectory } from '../folder/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
@@ -45,8 +45,8 @@ export async function copyDirectory(
     writeCluster(target, asCopy(found.cluster));
     createMarksFolder(target);
     for (const { id } of found.cluster.members) {
-      const folder = found.folders.find(({ nodes }) => nodes.includes(id));
-      if (!folder?.trouble) await copyNode(folder?.path ?? source, target, id, signal);
+      const { path: folder, problem } = locateNode(found, id);
+      if (problem === null) await copyNode(folder, target, id, signal);
     }
     return { ...temporary, path: target };
   } catch (error) {

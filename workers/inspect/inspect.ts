@@ -30,7 +30,12 @@ import {
   checkNodeLinks,
   storeFilesIn,
 } from '../folder/directory-names.ts';
-import { type FoundCluster, type FoundFolder, searchCluster } from '../folder/folder-search.ts';
+import {
+  type FoundCluster,
+  type FoundFolder,
+  locateNode,
+  searchCluster,
+} from '../folder/folder-search.ts';
 import { openTemporaryDirectory } from '../folder/held-directory.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
 import { CommitLog } from '../journal/commit-log.ts';
@@ -186,9 +191,8 @@ export async function inspectNode(
   node: SurveyedNode,
   signal: AbortSignal,
 ): Promise<NodeReport> {
-  const { path: folder = survey.path, trouble = null } =
-    survey.folders.find(({ nodes }) => nodes.includes(node.id)) ?? {};
-  if (trouble !== null) return reportAway(node, `${quote(folder)}: ${trouble.detail}`);
+  const { path: folder, problem } = locateNode({ ...survey, home: survey.path }, node.id);
+  if (problem !== null) return reportAway(node, problem);
   const temporary = openTemporaryDirectory();
   try {
     const source = storeFilesIn(folder, node.id);
