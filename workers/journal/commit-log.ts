@@ -50,11 +50,8 @@ export class CommitLog implements LogSyncListener {
   syncedNumber = 0;
   /** The last commit that a sync was asked for. */
   private requestedNumber = 0;
-  /**
-   * While true, no file is begun anew: a backup is yet to copy it. Becomes false if there is too
-   * much in the files.
-   */
-  isKept = false;
+  /** While true, no file is begun anew. Becomes false if the files grow beyond {@link keptBytesMax}. */
+  isHeldForBackup = false;
   /** How long a file may get that is kept. */
   keptBytesMax = KEPT_BYTES_MAX;
   /** The store's high-water mark, beside which followers leave their notes; `null`: none counts. */
@@ -71,7 +68,7 @@ export class CommitLog implements LogSyncListener {
   /** Told how syncs end. */
   listener: LogSyncListener = { onSynced: () => {}, onFailed: () => {} };
 
-  /** Touches nothing. */
+  /** Opens no file yet: {@link begin} does. */
   constructor(
     storePath: string,
     clusterId: string,
@@ -101,7 +98,7 @@ export class CommitLog implements LogSyncListener {
     this.listener.onSynced(commitNumber);
   }
 
-  /** Called when one has failed. */
+  /** Called when a sync has failed. */
   onFailed(error: unknown): void {
     this.listener.onFailed(syncFailure(error));
   }
@@ -215,8 +212,8 @@ export class CommitLog implements LogSyncListener {
    */
   changeFiles(settledNumber: number): void {
     const other = this.files[this.current === this.files[0] ? 1 : 0];
-    if (this.current.end > this.keptBytesMax) this.isKept = false;
-    if (this.isKept || other.lastNumber > settledNumber) return;
+    if (this.current.end > this.keptBytesMax) this.isHeldForBackup = false;
+    if (this.isHeldForBackup || other.lastNumber > settledNumber) return;
     if (other.lastNumber > this.followedNumber()) return;
     this.beginFile(other);
     this.current = other;
@@ -252,7 +249,7 @@ export class CommitLog implements LogSyncListener {
   }
 
   /**
-   * Copies all rows up to a commit beside the copy of a store. {@link isKept} must be true.
+   * Copies all rows up to a commit beside the copy of a store. {@link isHeldForBackup} must be true.
    *
    * @param check Called between two slices. May throw.
    */

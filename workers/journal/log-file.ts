@@ -37,7 +37,7 @@ export class LogFile {
   private size = 0;
   private openDescriptor: number | null = null;
 
-  /** Touches nothing. @param seed Of the store's checksums. */
+  /** Opens no file yet: {@link open} does. @param seed The seed of the store's checksums. */
   constructor(path: string, seed: number) {
     this.path = path;
     this.seed = seed;

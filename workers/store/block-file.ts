@@ -36,7 +36,7 @@ export class BlockFile {
   /** A killed session may have created the file, so each session syncs the name once. */
   private isNameSynced = false;
 
-  /** Touches nothing. */
+  /** Opens no file yet: the first use does. */
   constructor(storePath: string) {
     this.path = storePath + blocksSuffix;
   }

@@ -80,7 +80,7 @@ export class StoreBackup implements RunningBackup {
 
   end(): void {
     this.isEnded = true;
-    this.source.log.isKept = false;
+    this.source.log.isHeldForBackup = false;
   }
 
   private watched(work: Promise<void>): Promise<void> {
@@ -111,7 +111,7 @@ export class StoreBackup implements RunningBackup {
       await this.source.database.backup(this.target.storePath, { progress });
       // No turn has run since the last page was copied.
       this.checkEnded();
-      this.source.log.isKept = true;
+      this.source.log.isHeldForBackup = true;
       this.copiedPages = this.totalPages;
       await this.blocks.copyRuns(() => this.checkEnded());
     } finally {
@@ -124,10 +124,10 @@ export class StoreBackup implements RunningBackup {
     const { log } = this.source;
     await log.copyTo(this.target.storePath, commitNumber, () => {
       this.checkEnded();
-      if (log.isKept) return;
+      if (log.isHeldForBackup) return;
       throw new RingletError('RINGLET_OVERLOADED', 'too much was written during the backup');
     });
-    log.isKept = false;
+    log.isHeldForBackup = false;
     await sealCopy(this.target, commitNumber);
   }
 

@@ -380,8 +380,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: commitLog,
-        replace: 'this.isKept || other.lastNumber > settledNumber',
-        by: 'this.isKept',
+        replace: 'this.isHeldForBackup || other.lastNumber > settledNumber',
+        by: 'this.isHeldForBackup',
       },
       { file: tableWriter, replace: 'if (!this.isSettled) this.checkpoint(0);', by: '' },
     ],

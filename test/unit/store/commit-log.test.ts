@@ -149,13 +149,13 @@ test('rows that a session did not accept do not come back, however long they are
 test('a log that is kept for a backup grows to its limit and no further', (t) => {
   const { store, log } = createLog(t);
   log.keptBytesMax = 10_000;
-  log.isKept = true;
+  log.isHeldForBackup = true;
   const files = logSuffixes.map((suffix) => store + suffix);
   let lastEnd = log.end;
-  while (log.isKept && log.commitNumber < 10_000) {
+  while (log.isHeldForBackup && log.commitNumber < 10_000) {
     append(log, 1);
     log.changeFiles(log.commitNumber);
-    if (log.isKept) lastEnd = log.end;
+    if (log.isHeldForBackup) lastEnd = log.end;
   }
   t.true(lastEnd > 9000 && lastEnd <= 10_000, `${lastEnd} bytes`);
   t.deepEqual(read(t, store, log.commitNumber), []);
