@@ -41,7 +41,7 @@ interface FirstStart {
 }
 
 /** A node that has started, or why one stays down for now. */
-export type FirstOutcome = StartedNode | { readonly error: unknown };
+type FirstOutcome = StartedNode | { readonly error: unknown };
 
 /**
  * Starts all nodes. Those whose disk does not let them start stay down, if the others can do without them.

@@ -9,19 +9,17 @@
  */
 import type { ActorAddress } from '../../lib/base/address.ts';
 import { queueMicrotask } from '../../lib/base/time.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
 import { quote } from '../../lib/errors.ts';
 import { diskOf } from '../../lib/ring/disks.ts';
 import type { Ring } from '../../lib/ring/ring.ts';
-import type { DiskCover, NodeCondition } from '../../lib/runtime/disk-cover.ts';
+import type { NodeCondition } from '../../lib/runtime/disk-cover.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/runtime/host.ts';
-import type { DataDirectory } from '../folder/data-directory.ts';
 import { FIRST_DISK } from '../folder/folder-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { canHaveAllWrites } from './first-start.ts';
-import type { HostedNode, HostedNodes, HostPhase } from './host-state.ts';
+import type { HostedNode, HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
-import { isEnd, type Thread, type ThreadFleet } from './thread-fleet.ts';
+import { isEnd, type Thread } from './thread-fleet.ts';
 
 /** Between two looks at the folders and the nodes. */
 const LOOK_MS = 500;
@@ -35,18 +33,11 @@ const CATCH_UP_PAUSE_MS = 100;
 
 type FolderNews = Pick<Extract<HostEvent, { type: 'folder' }>, 'status' | 'detail'>;
 
-interface HostDisksOptions {
-  readonly config: ClusterConfig;
-  readonly directory: DataDirectory;
-  readonly phase: HostPhase;
-  readonly nodes: HostedNodes;
-  readonly threads: ThreadFleet;
+interface HostDisksOptions extends HostParts {
   readonly supervisor: NodeSupervisor;
-  readonly cover: DiskCover;
   readonly ring: () => Ring;
   /** Called when a node that is down is excused, or no longer. */
   readonly onExcused: (address: ActorAddress) => void;
-  readonly onEvent: (event: HostEvent) => void;
 }
 
 export class HostDisks {

@@ -10,30 +10,21 @@ import { problemOf, RingletError } from '../../lib/errors.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { Ring, RingMember } from '../../lib/ring/ring.ts';
 import { joiningBy } from '../../lib/ring/ring-change.ts';
-import type { HostEvent } from '../../lib/runtime/host.ts';
 import type { ClusterMembers } from '../folder/cluster-file.ts';
-import type { DataDirectory } from '../folder/data-directory.ts';
 import type { ThreadNotice } from '../link/thread-messages.ts';
-import { randomNumber } from '../system/random.ts';
-import type { HostedNodes, HostPhase } from './host-state.ts';
+import type { HostParts } from './host-state.ts';
 import { learnState, membershipOutcome } from './membership-outcome.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
-import type { ThreadFleet } from './thread-fleet.ts';
 
-interface HostRingOptions {
+interface HostRingOptions extends HostParts {
   /** The ring as it is known before any node has started. */
   readonly membership: MembershipState;
   readonly threadCount: number;
-  readonly directory: DataDirectory;
-  readonly phase: HostPhase;
-  readonly nodes: HostedNodes;
-  readonly threads: ThreadFleet;
   readonly supervisor: NodeSupervisor;
   /** Called when a node was added, before it starts. */
   readonly onNode: (address: ActorAddress, threadIndex: number) => void;
   /** Called with each ring of a later epoch. */
   readonly onRing: (ring: Ring) => void;
-  readonly onEvent: (event: HostEvent) => void;
 }
 
 export class HostRing {
@@ -57,10 +48,6 @@ export class HostRing {
       ([, { state, isRetiring, ringEpoch, isAtRest }]) =>
         !isRetiring && (state !== 'up' || (ringEpoch === epoch && isAtRest)),
     );
-  }
-
-  createChangeId(): number {
-    return 1 + randomNumber();
   }
 
   /** See `RingHost.freeAddresses`. Addresses that no node has had come first. */
@@ -122,7 +109,7 @@ export class HostRing {
     if (node === undefined || node.isRetiring) return;
     node.isRetiring = true;
     await supervisor.kill(address, outcome === 'removed' ? 'removed' : 'has left');
-    await supervisor.forget(address);
+    await supervisor.tell('forgetNode', address);
     await threads.settled(node.threadIndex);
     // The files are then taken away when the folder is opened again.
     if (phase.current === 'closed') return;

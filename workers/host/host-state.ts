@@ -4,10 +4,25 @@
  */
 import type { ActorAddress } from '../../lib/base/address.ts';
 import type { HostMemory } from '../../lib/client/host-memory.ts';
+import type { ClusterConfig } from '../../lib/config.ts';
 import { RingletError } from '../../lib/errors.ts';
-import type { FolderReport } from '../../lib/runtime/host.ts';
+import type { DiskCover } from '../../lib/runtime/disk-cover.ts';
+import type { FolderReport, HostEvent } from '../../lib/runtime/host.ts';
+import type { DataDirectory } from '../folder/data-directory.ts';
 import { folderOf } from '../folder/folder-search.ts';
 import type { NodeState } from '../link/thread-messages.ts';
+import type { ThreadFleet } from './thread-fleet.ts';
+
+/** The state that the supervisor, the ring and the disks of a host share. */
+export interface HostParts {
+  readonly config: ClusterConfig;
+  readonly directory: DataDirectory;
+  readonly phase: HostPhase;
+  readonly nodes: HostedNodes;
+  readonly threads: ThreadFleet;
+  readonly cover: DiskCover;
+  readonly onEvent: (event: HostEvent) => void;
+}
 
 /** The phase of the host. The meaning of a failure depends on it. */
 export class HostPhase {

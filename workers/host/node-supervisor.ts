@@ -10,29 +10,19 @@ import { existsSync } from 'node:fs';
 import type { ActorAddress } from '../../lib/base/address.ts';
 import type { SharedMemory } from '../../lib/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/client/node-choice.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
 import { decodeError, problemOf, quote, RingletError } from '../../lib/errors.ts';
 import { diskOf } from '../../lib/ring/disks.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
-import type { DiskCover } from '../../lib/runtime/disk-cover.ts';
-import type { HostEvent } from '../../lib/runtime/host.ts';
-import type { DataDirectory } from '../folder/data-directory.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../link/thread-messages.ts';
 import { setTimeout } from '../system/host-time.ts';
 import { DiskRetries, isDiskTrouble } from './disk-retries.ts';
 import { canHaveAllWrites, isStoreLoss, type StartedNode } from './first-start.ts';
-import type { HostedNode, HostedNodes, HostPhase } from './host-state.ts';
-import { isEnd, type Thread, type ThreadFleet } from './thread-fleet.ts';
+import type { HostedNode, HostParts } from './host-state.ts';
+import { isEnd, type Thread } from './thread-fleet.ts';
 
-interface NodeSupervisorOptions {
-  readonly config: ClusterConfig;
-  readonly directory: DataDirectory;
+interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
-  readonly phase: HostPhase;
-  readonly nodes: HostedNodes;
-  readonly threads: ThreadFleet;
   readonly memory: SharedMemory | null;
-  readonly cover: DiskCover;
   /** The ring as a node is told it when it starts. */
   readonly ring: () => { readonly latest: MembershipState; readonly areTransfersPaused: boolean };
   /**
@@ -41,7 +31,6 @@ interface NodeSupervisorOptions {
    * @param reason `null` if only clients need to hear of it.
    */
   readonly onStatus: (address: ActorAddress, status: NodeStatus, reason: string | null) => void;
-  readonly onEvent: (event: HostEvent) => void;
 }
 
 export class NodeSupervisor {
@@ -192,32 +181,28 @@ export class NodeSupervisor {
 
   /** Stops a node at once, as a crash would. It stays down. */
   async kill(address: ActorAddress, reason: string): Promise<void> {
-    const { threads, nodes } = this.options;
-    const { threadIndex } = nodes.get(address);
     this.setDown(address, 'killed', reason);
-    const thread = threads.get(threadIndex);
-    if (thread !== undefined) await threads.tell(thread, [], 'killNode', address);
+    await this.tell('killNode', address);
   }
 
   /** Stops a node because of its disk. It is started again when that allows it. */
   async stopForDisk(address: ActorAddress, reason: string): Promise<void> {
-    const { config, threads, nodes } = this.options;
+    const { config, nodes } = this.options;
     const node = nodes.get(address);
     // A node that is down may be starting.
     if (node.state === 'up') this.setDown(address, 'down', reason);
     else node.life++;
     const { life } = node;
-    const thread = threads.get(node.threadIndex);
-    if (thread !== undefined) await threads.tell(thread, [], 'killNode', address);
+    await this.tell('killNode', address);
     const isWaiting = config.restartNodes && nodes.find(address)?.life === life;
     if (isWaiting && this.mayStart(node)) this.retryAfterDiskTrouble(address);
   }
 
-  /** Removes what a node has in memory after {@link kill}. */
-  async forget(address: ActorAddress): Promise<void> {
+  /** Has a node's thread stop it, or remove what it has in memory after that, if the thread runs. */
+  async tell(method: 'killNode' | 'forgetNode', address: ActorAddress): Promise<void> {
     const { threads, nodes } = this.options;
     const thread = threads.get(nodes.get(address).threadIndex);
-    if (thread !== undefined) await threads.tell(thread, [], 'forgetNode', address);
+    if (thread !== undefined) await threads.tell(thread, [], method, address);
   }
 
   /** @param willReturn It is started again at once, so requests may wait for it. */

@@ -76,27 +76,11 @@ export async function openHost(
   experiment: HostExperiment = {},
   workers = startWorkers(options, experiment.threadEntry),
 ): Promise<OpenedThreads> {
+  let started: StartedHost | undefined;
   try {
-    return await openWithWorkers(options, experiment, workers);
-  } finally {
-    // Those that are left: the folder has fewer nodes than the options, or cannot be opened.
-    await endWorkers(workers);
-  }
-}
-
-async function openWithWorkers(
-  options: ClusterOptions,
-  experiment: HostExperiment,
-  workers: ThreadWorker[],
-): Promise<OpenedThreads> {
-  const directory = await openFolder(options);
-  const { config, ring, host, openEvents, listeners } = await startHost(
-    options,
-    directory,
-    experiment,
-    workers,
-  );
-  try {
+    const directory = await openFolder(options);
+    started = await startHost(options, directory, experiment, workers);
+    const { config, ring, host, openEvents, listeners } = started;
     const { client, latencies } = await host.openClient();
     if (config.dataDir === null)
       void hostTime.sleep(REMOVAL_PAUSE_MS, true).then(() => removeAbandonedDirectories());
@@ -113,8 +97,11 @@ async function openWithWorkers(
       listeners,
     };
   } catch (error) {
-    await host.close().catch(() => {});
+    await started?.host.close().catch(() => {});
     throw error;
+  } finally {
+    // Those that are left: the folder has fewer nodes than the options, or cannot be opened.
+    await endWorkers(workers);
   }
 }
 

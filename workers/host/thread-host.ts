@@ -357,7 +357,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     // A start of the node meanwhile would go on with files that are gone.
     do {
       await this.killNode(address);
-      await this.supervisor.forget(address);
+      await this.supervisor.tell('forgetNode', address);
       this.phase.checkNotClosed();
       await directory.folders.renewFolderOf(node.id);
     } while (node.state !== 'killed');
@@ -421,7 +421,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   createChangeId(): number {
-    return this.ring.createChangeId();
+    return 1 + randomNumber();
   }
 
   freeAddresses(count: number): ActorAddress[] {
