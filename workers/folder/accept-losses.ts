@@ -29,7 +29,7 @@ import { isSameFolder, lookInto } from './folder-search.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitDepartures } from './hold-cluster.ts';
 
-export interface Acceptance {
+interface Acceptance {
   /** As it was found before the user was asked. */
   readonly cluster: ClusterFile;
   readonly lost: readonly string[];

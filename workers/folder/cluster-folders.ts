@@ -21,11 +21,11 @@ import {
   writeSpare,
 } from './cluster-file.ts';
 import { directoryError } from './directory-error.ts';
-import type { LockOptions } from './directory-lock.ts';
+import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { createMarksFolder, prepareDirectory } from './directory-names.ts';
 import { FIRST_DISK, isNumberedDisk, newFolder, newFolderId, withNodes } from './folder-layout.ts';
 import { type FoundFolder, folderOf, OF_OTHER_CLUSTER } from './folder-search.ts';
-import { type HeldDirectory, holdDirectory } from './held-directory.ts';
+import { holdDirectory } from './held-directory.ts';
 import { type FolderCluster, NodeFolder } from './node-folder.ts';
 
 /** A cluster with its folders, as it was found and locked. */
@@ -314,6 +314,7 @@ export class ClusterFolders implements FolderCluster {
     return holdDirectory(directory, this.lockOptions);
   }
 
+  /** Tells others that they cannot share the folders. */
   stopSharing(): void {
     this.lockOptions = { sharing: 'impossible' };
     if (!this.areSeveral) this.home.stopSharing();

@@ -81,10 +81,6 @@ export interface DataDirectory {
    * Renames the files of a node, if there are any. They may hold records that no other node has.
    */
   setAside(nodeId: string): void;
-  /** Resolves if another process has the folder although this one has not closed it. */
-  readonly lost: Promise<void>;
-  /** See `OwnLock`. */
-  stopSharing(): void;
   /** Releases the lock. Call this after all stores are closed. A temporary folder is removed. */
   close(): void;
 }
@@ -165,8 +161,6 @@ export function directoryOf(
       notes.forget(nodeId);
       if (folders.isUsable(nodeId)) setAsideFiles(folders.pathOf(nodeId), nodeId);
     },
-    lost: folders.lost,
-    stopSharing: () => folders.stopSharing(),
     close: () => folders.close(),
   };
 }

@@ -63,8 +63,9 @@ export interface LockOptions {
   readonly sharing?: Sharing;
 }
 
-/** The lock of an owner. */
-export interface OwnLock extends Lock {
+/** A folder that this process has locked as its owner. */
+export interface HeldDirectory extends Lock {
+  readonly path: string;
   /** Resolves if another process has the folder nevertheless. Then nothing in it may be touched any more. */
   readonly lost: Promise<void>;
   /** Tells others that they cannot share the folder. */
@@ -83,7 +84,7 @@ const openLocks = new Set<KeptLock>();
  *
  * @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR
  */
-export function lockDirectory(directory: string, options: LockOptions = {}): OwnLock {
+export function lockDirectory(directory: string, options: LockOptions = {}): HeldDirectory {
   const file = path.join(directory, LOCK_FILE);
   return attempt(file, () => {
     const forget = noteOpen(directory);
@@ -103,9 +104,9 @@ export function lockDirectory(directory: string, options: LockOptions = {}): Own
  * Sees to it that the system's lock stays: a program that copies its own data folder ends it, and one that
  * cleans up may delete the lock file.
  */
-class KeptLock implements OwnLock {
+class KeptLock implements HeldDirectory {
   readonly lost: Promise<void>;
-  private readonly directory: string;
+  readonly path: string;
   private readonly file: string;
   private readonly forget: () => void;
   private readonly onLost: () => void;
@@ -123,7 +124,7 @@ class KeptLock implements OwnLock {
     options: LockOptions,
   ) {
     this.options = options;
-    this.directory = directory;
+    this.path = directory;
     this.directoryId = fs.statSync(directory, { bigint: true });
     this.file = path.join(directory, LOCK_FILE);
     this.database = database;
@@ -137,7 +138,7 @@ class KeptLock implements OwnLock {
   private check(): void {
     try {
       // A folder that was moved keeps its lock. Another one may be in its place, also of another disk.
-      const folder = fs.statSync(this.directory, { bigint: true, throwIfNoEntry: false });
+      const folder = fs.statSync(this.path, { bigint: true, throwIfNoEntry: false });
       const { ino, dev } = this.directoryId;
       if (folder?.ino === ino && folder.dev === dev) this.checkFile();
     } catch (error) {
@@ -156,7 +157,7 @@ class KeptLock implements OwnLock {
 
   /** Somebody has deleted the lock file. */
   private replace(): void {
-    const database = takeLock(this.directory, this.file, this.options);
+    const database = takeLock(this.path, this.file, this.options);
     this.database.close();
     this.database = database;
     this.identity = fs.statSync(this.file, { bigint: true });
@@ -208,7 +209,7 @@ function takeLock(directory: string, file: string, options: LockOptions): Databa
   // This check must come before the file is opened here. If another thread or another copy of
   // SQLite in this process holds the lock, it would lose it when this code closes the file.
   if (hasOpen(process.pid, identity) === true) throw lockedBySelf(directory);
-  const database = openRepaired(directory, file, identity, options);
+  const database = openRepaired(file, () => openLocked(directory, file, identity, options));
   const present = fs.statSync(file, { bigint: true, throwIfNoEntry: false });
   if (present?.ino === identity.ino) return database;
   // Another process is removing the folder, and has removed the file that was just locked.
@@ -231,18 +232,13 @@ function createPrivately(file: string): void {
  * Opens the lock file, and empties it first if it is damaged. It holds nothing but the owner's
  * name, and a process that has locked it keeps its lock.
  */
-function openRepaired(
-  directory: string,
-  file: string,
-  identity: FileIdentity,
-  options: LockOptions,
-): Database.Database {
+function openRepaired(file: string, open: () => Database.Database): Database.Database {
   try {
-    return openLocked(directory, file, identity, options);
+    return open();
   } catch (error) {
     if (!isDamage(error)) throw error;
     fs.truncateSync(file);
-    return openLocked(directory, file, identity, options);
+    return open();
   }
 }
 

@@ -8,7 +8,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import { attempt } from './directory-error.ts';
-import { type LockOptions, lockDirectory, type OwnLock } from './directory-lock.ts';
+import { type HeldDirectory, type LockOptions, lockDirectory } from './directory-lock.ts';
 import { checkClusterLinks, prepareDirectory } from './directory-names.ts';
 import { removeSocket } from './socket-path.ts';
 import { labelTemporary, removeLabel } from './temporary-label.ts';
@@ -18,11 +18,6 @@ export const TEMPORARY_PREFIX = 'ringlet-';
 
 /** Systems delete temporary files that nobody has used for some days. */
 const TOUCH_MS = 3_600_000;
-
-/** A folder that this process has locked. */
-export interface HeldDirectory extends OwnLock {
-  readonly path: string;
-}
 
 /**
  * Creates a temporary folder for any files. If this process is killed, another one removes the
@@ -41,7 +36,8 @@ export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
     lock.close();
     removeTemporaryDirectory(directory);
   };
-  return withLabel({ ...heldBy(lock, directory), close }, labelTemporary);
+  const stopSharing = () => lock.stopSharing();
+  return withLabel({ path: directory, lost: lock.lost, stopSharing, close }, labelTemporary);
 }
 
 /** @returns a function that ends it */
@@ -65,21 +61,11 @@ export function touchFiles(directory: string): void {
   }
 }
 
-function heldBy(lock: OwnLock, directory: string): HeldDirectory {
-  return {
-    path: directory,
-    lost: lock.lost,
-    stopSharing: () => lock.stopSharing(),
-    close: () => lock.close(),
-  };
-}
-
 /** Opens a folder by its name. If it was a temporary one, it is no longer. */
 export function holdDirectory(name: string, options: LockOptions): HeldDirectory {
   const directory = prepareDirectory(name);
   checkClusterLinks(directory);
-  const lock = lockDirectory(directory, options);
-  return withLabel(heldBy(lock, directory), () => {
+  return withLabel(lockDirectory(directory, options), () => {
     removeLabel(directory);
     // One that a killed process has left would say that this one has gone too.
     removeSocket(directory);

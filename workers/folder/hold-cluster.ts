@@ -13,12 +13,12 @@ import { findFittingCluster, folderNames, type ShapeOptions } from './cluster-fi
 import type { HeldCluster } from './cluster-folders.ts';
 import { awaitDeparture } from './departure.ts';
 import { directoryError } from './directory-error.ts';
-import type { LockOptions } from './directory-lock.ts';
+import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { withNodes } from './folder-layout.ts';
 import { type FoundCluster, type FoundFolder, folderOf, searchCluster } from './folder-search.ts';
 import { HANGING, isHanging, untilAnswering } from './hanging-disk.ts';
-import { type HeldDirectory, holdDirectory, openTemporaryDirectory } from './held-directory.ts';
+import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
 import { troubleBy } from './node-folder.ts';
 import type { Owner } from './owner.ts';
 

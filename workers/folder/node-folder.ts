@@ -15,7 +15,7 @@ import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type ClusterFolder, textOfCluster } from './cluster-file.ts';
 import { awaitDeparture } from './departure.ts';
-import type { LockOptions } from './directory-lock.ts';
+import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import {
   CLUSTER_FILE,
   checkNodeLinks,
@@ -24,7 +24,7 @@ import {
 } from './directory-names.ts';
 import { hasDiverged, lookInto, MISSING, troubleOf } from './folder-search.ts';
 import { HANGING, isHanging, untilAnswering } from './hanging-disk.ts';
-import { type HeldDirectory, holdDirectory } from './held-directory.ts';
+import { holdDirectory } from './held-directory.ts';
 
 /** A disk with less room counts as full: a node's log grows by as much. */
 const ROOM_BYTES_MIN = 1024 * 1024;

@@ -224,7 +224,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       (address) => !known.some((state) => wasAskedFor(state, address)),
     );
     this.endWatch = watchForForgottenClose(() => this.countPorts());
-    void directory.lost.then(() => this.abandon());
+    void directory.folders.lost.then(() => this.abandon());
     for (const state of known) this.ring.learn(state);
     for (const notice of this.failedEarly) this.onNodeFailed(notice);
     await Promise.all([this.disks.begin(), ...strangers.map((one) => this.discardNode(one))]);

@@ -14,9 +14,10 @@ import { isRingletError, quote, RingletError } from '../../lib/errors.ts';
 import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
 import { attempt, directoryError } from '../folder/directory-error.ts';
+import type { HeldDirectory } from '../folder/directory-lock.ts';
 import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
 import { locateNode, searchCluster } from '../folder/folder-search.ts';
-import { type HeldDirectory, openTemporaryDirectory } from '../folder/held-directory.ts';
+import { openTemporaryDirectory } from '../folder/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
 

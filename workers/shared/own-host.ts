@@ -117,7 +117,7 @@ export class OwnHost {
     try {
       server = await ProcessServer.listen(() => folder.folders.paths).catch((error: unknown) => {
         // Some disks have no sockets. What one process can do there goes on.
-        folder.stopSharing();
+        folder.folders.stopSharing();
         const text = `Other processes cannot use ${quote(directory)} while this one has it: ${messageOf(error)}`;
         process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
         return null;
@@ -150,7 +150,7 @@ export class OwnHost {
   ) {
     const { config, ring, host } = started;
     this.directory = directory;
-    this.lost = folder.lost;
+    this.lost = folder.folders.lost;
     this.users = users;
     this.started = started;
     this.server = server;

@@ -8,7 +8,7 @@ import type { ExecutionContext } from 'ava';
 import { MalformedError } from '../../../lib/base/bytes.ts';
 import { encodeError } from '../../../lib/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { lockDirectory, type OwnLock } from '../../../workers/folder/directory-lock.ts';
+import { type HeldDirectory, lockDirectory } from '../../../workers/folder/directory-lock.ts';
 import { noteOpen } from '../../../workers/folder/open-directories.ts';
 import { SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
 import { CallGate } from '../../../workers/shared/call-gate.ts';
@@ -119,7 +119,7 @@ test('a start that fails gives the folder back once, and leaves the next owner a
   // The server is closed last, and the next owner comes right then.
   const { close } = Server.prototype;
   t.teardown(() => Object.assign(Server.prototype, { close }));
-  const locks: OwnLock[] = [];
+  const locks: HeldDirectory[] = [];
   const socket = path.join(dataDir, 'marks', SOCKET_FILE);
   Server.prototype.close = function (this: Server) {
     Object.assign(Server.prototype, { close });
