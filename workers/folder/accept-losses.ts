@@ -17,7 +17,7 @@ import {
   setAsideFiles,
 } from './data-directory.ts';
 import { awaitDeparture } from './departure.ts';
-import { attempt, directoryError } from './directory-error.ts';
+import { attempt, directoryError, explainError } from './directory-error.ts';
 import {
   CLUSTER_FILE,
   markPathIn,
@@ -120,9 +120,7 @@ async function moveNode(directory: DataDirectory, id: string, folder: string): P
       syncNames(target);
     } catch (error) {
       removeFiles(target, id);
-      attempt(target, () => {
-        throw error;
-      });
+      throw explainError(target, error);
     }
   });
   if (mayRemove && folders.isSound(id)) removeFiles(source, id);

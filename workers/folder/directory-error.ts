@@ -12,11 +12,15 @@ export function attempt<T>(file: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    // Another folder would not help then.
-    const code = isFileLimit(error) ? 'RINGLET_STORE_FAILED' : 'RINGLET_DATADIR';
-    const problem = `${quote(file)}: ${reasonOf(error)}${cureFor(error)}`;
-    throw fileError(error, code, problem, true);
+    throw explainError(file, error);
   }
+}
+
+/** The error that {@link attempt} throws for one of the file system. */
+export function explainError(file: string, error: unknown): RingletError {
+  // Another folder would not help then.
+  const code = isFileLimit(error) ? 'RINGLET_STORE_FAILED' : 'RINGLET_DATADIR';
+  return fileError(error, code, `${quote(file)}: ${reasonOf(error)}${cureFor(error)}`, true);
 }
 
 /** The system's words without code, call and path, such as `permission denied`. */

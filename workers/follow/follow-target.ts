@@ -19,7 +19,7 @@ import { holdDirectory } from '../folder/held-directory.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import type { FollowedSource } from './followed-source.ts';
 import { FollowingCopy } from './following-copy.ts';
-import { attemptOrRefuse, FollowingEnded } from './following-ended.ts';
+import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 
 const LATEST = 'latest';
 const COPIES = '.copies';
@@ -48,13 +48,17 @@ export class FollowTarget {
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL
    */
   static async open(folder: string, source: FollowedSource): Promise<FollowTarget> {
-    attemptOrRefuse(folder, () => checkTarget(folder, source));
+    try {
+      checkTarget(folder, source);
+    } catch (error) {
+      throw explainOrRefuse(folder, error);
+    }
     const held = await hold(folder);
     try {
-      return attemptOrRefuse(folder, () => new FollowTarget(held, source.cluster.clusterId));
+      return new FollowTarget(held, source.cluster.clusterId);
     } catch (error) {
       held.close();
-      throw error;
+      throw explainOrRefuse(folder, error);
     }
   }
 

@@ -14,17 +14,17 @@
  * Invariant: a pass that fails leaves the shown copy as it was. One without news writes nothing.
  */
 import fs from 'node:fs';
-import { isRingletError, messageOf, quote } from '../../lib/errors.ts';
+import { messageOf, quote } from '../../lib/errors.ts';
 import { COPYING_MS_MAX } from '../journal/follower-notes.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { isWriteRefused } from '../store/store-errors.ts';
+import { isDiskFull } from '../store/store-errors.ts';
 import { clearTimeout, type HostTimer, setTimeout } from '../system/host-time.ts';
 import { AbsentNodes } from './absent-nodes.ts';
 import { describeContent } from './copy-manifest.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
 import type { FollowingCopy } from './following-copy.ts';
-import { attemptOrRefuse, FollowingEnded } from './following-ended.ts';
+import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 import { canDoWithout, hasNewCommits, nodesWithLoss } from './source-losses.ts';
 import { copyState } from './state-copy.ts';
 
@@ -108,9 +108,7 @@ export class Follower {
     } catch (error) {
       // A target that has gone is the reason for whatever has failed.
       this.target.checkPresence();
-      return attemptOrRefuse(this.target.path, () => {
-        throw error;
-      });
+      throw explainOrRefuse(this.target.path, error);
     }
   }
 
@@ -225,7 +223,7 @@ export class Follower {
       try {
         if (await this.whileCopying(id, () => copy.copyNode(this.source, id))) return true;
       } catch (error) {
-        if (isWriteRefused(error) || isRingletError(error, 'RINGLET_DISK_FULL')) throw error;
+        if (isDiskFull(error)) throw error;
         reason = `${file} cannot be copied: ${messageOf(error)}`;
       }
     }

@@ -1,6 +1,6 @@
 /** The error after which a follower must not begin or go on, because it could destroy something. It tries again after all others. */
 import { quote } from '../../lib/errors.ts';
-import { attempt } from '../folder/directory-error.ts';
+import { explainError } from '../folder/directory-error.ts';
 
 export class FollowingEnded extends Error {
   override readonly name = 'FollowingEnded';
@@ -10,14 +10,7 @@ export class FollowingEnded extends Error {
   }
 }
 
-/** As `attempt`, which would take a {@link FollowingEnded} for an error of the system. */
-export function attemptOrRefuse<Result>(folder: string, work: () => Result): Result {
-  try {
-    return work();
-  } catch (error) {
-    if (error instanceof FollowingEnded) throw error;
-    return attempt(folder, () => {
-      throw error;
-    });
-  }
+/** As `explainError`, which would take a {@link FollowingEnded} for an error of the system. */
+export function explainOrRefuse(folder: string, error: unknown): Error {
+  return error instanceof FollowingEnded ? error : explainError(folder, error);
 }

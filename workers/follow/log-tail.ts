@@ -33,7 +33,7 @@ export interface TailPosition {
  * - `moved`: it has gone on to the next file.
  * - `broken`: the next commits are gone, or the store has another history now.
  */
-export type TailState = 'current' | 'moved' | 'broken';
+type TailState = 'current' | 'moved' | 'broken';
 
 /** A log file with at least one commit. A store that starts forgets one that has only its first row. */
 interface OpenLog {

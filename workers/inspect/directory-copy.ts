@@ -10,16 +10,16 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { isRingletError, quote, RingletError } from '../../lib/errors.ts';
+import { quote, RingletError } from '../../lib/errors.ts';
 import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
-import { attempt, directoryError } from '../folder/directory-error.ts';
+import { directoryError, explainError } from '../folder/directory-error.ts';
 import type { HeldDirectory } from '../folder/directory-lock.ts';
 import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
 import { locateNode, searchCluster } from '../folder/folder-search.ts';
 import { openTemporaryDirectory } from '../folder/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
-import { isWriteRefused } from '../store/store-errors.ts';
+import { isDiskFull } from '../store/store-errors.ts';
 
 /**
  * Copies a data folder. The copy is removed when it is closed.
@@ -52,11 +52,8 @@ export async function copyDirectory(
     return { ...temporary, path: target };
   } catch (error) {
     temporary.close();
-    if (isWriteRefused(error) || isRingletError(error, 'RINGLET_DISK_FULL'))
-      throw noRoomError(source, path.dirname(temporary.path), error);
-    return attempt(source, () => {
-      throw error;
-    });
+    if (isDiskFull(error)) throw noRoomError(source, path.dirname(temporary.path), error);
+    throw explainError(source, error);
   }
 }
 

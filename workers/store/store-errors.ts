@@ -63,13 +63,18 @@ export function isWriteRefused(error: unknown): boolean {
   return refusedWrites.includes(String(codeOf(error)));
 }
 
+/** As {@link isWriteRefused}, also for an error that was converted already. */
+export function isDiskFull(error: unknown): boolean {
+  return isWriteRefused(error) || isRingletError(error, 'RINGLET_DISK_FULL');
+}
+
 /** @returns `false` if the disk takes no writes for now. */
 export function untilRefused(work: () => void): boolean {
   try {
     work();
     return true;
   } catch (error) {
-    if (!isWriteRefused(error) && !isRingletError(error, 'RINGLET_DISK_FULL')) throw error;
+    if (!isDiskFull(error)) throw error;
     return false;
   }
 }
