@@ -27,7 +27,7 @@ interface RowName {
 }
 
 /** The blocks of a slice. */
-export interface PackedSlice {
+interface PackedSlice {
   /** Rows that are in them. The others come again with the next slice. */
   readonly rowCount: number;
   readonly blocks: readonly Buffer[];

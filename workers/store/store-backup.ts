@@ -9,6 +9,8 @@
  * 2. A node that opens the copy begins a new incarnation. The copy looks like a store whose power
  *    failed after everything was synced: it lacks nothing, but other nodes may know later writes
  *    that have the same dots (`lib/store/opening.ts`).
+ * 3. The store releases no page of its blocks while they are copied, so a page that a run has had
+ *    does not change.
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
@@ -16,8 +18,8 @@ import { messageOf, quote, RingletError } from '../../lib/errors.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import { blocksSuffix, logSuffixes } from '../journal/file-names.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
-import { BlockCopy } from './block-copy.ts';
-import { BLOCK_BYTES } from './block-file.ts';
+import { setImmediate } from '../system/host-time.ts';
+import { BLOCK_BYTES, BlockFile } from './block-file.ts';
 import { removeCutLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
@@ -27,7 +29,7 @@ import { DamagedFileError, fileError, isDamage } from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 
 /** The part of the store that a backup uses. */
-export interface BackupSource {
+interface BackupSource {
   readonly database: Database.Database;
   readonly log: CommitLog;
   readonly runs: RunTables;
@@ -49,7 +51,9 @@ export class StoreBackup implements RunningBackup {
   private readonly source: BackupSource;
   private readonly target: StoreFiles;
   private readonly slicePages: number;
-  private readonly blocks: BlockCopy;
+  /** The pages of the file of blocks that are copied, or are being copied. */
+  private readonly knownBlocks = new Set<number>();
+  private copiedBlockCount = 0;
   private isEnded = false;
   private copiedPages = 0;
   private totalPages = 0;
@@ -62,15 +66,13 @@ export class StoreBackup implements RunningBackup {
     this.source = source;
     this.target = target;
     this.slicePages = slicePages;
-    this.blocks = new BlockCopy(source.runs, target.storePath, slicePages, SYNC_PAGES);
     this.work = this.watched(this.copyFile());
   }
 
   get progress(): BackupProgress {
-    const { copiedCount, totalCount } = this.blocks;
     return {
-      copiedBytes: this.copiedPages * PAGE_SIZE + copiedCount * BLOCK_BYTES,
-      totalBytes: this.totalPages * PAGE_SIZE + totalCount * BLOCK_BYTES,
+      copiedBytes: this.copiedPages * PAGE_SIZE + this.copiedBlockCount * BLOCK_BYTES,
+      totalBytes: this.totalPages * PAGE_SIZE + this.knownBlocks.size * BLOCK_BYTES,
     };
   }
 
@@ -96,7 +98,7 @@ export class StoreBackup implements RunningBackup {
     space.keeperCount++;
     try {
       // Most blocks are copied before the logs have to be kept, which is possible only up to a limit.
-      await this.blocks.copyRuns(() => this.checkEnded());
+      await this.copyBlocks();
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
         this.copiedPages = pages.totalPages - pages.remainingPages;
@@ -113,11 +115,39 @@ export class StoreBackup implements RunningBackup {
       this.checkEnded();
       this.source.log.isHeldForBackup = true;
       this.copiedPages = this.totalPages;
-      await this.blocks.copyRuns(() => this.checkEnded());
+      await this.copyBlocks();
     } finally {
       space.keeperCount--;
       await file.close();
     }
+  }
+
+  /** Copies the blocks that the copy lacks of the present runs, each page to the same place. */
+  private async copyBlocks(): Promise<void> {
+    const { runs, blocks } = this.source.runs;
+    const all = runs.flatMap(({ list }) => [...(list?.pages ?? [])]);
+    const pages = all.filter((page) => !this.knownBlocks.has(page));
+    for (const page of pages) this.knownBlocks.add(page);
+    const target = new BlockFile(this.target.storePath);
+    try {
+      for (let start = 0; start < pages.length; start += this.slicePages) {
+        const slice = pages.slice(start, start + this.slicePages);
+        target.write(slice, blocks.readAll(slice));
+        this.copiedBlockCount += slice.length;
+        if (target.unsyncedCount >= SYNC_PAGES) await this.syncBlocks(target);
+        else await new Promise<void>((resolve) => setImmediate(resolve));
+        this.checkEnded();
+      }
+    } finally {
+      target.close();
+    }
+  }
+
+  /** The thread does not wait for this sync. {@link sealCopy} does the last one. */
+  private async syncBlocks(target: BlockFile): Promise<void> {
+    target.unsyncedCount = 0;
+    await using file = await fs.promises.open(this.target.storePath + blocksSuffix, 'r+');
+    await file.datasync();
   }
 
   private async addCommits(commitNumber: number): Promise<void> {
@@ -183,12 +213,8 @@ export async function sealCopy(
   }
   for (const suffix of ['', blocksSuffix, ...logSuffixes]) {
     if (!fs.existsSync(storePath + suffix)) continue;
-    const file = await fs.promises.open(storePath + suffix, 'r+');
-    try {
-      await file.sync();
-    } finally {
-      await file.close();
-    }
+    await using file = await fs.promises.open(storePath + suffix, 'r+');
+    await file.sync();
   }
   return incarnation;
 }
