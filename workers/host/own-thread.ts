@@ -3,8 +3,7 @@
  * code runs them, and gets the same messages, but no other thread wakes for each.
  */
 import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
-import type { MessageLink } from '../link/message-link.ts';
-import { createNearLink } from '../link/near-link.ts';
+import { createNearLink, type MessageLink } from '../link/message-link.ts';
 import type { ThreadTask } from '../link/thread-messages.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
 import type { ThreadBody } from './thread-worker.ts';

@@ -18,7 +18,7 @@ import {
   isRingletError,
   RingletError,
 } from '../../lib/errors.ts';
-import { type CallEnd, PendingCalls } from './pending-calls.ts';
+import { type CallEnd, PendingCalls } from './call-port.ts';
 
 /** The methods that a thread offers to its host. They take and return plain data. */
 // biome-ignore lint/suspicious/noExplicitAny: the parameters of an arbitrary method; callers see the exact types.

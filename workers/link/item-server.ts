@@ -15,7 +15,7 @@ import type { NewValue } from '../../lib/map/item-keeper.ts';
 import type { ItemLocation } from '../../lib/map/item-requests.ts';
 import type { ChangeSource } from '../../lib/map/watch/change-source.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallMessage, CallPort } from './call-port.ts';
+import { type CallEnd, type CallMessage, CallPort } from './call-port.ts';
 import {
   type ChangeRequest,
   type ClientMethods,
@@ -33,7 +33,6 @@ import {
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
-import type { CallEnd } from './pending-calls.ts';
 import { gatherReads } from './read-batches.ts';
 
 /**

@@ -18,7 +18,7 @@ import type { ItemLocation } from '../../lib/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/map/many-writes.ts';
 import { mayHaveKey } from '../../lib/map/shared-key-map.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallMessage, CallPort } from './call-port.ts';
+import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
 import {
   type ClientMethods,
   type ItemAnswer,
@@ -29,7 +29,6 @@ import {
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
-import type { CallEnd, Wait } from './pending-calls.ts';
 import { ReadBatches } from './read-batches.ts';
 
 interface RemoteItemsOptions {

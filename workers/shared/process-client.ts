@@ -10,9 +10,8 @@ import { CORRUPT } from '../../lib/store/contract.ts';
 import { checkName } from '../folder/directory-names.ts';
 import { connectIn } from '../folder/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';
-import { type CallMessage, CallPort } from '../link/call-port.ts';
+import { type CallEnd, type CallMessage, CallPort, type Wait } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
-import type { CallEnd, Wait } from '../link/pending-calls.ts';
 import {
   type BackupProgress,
   type ClientNotice,
