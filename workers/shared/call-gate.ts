@@ -10,6 +10,7 @@ import {
   MAP_START,
 } from '../../lib/base/address.ts';
 import { MalformedError } from '../../lib/base/bytes.ts';
+import { isNumber, isWhole } from '../../lib/base/check.ts';
 import { keyAfterPrefix } from '../../lib/bucket/scan.ts';
 import type { IndexAccess } from '../../lib/map/index/index-access.ts';
 import { resolveCommand } from '../../lib/network/rules.ts';
@@ -20,19 +21,54 @@ import type { CallMessage } from '../link/call-port.ts';
 import type { ClientMethods, ItemMethods, WatchMethods } from '../link/item-messages.ts';
 import { BATCH_COUNT_MAX } from '../link/read-batches.ts';
 import type { PassedMethod } from './host-messages.ts';
-import {
-  amount,
-  bytes,
-  either,
-  flag,
-  listOf,
-  oneOf,
-  type Shape,
-  struct,
-  text,
-  tuple,
-  whole,
-} from './shapes.ts';
+
+/** True for a value of the shape. Data of another shape is refused before anybody uses it. */
+type Shape = (value: unknown) => boolean;
+
+const text: Shape = (value) => typeof value === 'string';
+const flag: Shape = (value) => typeof value === 'boolean';
+export const bytes: Shape = (value) => value instanceof Uint8Array;
+
+/** 0 or more, and perhaps without end. */
+export const amount: Shape = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
+
+function whole(min = 0, max = Number.MAX_SAFE_INTEGER): Shape {
+  return (value) => isWhole(value, min, max);
+}
+
+function oneOf(...values: readonly unknown[]): Shape {
+  return (value) => values.includes(value);
+}
+
+function either(...shapes: readonly Shape[]): Shape {
+  return (value) => shapes.some((shape) => shape(value));
+}
+
+function listOf(shape: Shape, countMin = 0): Shape {
+  return (value) => {
+    if (!Array.isArray(value) || value.length < countMin) return false;
+    // A list may have holes, which its own methods would pass over.
+    for (let index = 0; index < value.length; index++) if (!shape(value[index])) return false;
+    return true;
+  };
+}
+
+/** A list with these members and no others. */
+function tuple(...shapes: readonly Shape[]): Shape {
+  return (value) =>
+    Array.isArray(value) &&
+    value.length === shapes.length &&
+    shapes.every((shape, index) => shape(value[index]));
+}
+
+/** It may have more members. */
+function struct(members: Readonly<Record<string, Shape>>): Shape {
+  const shapes = Object.entries(members);
+  return (value) =>
+    typeof value === 'object' &&
+    value !== null &&
+    shapes.every(([name, shape]) => shape((value as Readonly<Record<string, unknown>>)[name]));
+}
 
 /**
  * Calls of a process that have no answer yet. A sound one waits for half as many at most (`clientCountMax`); the others

@@ -17,7 +17,7 @@ import type { MessageLink } from '../link/message-link.ts';
 import { type ClientNotice, withPorts } from '../link/thread-messages.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { readVersion } from '../system/version.ts';
-import { CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
+import { amount, CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
 import { Heirs } from './heirs.ts';
 import {
   FIRST_LINK_CHANNEL,
@@ -28,7 +28,6 @@ import {
   ITEMS_CHANNEL,
   NEWS_CHANNEL,
 } from './host-messages.ts';
-import { amount } from './shapes.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
 /** The request to join is small, and a process has no other before it has joined. */

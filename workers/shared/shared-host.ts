@@ -4,7 +4,7 @@ import type { NodeConfig } from '../../lib/config.ts';
 import { isRingletError } from '../../lib/errors.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { HostHandle } from '../host/open-host.ts';
-import { stoppedError } from './stopped-error.ts';
+import { stoppedError } from './shared-items.ts';
 
 /** The host in one process. The folder closes it, because other users may share it. */
 export type PresentHost = Omit<HostHandle, 'close' | 'isClosed'>;

@@ -4,7 +4,6 @@
  *
  * Invariant: a request is sent to a second keeper only if the first one has certainly done nothing for it.
  */
-
 import type { RequestSettings } from '../../lib/client/client.ts';
 import type { ClusterItems } from '../../lib/cluster/cluster.ts';
 import { isRingletError, RingletError } from '../../lib/errors.ts';
@@ -12,7 +11,6 @@ import type { IndexAccess } from '../../lib/map/index/index-access.ts';
 import type { ItemAccess } from '../../lib/map/item-access.ts';
 import { partsOf } from '../link/remote-items.ts';
 import { hostTime } from '../system/host-time.ts';
-import { stoppedError } from './stopped-error.ts';
 
 /** Finds the present keeper. */
 export interface ItemSource {
@@ -168,4 +166,10 @@ export class SharedItems implements ClusterItems {
 /** The keeper has gone, or its client was closed with it. */
 function isLoss(error: unknown): error is RingletError {
   return isRingletError(error, 'RINGLET_INTERRUPTED') || isRingletError(error, 'RINGLET_CLOSED');
+}
+
+/** The error of what another process was doing when it ended. */
+export function stoppedError(operation: string): RingletError {
+  const problem = `${operation}: the process that ran the nodes has ended`;
+  return new RingletError('RINGLET_NODE_STOPPED', problem, { definite: false });
 }
