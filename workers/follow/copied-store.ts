@@ -9,8 +9,13 @@ import { quote, RingletError } from '../../lib/errors.ts';
 import { storeFiles, storeFilesIn } from '../folder/directory-names.ts';
 import { seedOf } from '../journal/commit-log.ts';
 import { blocksSuffix, logSuffixes, tableSuffixes } from '../journal/file-names.ts';
-import { drawSalt } from '../journal/log-file.ts';
-import { commitNumberAt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../journal/log-row.ts';
+import {
+  commitNumberAt,
+  drawSalt,
+  lengthAt,
+  ROW_HEAD_BYTES,
+  sealRow,
+} from '../journal/log-file.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { removeCutLog } from '../store/copied-log.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';

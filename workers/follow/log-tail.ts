@@ -10,7 +10,7 @@
 import fs from 'node:fs';
 import { codeOf } from '../../lib/errors.ts';
 import { logSuffixes } from '../journal/file-names.ts';
-import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../journal/log-row.ts';
+import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../journal/log-file.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 

@@ -10,7 +10,6 @@
  * 2. Each key has one entry. Entries keep their numbers, and are chained with those of the same {@link Place}.
  * 3. Blocks have no more than twice the bytes of what is held, and a little: records leave old blocks while new ones are put.
  */
-
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/base/bytes.ts';
 import { upperBound } from '../../lib/base/search.ts';
@@ -18,7 +17,7 @@ import type { StoreEntry } from '../../lib/store/contract.ts';
 import type { Layer } from '../../lib/store/layers.ts';
 import { nextPartitionOf, type Place, type SpaceName } from '../../lib/store/place.ts';
 import { keysAfter } from '../../lib/store/sorted-records.ts';
-import { ROW_HEAD_BYTES, recordBytesMax } from './log-row.ts';
+import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 
 /** Blocks grow from the one to the other: most buffers of an idle cluster are small. */
 const BLOCK_BYTES_MIN = 16 * 1024;
@@ -107,10 +106,10 @@ export class JournalBuffer implements Layer {
 
   /** Adds a record to the row that is being put together. This is the only copy of its bytes on their way to the log. */
   put(place: Place, key: RecordKey, record: Uint8Array): void {
-    const needed = recordBytesMax(key, record);
+    const needed = RECORD_HEAD_BYTES_MAX + key.length + record.length;
     if (this.rowEnd + needed > this.block.length) this.beginBlock(needed);
 
-    // The row has place, key and record, as `log-row.ts` says.
+    // The row has place, key and record, as `log-file.ts` says.
     this.varint(place);
     this.varint(key.length);
     const keyStart = this.rowEnd;

@@ -3,7 +3,7 @@
  *
  * In store files up to format 2 the journal is a table with a row for each commit: a checksum (4
  * bytes), which begins with the number of the row, and then its records, as in
- * `workers/journal/log-row.ts`. When such a file is opened its records go to the ordered tables,
+ * `workers/journal/log-file.ts`. When such a file is opened its records go to the ordered tables,
  * and the table is dropped.
  */
 import { crc32 } from 'node:zlib';
@@ -16,7 +16,7 @@ import {
 } from '../../lib/store/opening.ts';
 import type { Place } from '../../lib/store/place.ts';
 import type { CommitLog, JournalRow } from './commit-log.ts';
-import { readRecords } from './log-row.ts';
+import { readRecords } from './log-file.ts';
 
 const CHECKSUM_SIZE = 4;
 

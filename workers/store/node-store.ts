@@ -4,7 +4,7 @@ import type { RingletError } from '../../lib/errors.ts';
 import type { PartitionStore } from '../../lib/store/contract.ts';
 import type { MemoryImage } from '../../lib/store/memory-store.ts';
 import type { OpenReport, StoreNote } from '../../lib/store/opening.ts';
-import type { ThreadSyncs } from '../journal/thread-syncs.ts';
+import type { ThreadSyncs } from '../journal/commit-log.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
 
 export interface NodeStoreOptions {

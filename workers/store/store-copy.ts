@@ -11,7 +11,7 @@ import fs from 'node:fs';
 import { codeOf } from '../../lib/errors.ts';
 import type { HighWaterMark } from '../../lib/store/opening.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../journal/file-names.ts';
-import { ROW_HEAD_BYTES } from '../journal/log-row.ts';
+import { ROW_HEAD_BYTES } from '../journal/log-file.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import { STAMP_BYTES } from './block-file.ts';

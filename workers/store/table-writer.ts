@@ -12,7 +12,7 @@
 import { isRemoval } from '../../lib/store/layers.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import type { JournalBuffer } from '../journal/journal-buffer.ts';
-import type { LogRecord } from '../journal/log-row.ts';
+import type { LogRecord } from '../journal/log-file.ts';
 import { OldBuffer, SLICE_BYTES_MAX } from '../journal/old-buffer.ts';
 import { BlockMoves } from './block-moves.ts';
 import type { NodeStoreOptions } from './node-store.ts';

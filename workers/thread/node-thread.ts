@@ -18,8 +18,7 @@ import { encodeError, RingletError } from '../../lib/errors.ts';
 import { Network } from '../../lib/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/network/observers.ts';
 import type { NetworkCommand } from '../../lib/network/rules.ts';
-import type { FrameSink } from '../../lib/protocol/frame.ts';
-import { messageBytes } from '../../lib/protocol/frame.ts';
+import { type FrameSink, messageBytes } from '../../lib/protocol/frame.ts';
 import { type Message, memberStatus } from '../../lib/protocol/messages.ts';
 import { RingCache } from '../../lib/ring/ring-view.ts';
 import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/runtime/host.ts';
@@ -28,7 +27,7 @@ import type { TransferAction } from '../../lib/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/runtime/turn.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/store/contract.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/store/memory-store.ts';
-import { ThreadSyncs } from '../journal/thread-syncs.ts';
+import { ThreadSyncs } from '../journal/commit-log.ts';
 import { exposeControl } from '../link/control.ts';
 import { FramePort } from '../link/frame-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
@@ -340,7 +339,7 @@ export class NodeThread {
       this.arrivalMs = null;
       if (nowMs >= ringNews.dueMs) ringNews.send(nowMs, runner.all());
       if (!network.isQuiet) network.releaseDue(nowMs, this.forward);
-      if (this.isLight) this.syncs.gather();
+      if (this.isLight) this.syncs.isGathering = true;
       runner.run(nowMs, hostTime.wallMs);
       this.flush();
       // A quiet network has no observers.

@@ -9,7 +9,7 @@ import { isRingletError } from '../../lib/errors.ts';
 import type { RingCache } from '../../lib/ring/ring-view.ts';
 import type { NodeCell } from '../../lib/runtime/node-cell.ts';
 import { lossOf } from '../../lib/store/opening.ts';
-import type { ThreadSyncs } from '../journal/thread-syncs.ts';
+import type { ThreadSyncs } from '../journal/commit-log.ts';
 import type { NodeStart, ThreadTask } from '../link/thread-messages.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
 

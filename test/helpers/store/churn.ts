@@ -1,8 +1,8 @@
 /** Writes by which a small store makes runs, merges them, uses their pages again and moves its blocks. */
 import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
+import { ThreadSyncs } from '../../../workers/journal/commit-log.ts';
 import { blocksSuffix } from '../../../workers/journal/file-names.ts';
-import { ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
@@ -50,7 +50,7 @@ export function churn(store: NodeStore, commitCount: number, rests = true): void
   for (let left = commitCount; left > 0 && !store.stats().isReadOnly; left--) {
     const number = store.commitNumber + 1;
     for (const key of keysOf(number)) store.put(p0, keyOf(key), bytesOf(textIn(number)));
-    syncs.gather();
+    syncs.isGathering = true;
     try {
       store.commit();
     } finally {

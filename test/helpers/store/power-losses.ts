@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Prng } from '../../../lib/base/prng.ts';
 import type { Durability } from '../../../lib/config.ts';
-import { ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
+import { ThreadSyncs } from '../../../workers/journal/commit-log.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
 import {
@@ -105,7 +105,7 @@ class World {
     } else {
       this.isWriting = true;
       // A thread with little to do syncs after its turns, in the background or itself.
-      if (random.chance(0.5)) this.syncs.gather();
+      if (random.chance(0.5)) this.syncs.isGathering = true;
       this.write(this.store);
       if (random.chance(0.3)) this.write(this.store);
       this.syncs.run(random.chance(0.7));

@@ -15,7 +15,6 @@ const turn = 'lib/runtime/turn.ts';
 const opening = 'lib/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
 const commitLog = 'workers/journal/commit-log.ts';
-const threadSyncs = 'workers/journal/thread-syncs.ts';
 const tableWriter = 'workers/store/table-writer.ts';
 
 export const storeMutants: readonly Mutant[] = [
@@ -322,7 +321,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/journal/log-sync.ts',
+        file: commitLog,
         replace: 'const { coveredNumber } = this;',
         by: 'const coveredNumber = this.wantedNumber;',
       },
@@ -336,7 +335,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: threadSyncs,
+        file: commitLog,
         replace: 'let problem: Error | null = null;',
         by: 'let problem: Error | null = null; sync.end(null); sync = { begin: () => [], end: () => {} };',
       },
@@ -350,7 +349,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: threadSyncs,
+        file: commitLog,
         replace: 'for (const descriptor of descriptors) fs.fdatasyncSync(descriptor);',
         by: '',
       },

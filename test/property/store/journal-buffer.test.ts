@@ -6,7 +6,7 @@ import { REMOVAL } from '../../../lib/store/layers.ts';
 import { ObjectBuffer } from '../../../lib/store/object-buffer.ts';
 import type { Place } from '../../../lib/store/place.ts';
 import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';
-import { ROW_HEAD_BYTES, readRecords } from '../../../workers/journal/log-row.ts';
+import { ROW_HEAD_BYTES, readRecords } from '../../../workers/journal/log-file.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const places = [0, 1, 65_537] as Place[];

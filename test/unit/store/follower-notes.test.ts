@@ -9,7 +9,7 @@ import {
   type FollowerNote,
   NOTE_MS_MAX,
 } from '../../../workers/journal/follower-notes.ts';
-import { ROW_HEAD_BYTES } from '../../../workers/journal/log-row.ts';
+import { ROW_HEAD_BYTES } from '../../../workers/journal/log-file.ts';
 import { readLogName } from '../../../workers/store/copied-log.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { putAndCommit, textAt } from '../../helpers/store/filled-store.ts';

@@ -9,9 +9,8 @@ import Database from 'better-sqlite3';
 import { keyOrders, type RecordKey } from '../../../lib/base/address.ts';
 import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
-import { CommitLog } from '../../../workers/journal/commit-log.ts';
+import { CommitLog, ThreadSyncs } from '../../../workers/journal/commit-log.ts';
 import { readJournal } from '../../../workers/journal/read-journal.ts';
-import { ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
 import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
@@ -280,7 +279,7 @@ test('a store at rest gives back the space of what was removed, without further 
   const store = openNodeStore(storeOptions(file, { limits, syncs, writesRuns: true }));
   const change = (count: number, work: (key: RecordKey) => void) => {
     for (let index = 0; index < count; index++) work(keyOf(`key ${index}`));
-    syncs.gather();
+    syncs.isGathering = true;
     store.commit();
     syncs.run(true);
     while (store.maintain(1000));

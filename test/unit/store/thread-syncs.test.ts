@@ -1,7 +1,7 @@
 /** Which thread syncs the log files of stores, and when. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { type AskedSync, ThreadSyncs } from '../../../workers/journal/thread-syncs.ts';
+import { type AskedSync, ThreadSyncs } from '../../../workers/journal/commit-log.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -66,7 +66,7 @@ test('gathered syncs begin with the next run: in the thread if it may stand stil
   for (const mayStall of [true, false]) {
     const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
     const [one, other] = [new TestSync(descriptor), new TestSync(descriptor)];
-    syncs.gather();
+    syncs.isGathering = true;
     syncs.add(one);
     syncs.add(other);
     t.deepEqual([...one.events, ...other.events], []);
@@ -86,7 +86,7 @@ test('a thread does not stand still for a slow disk', async (t) => {
   const descriptor = openFile(t);
   const runOne = () => {
     const sync = new TestSync(descriptor);
-    syncs.gather();
+    syncs.isGathering = true;
     syncs.add(sync);
     return { sync, isDone: syncs.run(true) };
   };
@@ -105,7 +105,7 @@ test('an error reaches who has asked, and what is no longer wanted is left out',
   const failing = new TestSync(-1);
   const closed = new TestSync(-1);
   closed.isWanted = false;
-  syncs.gather();
+  syncs.isGathering = true;
   syncs.add(failing);
   syncs.add(closed);
   syncs.run(true);
