@@ -1,9 +1,16 @@
-/** Merges successive runs into one that replaces them. */
+/**
+ * Merges successive runs into one that replaces them, and gives back the space that this frees.
+ *
+ * Invariants:
+ * 1. Two merges never have a run in common.
+ * 2. The copy of a page is durable before the list of its run names it, and the page that it
+ *    replaces is only retired.
+ */
 import { PLACE_COUNT } from '../../lib/store/place.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { SealedRow } from './packed-rows.ts';
 import { type Run, RunCursor } from './run.ts';
-import { SMALL_RUN_COUNT } from './run-tables.ts';
+import { type RunTables, SMALL_RUN_COUNT } from './run-tables.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 
@@ -16,6 +23,9 @@ const FREE_COUNT = 8 * SMALL_RUN_COUNT;
  * would not end before that where all rows are merged again and again.
  */
 const ROWS_PER_WRITE = 2;
+
+/** Larger merges are left to a session that lasts longer: nobody should wait for them on close. */
+const LAST_MERGE_COUNT_MAX = 500_000;
 
 export class RunMerge {
   /** The newest first. */
@@ -119,4 +129,137 @@ function isBefore(one: SealedRow, other: SealedRow): boolean {
 
 function isRemoved({ place, key, sealed }: SealedRow): boolean {
   return sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
+}
+
+/**
+ * The merges that are under way.
+ *
+ * A merge is due when enough was written elsewhere to pay for its next step: see {@link RunMerge}.
+ */
+export class RunMerges {
+  private readonly tables: OrderedTables;
+  private merges: readonly RunMerge[] = [];
+  /** The disk has had no room for a merge. One that nobody waits for must not fill it again and again. */
+  private wasRefused = false;
+
+  constructor(tables: OrderedTables) {
+    this.tables = tables;
+  }
+
+  /**
+   * Begins those that are wanted. Call this when the file takes writes, and when there is another
+   * run.
+   */
+  plan(isFirst = false): void {
+    // The disk takes writes again because a merge was given up. That one waits for the next run.
+    if (isFirst && this.wasRefused) return;
+    const isBusy = (run: Run) => this.merges.some(({ runs }) => runs.includes(run));
+    for (;;) {
+      const runs = this.tables.runs.findMergeable(isBusy);
+      if (runs === null) return;
+      this.merges = [...this.merges, new RunMerge(this.tables, runs, isFirst)];
+    }
+  }
+
+  /** A merge whose next step must not wait; `undefined` if there is none. */
+  get due(): RunMerge | undefined {
+    return this.merges.find(({ isDue }) => isDue);
+  }
+
+  /** A merge that earlier sessions have left. It is done when there is nothing else to do. */
+  get late(): RunMerge | undefined {
+    return this.merges.find(({ isLate }) => isLate);
+  }
+
+  /** A merge that gives space back. It is done while the store is at rest. */
+  get halving(): RunMerge | undefined {
+    return this.wasRefused ? undefined : this.merges.find(({ isHalving }) => isHalving);
+  }
+
+  /** Late ones that do not take long. A session does them before it ends. */
+  get short(): readonly RunMerge[] {
+    return this.merges.filter(
+      ({ isLate, restCount }) => isLate && restCount <= LAST_MERGE_COUNT_MAX,
+    );
+  }
+
+  has(merge: RunMerge): boolean {
+    return this.merges.includes(merge);
+  }
+
+  /** Lets all go on, because this many rows were written elsewhere. */
+  pay(rowCount: number): void {
+    for (const merge of this.merges) merge.pay(rowCount);
+  }
+
+  /** @param isDone The merged run is there. Otherwise the merge is given up. */
+  end(merge: RunMerge, isDone: boolean): void {
+    this.wasRefused = !isDone;
+    if (!isDone) merge.giveUp();
+    this.merges = this.merges.filter((other) => other !== merge);
+  }
+}
+
+/**
+ * Lets the file of blocks shrink. A merge writes behind the runs that it replaces, which leaves
+ * free pages before those in use. When they are half of the file, the last pages are copied into
+ * them.
+ */
+export class BlockMoves {
+  private readonly tables: RunTables;
+  private readonly stepPages: number;
+  /** Moves have begun, and go on although less than half of the file is free. */
+  private isUnderWay = false;
+
+  /** @param stepPages The most pages that a step moves. So many free ones are no reason for a step. */
+  constructor(tables: RunTables, stepPages: number) {
+    this.tables = tables;
+    this.stepPages = stepPages;
+  }
+
+  get isDue(): boolean {
+    const { end, takenCount, isUnsettled } = this.tables.space;
+    if (isUnsettled) return false;
+    const freeCount = end - takenCount;
+    this.isUnderWay &&= freeCount > this.stepPages;
+    const isSparse = freeCount > this.stepPages && 2 * freeCount >= end - this.stepPages;
+    return (this.isUnderWay || isSparse) && this.lastRun !== undefined;
+  }
+
+  /** The run that has the last page; `undefined` if a run that is being written has it. */
+  private get lastRun(): Run | undefined {
+    const { runs, space } = this.tables;
+    return runs.find(({ list }) => list?.lastPage === space.end - 1);
+  }
+
+  /**
+   * Moves some pages. Call this if it {@link isDue}.
+   *
+   * @param write Runs a transaction. Returns `false` if the disk refuses it.
+   */
+  step(write: (work: () => void) => boolean): void {
+    const { tables } = this;
+    const { blocks, space } = tables;
+    const run = this.lastRun!;
+    const list = run.list!;
+    // There are as many free pages before `takenCount` as taken ones from there on.
+    const firstPage = Math.max(space.takenCount, space.end - this.stepPages);
+    const indexes: number[] = [];
+    list.pages.forEach((page, index) => {
+      if (page >= firstPage) indexes.push(index);
+    });
+    const sources = indexes.map((index) => list.pages[index]!);
+    let [targets, moved] = [[] as number[], list];
+    this.isUnderWay = write(() => {
+      targets = space.write(blocks.readAll(sources), sources.length);
+      moved = list.moved(indexes, targets);
+      tables.writeList(run.number, moved);
+    });
+    if (!this.isUnderWay) {
+      space.giveBack(targets);
+      return;
+    }
+    run.list = moved;
+    space.retire(sources);
+  }
 }
