@@ -5,11 +5,15 @@
  * Invariants:
  * 1. A folder has one owner at a time: see `workers/folder/directory-lock.ts`.
  * 2. `cluster.json` names a node from before the node has files until after they are gone.
+ * 3. A node is noted as started before it acknowledges anything, and until the user empties it.
+ * 4. A note is never ahead of what the node's store has durably.
  */
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/config.ts';
 import { isRingletError, RingletError } from '../../lib/errors.ts';
+import type { HighWaterMark } from '../../lib/store/opening.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
@@ -18,9 +22,12 @@ import {
   type ClusterFile,
   type ClusterMembers,
   type ClusterShape,
+  newCluster,
+  noteOf,
+  type StartedNote,
+  startedNote,
   writeCluster,
 } from './cluster-file.ts';
-import type { ShapeOptions } from './cluster-fit.ts';
 import { ClusterFolders, type HeldCluster } from './cluster-folders.ts';
 import { attempt, directoryError } from './directory-error.ts';
 import {
@@ -34,14 +41,18 @@ import {
   storePathIn,
   syncNames,
 } from './directory-names.ts';
+import type { ShapeOptions } from './folder-search.ts';
+import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
-import { StartedNotes } from './started-notes.ts';
 
 /**
  * This file lies in a copy that is not finished. It looks like the store of a node, so a folder
  * without `cluster.json` is refused because of it. No node can have this name.
  */
 const UNFINISHED_FILE = '_unfinished.db';
+
+/** Incarnations that are remembered of each node. */
+const INCARNATION_COUNT_MAX = 8;
 
 /** A data folder that this process has open and locked. */
 export interface DataDirectory {
@@ -132,7 +143,7 @@ export function openDataDirectory(
 }
 
 /** @param isTemporary Nobody opens the folder again, so its `cluster.json` needs no notes. */
-export function directoryOf(
+function directoryOf(
   { cluster, home, isNew }: HeldCluster,
   folders: ClusterFolders,
   isTemporary: boolean,
@@ -236,4 +247,83 @@ export function setAsideFiles(directory: string, nodeId: string): void {
   // The high-water mark describes the old file. Beside a new one it would report lost commits.
   if (fs.existsSync(markPath)) fs.renameSync(markPath, `${target}.mark`);
   syncNames(directory);
+}
+
+/**
+ * Stands for the data folder of a cluster that keeps everything in memory, where the system has no
+ * folder that can be written to. Its path does not exist, and nothing is written there.
+ */
+export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
+  const cluster = newCluster(shape);
+  const directory = path.join(os.tmpdir(), `${TEMPORARY_PREFIX}${cluster.clusterId}`);
+  // Nobody else can take what is not there.
+  const lost = new Promise<void>(() => {});
+  const home = { path: directory, lost, stopSharing: () => {}, close: () => {} };
+  const held = { cluster, home, folders: [], isNew: true };
+  return {
+    ...directoryOf(held, new ClusterFolders(held, {}), true),
+    saveMembers: () => {},
+    beginCopy: () => {
+      throw directoryError('RINGLET_DATADIR', directory, 'there are no files to copy');
+    },
+    removeFiles: () => {},
+    setAside: () => {},
+  };
+}
+
+/** A node that has started. */
+interface NodeProgress {
+  readonly id: string;
+  /** `null` if the store's file may not have its incarnation yet, as on a full disk. */
+  readonly progress: HighWaterMark | null;
+}
+
+/**
+ * The notes in `cluster.json` of which nodes have started. With several folders they also say how
+ * far each node had got, so that the other folders show when one was set back as a whole.
+ */
+class StartedNotes {
+  private readonly folders: ClusterFolders;
+  private readonly isTemporary: boolean;
+
+  /** @param isTemporary The notes stay in memory. */
+  constructor(folders: ClusterFolders, isTemporary: boolean) {
+    this.folders = folders;
+    this.isTemporary = isTemporary;
+  }
+
+  /** `null` if the node has never started. */
+  of(nodeId: string): StartedNote | null {
+    return noteOf(this.folders.cluster, nodeId);
+  }
+
+  /** Nothing is written if there is nothing new. On a full disk the next change of the file saves it. */
+  note(nodes: readonly NodeProgress[]): void {
+    const { started } = this.folders.cluster;
+    const notes = new Map(started.map((note) => [note.id, note]));
+    for (const node of nodes) notes.set(node.id, this.nextNote(node));
+    if ([...notes.values()].some((note, at) => note !== started[at]))
+      this.save([...notes.values()]);
+  }
+
+  private nextNote({ id, progress }: NodeProgress): StartedNote {
+    const note = this.of(id) ?? startedNote(id);
+    // A single folder would be set back together with its notes.
+    if (progress === null || !this.folders.areSeveral) return note;
+    const { incarnation, commitNumber } = progress;
+    if (note.incarnations[0] === incarnation && note.commitNumber >= commitNumber) return note;
+    const incarnations = [...new Set([incarnation, ...note.incarnations])];
+    return { id, commitNumber, incarnations: incarnations.slice(0, INCARNATION_COUNT_MAX) };
+  }
+
+  forget(nodeId: string): void {
+    if (this.of(nodeId) === null) return;
+    this.save(this.folders.cluster.started.filter(({ id }) => id !== nodeId));
+  }
+
+  private save(started: readonly StartedNote[]): void {
+    const { folders } = this;
+    if (this.isTemporary) folders.cluster = { ...folders.cluster, started };
+    else folders.changeIfPossible({ started });
+  }
 }

@@ -8,8 +8,8 @@
  *    folder.
  * 2. The owner's pid and fingerprint in that file. They count as long as that very process runs and
  *    has the file open.
- * 3. The list of folders that are open in this thread (see `workers/folder/open-directories.ts`),
- *    and the descriptors of this process, which cover its other threads.
+ * 3. The list of folders that are open in this thread (see {@link noteOpen}), and the descriptors of
+ *    this process, which cover its other threads.
  * 4. The owner takes the system's lock again soon after it was lost. Nobody sees whether a process of
  *    another container runs, so whoever finds the name of one watches for longer than that takes
  *    (see `workers/folder/departure.ts`, also for a lock file that was deleted).
@@ -38,7 +38,6 @@ import {
   tryFile,
   writeOwner,
 } from './lock-owner.ts';
-import { noteOpen } from './open-directories.ts';
 import type { Owner, Sharing } from './owner.ts';
 
 /** A lock that is held until it is closed. */
@@ -390,4 +389,36 @@ function lockersOf({ ino }: FileIdentity): number[] {
   const pattern = new RegExp(` WRITE (\\d+) \\S+:${ino} ${RESERVED_BYTE} `, 'g');
   const locks = fs.readFileSync('/proc/locks', 'utf8');
   return [...locks.matchAll(pattern)].map((match) => Number(match[1]));
+}
+
+/** All versions of the package share this set of strings under this name, so neither may change. */
+const registryName = Symbol.for('ringlet.openDirectories');
+
+function registry(): Set<string> {
+  const shared = globalThis as { [registryName]?: Set<string> };
+  shared[registryName] ??= new Set();
+  return shared[registryName];
+}
+
+/**
+ * Lists the folders that are open in this thread, across all copies of this package that are loaded
+ * in it. Each copy may bring its own SQLite. File locks do not help here, because they keep out
+ * other processes only.
+ *
+ * Records that a folder is open.
+ *
+ * @param directory Its real path.
+ * @returns a function that removes the record; `null` if the folder is open already
+ */
+export function noteOpen(directory: string): (() => void) | null {
+  const { dev, ino } = fs.statSync(directory, { bigint: true });
+  // A folder that is mounted more than once has several real paths, so its device and inode are
+  // recorded too.
+  const names = [directory, `${dev} ${ino}`];
+  const open = registry();
+  if (names.some((name) => open.has(name))) return null;
+  for (const name of names) open.add(name);
+  return () => {
+    for (const name of names) open.delete(name);
+  };
 }

@@ -9,17 +9,23 @@ import path from 'node:path';
 import { isRingletError } from '../../lib/errors.ts';
 import type { FolderTrouble } from '../../lib/runtime/host.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
-import { findFittingCluster, folderNames, type ShapeOptions } from './cluster-fit.ts';
 import type { HeldCluster } from './cluster-folders.ts';
 import { awaitDeparture } from './departure.ts';
 import { directoryError } from './directory-error.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { withNodes } from './folder-layout.ts';
-import { type FoundCluster, type FoundFolder, folderOf, searchCluster } from './folder-search.ts';
-import { HANGING, isHanging, untilAnswering } from './hanging-disk.ts';
+import {
+  type FoundCluster,
+  type FoundFolder,
+  findFittingCluster,
+  folderNames,
+  folderOf,
+  type ShapeOptions,
+  searchCluster,
+} from './folder-search.ts';
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
-import { troubleBy } from './node-folder.ts';
+import { HANGING, isHanging, troubleBy, untilAnswering } from './node-folder.ts';
 import type { Owner } from './owner.ts';
 
 /** The owners that have gone, by the paths of their folders. A folder whose disk hangs is not locked. */

@@ -6,12 +6,15 @@
  * 1. Nothing is written to a path at which the folder is not: a disk that was unmounted leaves one.
  * 2. The lock is given up only after the folder's nodes have stopped.
  * 3. The program's thread writes to the folder only after its disk has just answered.
+ * 4. A folder occupies one thread of Node.js's pool at most to find out whether its disk hangs, however
+ *    often it is asked about. The program's thread never waits for that.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf, problemOf } from '../../lib/errors.ts';
 import type { FolderTrouble } from '../../lib/runtime/host.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
+import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type ClusterFolder, textOfCluster } from './cluster-file.ts';
 import { awaitDeparture } from './departure.ts';
@@ -23,11 +26,22 @@ import {
   MARKS_FOLDER,
 } from './directory-names.ts';
 import { hasDiverged, lookInto, MISSING, troubleOf } from './folder-search.ts';
-import { HANGING, isHanging, untilAnswering } from './hanging-disk.ts';
 import { holdDirectory } from './held-directory.ts';
 
 /** A disk with less room counts as full: a node's log grows by as much. */
 const ROOM_BYTES_MIN = 1024 * 1024;
+
+export const HANGING: FolderTrouble = { status: 'hanging', detail: 'its disk does not answer' };
+
+/**
+ * A disk hangs if it has not answered after this many pauses. They are counted, because a single long
+ * one would also be over after the program was busy or suspended.
+ */
+const HANGING_COUNT = 5;
+const HANGING_PAUSE_MS = 1000;
+
+/** No folder has an entry with this name. */
+const ABSENT_NAME = '.ringlet-absent';
 
 /** The cluster that a folder belongs to. */
 export interface FolderCluster {
@@ -208,4 +222,33 @@ export function troubleBy(error: unknown): FolderTrouble {
 
 function isSameFile(one: fs.Stats, other: fs.Stats | null): boolean {
   return one.ino === other?.ino && one.dev === other.dev;
+}
+
+const waits = new Map<string, Promise<void>>();
+
+/**
+ * Resolves when the disk of a folder takes or refuses changes, and never rejects. Nothing is changed: a frozen
+ * file system also holds back the removal of a folder that does not exist, while it answers reads.
+ */
+export function untilAnswering(folder: string): Promise<void> {
+  const end = () => void waits.delete(folder);
+  const wait =
+    waits.get(folder) ?? fs.promises.rmdir(path.join(folder, ABSENT_NAME)).then(end, end);
+  waits.set(folder, wait);
+  return wait;
+}
+
+/** @param work Waits for a disk, and never rejects. @returns `true` if it takes too long */
+export function isHanging(work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const wait = (count: number) => {
+      if (count === HANGING_COUNT) resolve(true);
+      else timer = setTimeout(() => wait(count + 1), HANGING_PAUSE_MS).unref();
+    };
+    let timer = setTimeout(() => wait(1), HANGING_PAUSE_MS).unref();
+    void work.then(() => {
+      clearTimeout(timer);
+      resolve(false);
+    });
+  });
 }

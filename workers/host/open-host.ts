@@ -23,12 +23,15 @@ import type { OwnItems } from '../../lib/map/item-access.ts';
 import { foundMembership } from '../../lib/ring/membership.ts';
 import type { Ring } from '../../lib/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/runtime/host.ts';
-import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import { foundingRing } from '../folder/cluster-file.ts';
-import type { ShapeOptions } from '../folder/cluster-fit.ts';
-import { type DataDirectory, openDataDirectory } from '../folder/data-directory.ts';
+import {
+  type DataDirectory,
+  openDataDirectory,
+  openMissingDirectory,
+} from '../folder/data-directory.ts';
+import type { ShapeOptions } from '../folder/folder-search.ts';
+import { removeAbandonedDirectories } from '../folder/held-directory.ts';
 import { awaitDepartures } from '../folder/hold-cluster.ts';
-import { openMissingDirectory } from '../folder/missing-directory.ts';
 import type { RequestLatencies } from '../link/request-latencies.ts';
 import type { ThreadStats } from '../link/thread-messages.ts';
 import { hostTime } from '../system/host-time.ts';

@@ -42,8 +42,8 @@ import type {
   NodeRingReport,
 } from '../../lib/runtime/host.ts';
 import { CORRUPT } from '../../lib/store/contract.ts';
-import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import type { DataDirectory } from '../folder/data-directory.ts';
+import { removeAbandonedDirectories } from '../folder/held-directory.ts';
 import type { ClientEndpoint } from '../link/client-endpoint.ts';
 import type { Control } from '../link/control.ts';
 import type { MessageLink } from '../link/message-link.ts';

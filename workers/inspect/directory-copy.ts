@@ -11,13 +11,12 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { quote, RingletError } from '../../lib/errors.ts';
-import { removeAbandonedDirectories } from '../folder/abandoned-directories.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
 import { directoryError, explainError } from '../folder/directory-error.ts';
 import type { HeldDirectory } from '../folder/directory-lock.ts';
 import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
 import { locateNode, searchCluster } from '../folder/folder-search.ts';
-import { openTemporaryDirectory } from '../folder/held-directory.ts';
+import { openTemporaryDirectory, removeAbandonedDirectories } from '../folder/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 

@@ -20,10 +20,9 @@ import {
 } from '../../lib/errors.ts';
 import type { ItemAccess } from '../../lib/map/item-access.ts';
 import type { HostEvent } from '../../lib/runtime/host.ts';
-import { findFittingCluster, folderNames } from '../folder/cluster-fit.ts';
 import { findOwner, findSharing } from '../folder/directory-lock.ts';
 import { isWritable, prepareDirectory } from '../folder/directory-names.ts';
-import { realPathOf } from '../folder/folder-search.ts';
+import { findFittingCluster, folderNames, realPathOf } from '../folder/folder-search.ts';
 import { searchQuietly } from '../folder/hold-cluster.ts';
 import { findSocket, findSocketUser } from '../folder/socket-path.ts';
 import { environmentOf, folderOptions, type OpenedHost } from '../host/open-host.ts';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { untilAnswering } from '../../../workers/folder/hanging-disk.ts';
+import { untilAnswering } from '../../../workers/folder/node-folder.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -8,8 +8,11 @@ import type { ExecutionContext } from 'ava';
 import { MalformedError } from '../../../lib/base/bytes.ts';
 import { encodeError } from '../../../lib/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { type HeldDirectory, lockDirectory } from '../../../workers/folder/directory-lock.ts';
-import { noteOpen } from '../../../workers/folder/open-directories.ts';
+import {
+  type HeldDirectory,
+  lockDirectory,
+  noteOpen,
+} from '../../../workers/folder/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
 import { CallGate } from '../../../workers/shared/call-gate.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';

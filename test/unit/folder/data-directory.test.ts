@@ -1,4 +1,5 @@
 /** The data folder: its names, links and lock, and the settings that are fixed in it. */
+
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -7,12 +8,15 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import { removeAbandonedDirectories } from '../../../workers/folder/abandoned-directories.ts';
 import type { ClusterShape } from '../../../workers/folder/cluster-file.ts';
-import type { ShapeOptions } from '../../../workers/folder/cluster-fit.ts';
 import { type DataDirectory, openDataDirectory } from '../../../workers/folder/data-directory.ts';
-import { touchFiles } from '../../../workers/folder/held-directory.ts';
-import { LABEL_FILE, labelTemporary } from '../../../workers/folder/temporary-label.ts';
+import type { ShapeOptions } from '../../../workers/folder/folder-search.ts';
+import {
+  LABEL_FILE,
+  labelTemporary,
+  removeAbandonedDirectories,
+  touchFiles,
+} from '../../../workers/folder/held-directory.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';

@@ -2,6 +2,7 @@
  * The lock of a data folder. Others are kept out even if the operating system's lock is lost, and
  * nobody is kept out without a reason.
  */
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -12,8 +13,7 @@ import { Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { awaitDeparture } from '../../../workers/folder/departure.ts';
-import { findOwner, lockDirectory } from '../../../workers/folder/directory-lock.ts';
-import { noteOpen } from '../../../workers/folder/open-directories.ts';
+import { findOwner, lockDirectory, noteOpen } from '../../../workers/folder/directory-lock.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
@@ -202,7 +202,7 @@ test('a thread keeps out the others of its process until it ends', async (t) => 
 test('another copy of the package in this process is kept out', async (t) => {
   const directory = usedDirectory(t);
   const lock = lockDirectory(directory);
-  const other = await import('../../../workers/folder/open-directories.ts?other' as string);
+  const other = await import('../../../workers/folder/directory-lock.ts?other' as string);
   t.is(other.noteOpen(directory), null);
   lock.close();
   const forget = other.noteOpen(directory);
