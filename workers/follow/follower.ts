@@ -5,31 +5,37 @@
  * | file | job |
  * | --- | --- |
  * | `followed-source.ts` | the source's cluster, and the note that asks its stores to keep their logs |
- * | `log-tail.ts`, `moment.ts` | read new commits, up to one moment of all nodes |
+ * | `log-tail.ts` | reads new commits |
  * | `follow-target.ts` | the two copies, and the link to the one that is shown |
- * | `following-copy.ts`, `copied-store.ts` | write to a copy |
- * | `absent-nodes.ts`, `source-losses.ts` | nodes that cannot be read, or have lost something |
- * | `state-copy.ts` | a backup of the shown moment |
+ * | `following-copy.ts`, `copied-store.ts` | bring a copy to one moment of all nodes, and make backups of it |
  *
  * Invariant: a pass that fails leaves the shown copy as it was. One without news writes nothing.
  */
 import fs from 'node:fs';
 import { messageOf, quote } from '../../lib/errors.ts';
+import type { ClusterFile } from '../folder/cluster-file.ts';
+import { canOpenWith } from '../host/first-start.ts';
 import { COPYING_MS_MAX } from '../journal/follower-notes.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { isDiskFull } from '../store/store-errors.ts';
-import { clearTimeout, type HostTimer, setTimeout } from '../system/host-time.ts';
-import { AbsentNodes } from './absent-nodes.ts';
-import { describeContent } from './copy-manifest.ts';
+import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
+import { type CopyManifest, describeContent } from './copy-manifest.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
-import type { FollowingCopy } from './following-copy.ts';
+import { copyState, type FollowingCopy } from './following-copy.ts';
 import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
-import { canDoWithout, hasNewCommits, nodesWithLoss } from './source-losses.ts';
-import { copyState } from './state-copy.ts';
 
 /** Searches for a moment that one pass may make in vain. */
 const SEARCH_COUNT_MAX = 5;
+
+/**
+ * The copy waits this long for a node before it goes on without it. Files are missing for a moment when
+ * a node joins or leaves, and go one after the other when a folder is deleted.
+ */
+const WAIT_MS = 3000;
+
+/** An attempt at an absent node copies a whole store, so the pause between two doubles up to this. */
+const PAUSE_MS_MAX = 300_000;
 
 /** An event during a pass. */
 export type FollowerEvent =
@@ -288,4 +294,75 @@ export class Follower {
 
 function inUse(copy: FollowingCopy): PassOutcome {
   return { status: 'waiting', reason: `another process has ${quote(copy.path)} open` };
+}
+
+interface Absence {
+  readonly reason: string;
+  readonly sinceMs: number;
+  readonly retryMs: number;
+}
+
+/** The members of which a follower cannot read a whole store, since when, and when it tries again. */
+class AbsentNodes {
+  private readonly absences = new Map<string, Absence>();
+
+  /** @param wasCostly A whole store was copied in vain. */
+  add(id: string, reason: string, wasCostly: boolean): void {
+    const { nowMs } = hostTime;
+    const sinceMs = this.absences.get(id)?.sinceMs ?? nowMs;
+    const retryMs = wasCostly ? nowMs + Math.min(PAUSE_MS_MAX, nowMs - sinceMs) : nowMs;
+    this.absences.set(id, { reason, sinceMs, retryMs });
+  }
+
+  /** Forgets all but these. */
+  keep(ids: readonly string[]): void {
+    for (const id of this.absences.keys()) if (!ids.includes(id)) this.absences.delete(id);
+  }
+
+  /** True while no new attempt is due. */
+  isResting(id: string): boolean {
+    return hostTime.nowMs < (this.absences.get(id)?.retryMs ?? 0);
+  }
+
+  isAwaited(id: string): boolean {
+    return hostTime.nowMs < this.absences.get(id)!.sinceMs + WAIT_MS;
+  }
+
+  reasonOf(id: string): string {
+    return this.absences.get(id)!.reason;
+  }
+}
+
+/**
+ * True if the other members can have every write: the rule by which a cluster opens. A cluster
+ * makes up for a node that has lost its store, and so does its copy. It cannot make up for most of
+ * them.
+ */
+function canDoWithout(cluster: ClusterFile, ids: readonly string[]): boolean {
+  if (ids.length === 0) return true;
+  const others = cluster.members.map(({ id }) => id).filter((id) => !ids.includes(id));
+  return canOpenWith(cluster, others);
+}
+
+/** The nodes that are not known to have all commits that they have in the earlier copy. */
+function nodesWithLoss(earlier: CopyManifest, later: CopyManifest): string[] {
+  const lossy = later.nodes.filter(({ id, position, formerIncarnation }) => {
+    const before = earlier.nodes.find((node) => node.id === id)?.position;
+    if (before === undefined || later.absentIds.includes(id)) return false;
+    const isSameLife = [position.incarnation, formerIncarnation].includes(before.incarnation);
+    return !isSameLife || position.commitNumber < before.commitNumber;
+  });
+  return lossy.map(({ id }) => id);
+}
+
+/** True if a node that has lost nothing has got further than it is in the earlier copy. */
+function hasNewCommits(
+  earlier: CopyManifest,
+  later: CopyManifest,
+  lossy: readonly string[],
+): boolean {
+  return later.nodes.some(({ id, position }) => {
+    const before = earlier.nodes.find((node) => node.id === id)?.position.commitNumber ?? 0;
+    return !lossy.includes(id) && position.commitNumber > before;
+  });
 }

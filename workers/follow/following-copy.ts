@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { asCopy, type ClusterFile, writeCluster } from '../folder/cluster-file.ts';
+import { asCopy, type ClusterFile, findCluster, writeCluster } from '../folder/cluster-file.ts';
 import { type Lock, lockDirectory, tryLock } from '../folder/directory-lock.ts';
 import {
   CLUSTER_FILE,
@@ -12,8 +12,9 @@ import {
   LOCK_FILE,
   MARKS_FOLDER,
 } from '../folder/directory-names.ts';
+import { copyChangingFile } from '../system/copy-file.ts';
 import { hostTime } from '../system/host-time.ts';
-import { syncDirectory } from '../system/sync-files.ts';
+import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { CopiedStore, LogAppender } from './copied-store.ts';
 import {
   type CopiedNode,
@@ -24,13 +25,15 @@ import {
 } from './copy-manifest.ts';
 import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogTail } from './log-tail.ts';
-import { type FollowedLog, type MomentOutcome, readToMoment } from './moment.ts';
 
 /** A log of this size is folded into the tables. A cluster that opens the copy has it all in memory. */
 const FOLD_BYTES = 64 * 1024 * 1024;
 
 /** A follower has the lock of the shown copy only while it turns the link, which takes less than this. */
 const TURN_MS = 200;
+
+/** A round takes microseconds for each node. The search for a quiet one is given up after this time. */
+const SEARCH_MS_MAX = 2000;
 
 export class FollowingCopy {
   readonly path: string;
@@ -215,4 +218,90 @@ export async function holdFollowingCopy(folder: string): Promise<Lock | null> {
   await hostTime.sleep(TURN_MS);
   // A copy on a disk that takes no writes cannot be locked, and has no follower.
   return tryLock(folder, null) ?? { close: () => {} };
+}
+
+interface FollowedLog {
+  readonly id: string;
+  readonly tail: LogTail;
+  readonly appender: LogAppender;
+}
+
+type MomentOutcome =
+  | { readonly status: 'found'; readonly wallMs: number }
+  /** The rows that were read are sound, but end at different times. */
+  | { readonly status: 'busy' }
+  /** The same, because these nodes cannot be followed by their logs. */
+  | { readonly status: 'broken'; readonly ids: readonly string[] };
+
+/**
+ * Reads the journals of all nodes up to one moment, without stopping the program that writes them.
+ *
+ * The logs are read again and again until a round finds no new row in any of them. Each log then had
+ * the same end in that round as in the one before, so all had these ends at the instant between the
+ * two. A process that is killed at that instant leaves the same, and a cluster survives that.
+ */
+export function readToMoment(logs: readonly FollowedLog[]): MomentOutcome {
+  const endMs = hostTime.nowMs + SEARCH_MS_MAX;
+  for (const log of logs) while (readOn(log) && hostTime.nowMs < endMs);
+  do {
+    const { wallMs } = hostTime;
+    if (logs.filter(readOn).length > 0) continue;
+    const states = logs.map(({ tail }) => tail.check());
+    const ids = logs.filter((_, index) => states[index] === 'broken').map(({ id }) => id);
+    if (ids.length > 0) return { status: 'broken', ids };
+    if (!states.includes('moved')) return { status: 'found', wallMs };
+  } while (hostTime.nowMs < endMs);
+  return { status: 'busy' };
+}
+
+/** @returns `false` if the log has no new row */
+function readOn({ tail, appender }: FollowedLog): boolean {
+  const rows = tail.read();
+  if (rows !== null) appender.add(rows);
+  return rows !== null;
+}
+
+/**
+ * Makes a backup of the moment that a follower's copy has, while the follower goes on. Its store files
+ * stay as they are meanwhile, and its logs only grow.
+ *
+ * @param folder A new folder, whose parent is there.
+ * @returns `false` if the copy was changed in another way meanwhile
+ */
+export async function copyState(
+  copy: FollowingCopy,
+  folder: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { changeCount } = copy;
+  const { clusterId, nodes, absentIds } = copy.manifest!;
+  const cluster = findCluster(copy.path)!;
+  fs.mkdirSync(folder, { mode: 0o700 });
+  createMarksFolder(folder);
+  const isSame = () => copy.changeCount === changeCount && copy.judge() === 'sound';
+  try {
+    for (const node of nodes) {
+      const [from, to] = [copy.storeOf(node.id), new CopiedStore(folder, clusterId, node.id)];
+      signal.throwIfAborted();
+      await copyFile(from.files.storePath, to.files.storePath);
+      if (from.blockBytes > 0) await copyFile(from.blocksPath, to.blocksPath);
+      if (node.logBytes > 0) await copyFile(from.logPath, to.logPath, node.logBytes);
+      to.writeMark(node, absentIds.includes(node.id));
+      syncFile(to.files.markPath);
+    }
+  } catch (error) {
+    if (isSame()) throw error;
+  }
+  if (!isSame()) return false;
+  syncDirectory(path.join(folder, MARKS_FOLDER));
+  writeCluster(folder, asCopy(cluster));
+  return true;
+}
+
+/** Copies and syncs in the background. Where the file system can, the copy shares its blocks. */
+async function copyFile(source: string, target: string, size?: number): Promise<void> {
+  await copyChangingFile(source, target);
+  await using file = await fs.promises.open(target, 'r+');
+  if (size !== undefined) await file.truncate(size);
+  await file.sync();
 }
