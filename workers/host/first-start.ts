@@ -17,7 +17,6 @@ import type { OpenReport } from '../../lib/store/opening.ts';
 import { type ClusterFile, ringOf } from '../folder/cluster-file.ts';
 import type { Peers } from '../link/thread-messages.ts';
 import { tellsOfFileLimit } from '../store/store-errors.ts';
-import { isDiskTrouble } from './disk-retries.ts';
 
 export interface StartedNode {
   /** In which state the store was found. */
@@ -80,6 +79,13 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
 /** True if one node's disk or folder gives trouble. A lack of descriptors would stop the program too. */
 function mayPass(error: unknown): boolean {
   return (isDiskTrouble(error) && !tellsOfFileLimit(error)) || isFolderTrouble(error);
+}
+
+/** True for errors that are, or may be, the fault of the disk. */
+export function isDiskTrouble(error: unknown): boolean {
+  return (
+    isRingletError(error, 'RINGLET_DISK_FULL') || isRingletError(error, 'RINGLET_STORE_FAILED')
+  );
 }
 
 function isFolderTrouble(error: unknown): error is RingletError {

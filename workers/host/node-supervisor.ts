@@ -14,11 +14,24 @@ import { decodeError, problemOf, quote, RingletError } from '../../lib/errors.ts
 import { diskOf } from '../../lib/ring/disks.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../link/thread-messages.ts';
-import { setTimeout } from '../system/host-time.ts';
-import { DiskRetries, isDiskTrouble } from './disk-retries.ts';
-import { canHaveAllWrites, isStoreLoss, type StartedNode } from './first-start.ts';
+import { performance, setTimeout } from '../system/host-time.ts';
+import { canHaveAllWrites, isDiskTrouble, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import { isEnd, type Thread } from './thread-fleet.ts';
+
+/**
+ * Starts after trouble with a disk that have no pause. On a disk that fills up a node may fail several times, until so little
+ * space is left that it refuses writes from the start. Its records cannot be read meanwhile, so
+ * these attempts should be quick.
+ */
+const QUICK_COUNT = 5;
+
+/** The pause before the next attempt. It doubles each time. */
+const PAUSE_MS_MIN = 100;
+const PAUSE_MS_MAX = 30_000;
+
+/** After this long without trouble a node begins without pauses again. */
+const PEACE_MS = 3 * PAUSE_MS_MAX;
 
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
@@ -340,4 +353,28 @@ export class NodeSupervisor {
 
 function downReason(reason: string, willRestart: boolean): string {
   return willRestart ? reason : `${reason}; not started again`;
+}
+
+/**
+ * Decides when to start a node again after trouble with its disk: at once a few times, then after
+ * growing pauses, without end. So a node comes back by itself even if its disk was full or missing
+ * for an hour.
+ */
+export class DiskRetries {
+  private readonly troubles = new Map<ActorAddress, { count: number; lastMs: number }>();
+
+  /**
+   * Counts trouble with the disk of a node.
+   *
+   * @returns milliseconds to wait before the node is started again
+   */
+  pauseAfterTrouble(address: ActorAddress): number {
+    const lastMs = performance.now();
+    const before = this.troubles.get(address);
+    const count = before === undefined || lastMs > before.lastMs + PEACE_MS ? 1 : before.count + 1;
+    this.troubles.set(address, { count, lastMs });
+    return count <= QUICK_COUNT
+      ? 0
+      : Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** (count - QUICK_COUNT - 1));
+  }
 }

@@ -12,18 +12,17 @@
  *    worker may hold files open.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/base/address.ts';
+import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
 import { assert } from '../../lib/base/assert.ts';
 import type { ClusterConfig } from '../../lib/config.ts';
 import { isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
 import { Control } from '../link/control.ts';
-import type { MessageLink } from '../link/message-link.ts';
+import { createNearLink, type MessageLink } from '../link/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../link/thread-messages.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { processorMs } from '../system/processes.ts';
 import { explainMissingFile } from '../thread/assert-unbundled.ts';
-import type { ThreadApi } from '../thread/node-thread.ts';
-import { OwnThread } from './own-thread.ts';
+import type { NodeThread, ThreadApi } from '../thread/node-thread.ts';
 import { startWorker, type ThreadBody, type ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. After a restart it is another object. */
@@ -251,4 +250,61 @@ export class ThreadFleet {
 /** True if a call failed because its thread had ended, or was ended because it did not answer. */
 export function isEnd(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_NODE_STOPPED') || isRingletError(error, 'RINGLET_TIMEOUT');
+}
+
+/**
+ * Runs nodes in the thread that has opened their cluster (`threads: 0`), in place of a worker. The same
+ * code runs them, and gets the same messages, but no other thread wakes for each.
+ */
+class OwnThread implements ThreadBody {
+  readonly ended: Promise<void>;
+  private readonly resolve: () => void;
+  private readonly fail: (reason: unknown) => void;
+  private running: Promise<NodeThread | null> = Promise.resolve(null);
+  private threadOf: readonly number[] = [];
+  private hasEnded = false;
+
+  constructor() {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.ended = promise;
+    this.resolve = resolve;
+    this.fail = reject;
+    // Nobody may wait for it yet.
+    promise.catch(() => {});
+  }
+
+  begin(task: ThreadTask): void {
+    this.threadOf = task.threadOf;
+    task.controlPort.once('close', () => {
+      this.hasEnded = true;
+      this.resolve();
+    });
+    this.running = this.run(task);
+  }
+
+  private async run(task: ThreadTask): Promise<NodeThread | null> {
+    try {
+      // Most clusters have workers, which load this themselves.
+      const { NodeThread } = await import('../thread/node-thread.ts');
+      return new NodeThread(task);
+    } catch (error) {
+      this.fail(error);
+      return null;
+    }
+  }
+
+  linkClient(client: ActorAddress): MessageLink {
+    const [near, far] = createNearLink();
+    void this.running.then((thread) => thread?.attachClient(client, far));
+    return near;
+  }
+
+  /** Stops the nodes as a crash would. */
+  async end(reason: Error): Promise<void> {
+    this.fail(reason);
+    const thread = await this.running;
+    if (thread === null || this.hasEnded) return;
+    for (const node of this.threadOf.keys()) thread.killNode(nodeAddress(node));
+    thread.stop();
+  }
 }

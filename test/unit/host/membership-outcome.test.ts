@@ -1,7 +1,7 @@
 /** How the host combines the memberships that its nodes report. */
 import test from 'ava';
 import { nodeAddress } from '../../../lib/base/address.ts';
-import { learnState } from '../../../workers/host/membership-outcome.ts';
+import { learnState } from '../../../workers/host/host-ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 test('a change that one member has not heard of yet is not forgotten before the next ring', (t) => {
