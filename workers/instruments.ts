@@ -16,13 +16,14 @@ export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   type DirectoryReport,
   type DirectorySurvey,
+  findLosses,
   inspectNode,
   judgeDirectory,
+  type Losses,
   type NodeReport,
   pendingChanges,
   surveyDirectory,
 } from './inspect/inspect.ts';
-export { findLosses, type Losses } from './inspect/losses.ts';
 export { blocksSuffix } from './journal/file-names.ts';
 export { LatencyRecorder } from './link/request-latencies.ts';
 export type { StoreSettings } from './link/thread-messages.ts';

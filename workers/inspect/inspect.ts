@@ -8,9 +8,12 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import type { PartitionId } from '../../lib/base/address.ts';
 import { type ClusterRingChange, describeRing } from '../../lib/cluster/ring/ring-status.ts';
 import type { Durability } from '../../lib/config.ts';
 import { isRingletError, messageOf, quote } from '../../lib/errors.ts';
+import { diskOf } from '../../lib/ring/disks.ts';
+import { preferenceList } from '../../lib/ring/preference-list.ts';
 import { createMembers } from '../../lib/ring/ring.ts';
 import { isSameBoot } from '../../lib/store/boot.ts';
 import {
@@ -22,7 +25,7 @@ import {
   type StoreNote,
 } from '../../lib/store/opening.ts';
 import { spaceNames } from '../../lib/store/place.ts';
-import { type ClusterFile, findSpare, noteOf } from '../folder/cluster-file.ts';
+import { type ClusterFile, findSpare, noteOf, ringOf } from '../folder/cluster-file.ts';
 import { findOwner } from '../folder/directory-lock.ts';
 import {
   checkClusterLinks,
@@ -389,7 +392,7 @@ function refuseTogether(cluster: ClusterFile, nodes: readonly NodeReport[]): rea
  * True if the store has lost something that its durability does not allow it to lose: see
  * {@link refuseLoss}.
  */
-export function hasLoss(
+function hasLoss(
   { id, mark, opening, session, fileBytes }: NodeReport,
   cluster: ClusterFile,
 ): boolean {
@@ -398,4 +401,38 @@ export function hasLoss(
   const isGranted =
     session !== null && !session.isClean && !session.isSameBoot && session.durability !== 'full';
   return opening.status === 'rolled-back' && !isGranted;
+}
+
+export interface Losses {
+  /** The nodes that have all that they have acknowledged. */
+  readonly left: readonly string[];
+  readonly lost: readonly { readonly id: string; readonly problem: string }[];
+  /** False if the nodes that are left have every acknowledged write. */
+  readonly mayMissWrites: boolean;
+  /** Earlier writes are not missing; `null` if nothing is missing, or writes of any time may be. */
+  readonly sinceMs: number | null;
+  /** The share of the keys that had all their copies on lost nodes, from 0 to 1. */
+  readonly lostShare: number;
+}
+
+/** Finds what a cluster has lost, and which acknowledged writes may be missing because of it. Changes nothing. */
+export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): Losses {
+  const isLost = (node: NodeReport) => node.opening.status === 'refused' || hasLoss(node, cluster);
+  const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
+  const left = nodes.filter((node) => !isLost(node) && node.content !== null).map(({ id }) => id);
+  const ring = ringOf(cluster);
+  const { sound = [], others = [] } = Object.groupBy(ring.members, ({ id }) =>
+    left.includes(id) ? 'sound' : 'others',
+  );
+  const addresses = sound.map(({ address }) => address);
+  const n = cluster.replicationFactor;
+  const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
+  // If the others would have everything but for a disk that went on alone, they lack only what came since.
+  const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, left);
+  const alone = cluster.cover.alone.find(({ disk }) => others.some((one) => diskOf(one) === disk));
+  const orphans = Array.from({ length: ring.partitionCount }, (_, id) =>
+    preferenceList(ring, id as PartitionId, n),
+  ).filter((owners) => !owners.some((owner) => addresses.includes(owner)));
+  const lostShare = mayMissWrites ? orphans.length / ring.partitionCount : 0;
+  return { left, lost, mayMissWrites, sinceMs: isRecent ? alone!.sinceMs : null, lostShare };
 }

@@ -139,9 +139,7 @@ export class ClientEndpoint implements ClientLink {
     return true;
   }
 
-  nowMs(): number {
-    return performance.now();
-  }
+  readonly nowMs = performance.now;
 
   threadOf(node: ActorAddress): number | undefined {
     return this.threads[node];

@@ -52,10 +52,8 @@ import {
   setImmediate,
   setTimeout,
 } from '../system/host-time.ts';
-import { listCopies } from './list-copies.ts';
-import { stateOf, statsOf } from './node-stats.ts';
+import { listCopies, RingNews, stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
-import { RingNews } from './ring-news.ts';
 import { StoreBackups } from './store-backups.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
