@@ -111,7 +111,7 @@ export function removeSocket(directory: string): void {
 
 /** @returns `null` if nobody listens */
 export async function connectIn(directory: string): Promise<Socket | null> {
-  if (isWindows) return connect(pipeName(directory));
+  if (isWindows) return connect(pipeName(directory)).catch(() => null);
   for (const name of socketNames(directory)) {
     // Without a folder for the link nobody can listen here either.
     const socket = await withShortPath(directory, name, connect).catch(() => null);
@@ -120,19 +120,12 @@ export async function connectIn(directory: string): Promise<Socket | null> {
   return null;
 }
 
-/** Most programs never need the module, which costs memory. */
-function connectTo(address: string): Socket {
-  return process.getBuiltinModule('node:net').connect(address);
-}
-
-function connect(address: string): Promise<Socket | null> {
-  return new Promise((resolve) => {
-    const socket = connectTo(address);
-    socket.once('error', () => resolve(null));
-    socket.once('connect', () => {
-      socket.removeAllListeners('error');
-      resolve(socket);
-    });
+function connect(address: string): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    // Most programs never need the module, which costs memory.
+    const socket = process.getBuiltinModule('node:net').connect(address);
+    socket.once('error', reject);
+    socket.once('connect', () => resolve(socket.off('error', reject)));
   });
 }
 
@@ -151,23 +144,17 @@ export async function askSocket(directory: string): Promise<SocketAnswer> {
 /** As {@link askSocket}, for one name of the socket. */
 export async function askName(directory: string, name: string): Promise<SocketAnswer> {
   if (isWindows || !fs.existsSync(path.join(directory, name))) return 'none';
-  return withShortPath(directory, name, ask).catch(() => 'none' as const);
+  try {
+    await withShortPath(directory, name, async (address) => (await connect(address)).destroy());
+    return 'accepted';
+  } catch (error) {
+    return codeOf(error) === 'ECONNREFUSED' ? 'refused' : 'none';
+  }
 }
 
 /** True if a process runs the nodes of a folder and lets others use them. Always false on Windows. */
 export async function isServed(name: string): Promise<boolean> {
   return fs.existsSync(name) && (await askSocket(fs.realpathSync(name))) === 'accepted';
-}
-
-function ask(address: string): Promise<SocketAnswer> {
-  return new Promise((resolve) => {
-    const socket = connectTo(address);
-    socket.once('error', (error) => resolve(codeOf(error) === 'ECONNREFUSED' ? 'refused' : 'none'));
-    socket.once('connect', () => {
-      resolve('accepted');
-      socket.destroy();
-    });
-  });
 }
 
 /** Reaches a file in a folder with a long path through a link with a short one. */

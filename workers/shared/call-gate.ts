@@ -16,18 +16,31 @@ import type { IndexAccess } from '../../lib/map/index/index-access.ts';
 import { resolveCommand } from '../../lib/network/rules.ts';
 import { FrameReader } from '../../lib/protocol/frame.ts';
 import { askerOf, type Message, MessageKind, messageTraits } from '../../lib/protocol/messages.ts';
+import type { HostHandle } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import type { CallMessage } from '../link/call-port.ts';
 import type { ClientMethods, ItemMethods, WatchMethods } from '../link/item-messages.ts';
 import { BATCH_COUNT_MAX } from '../link/read-batches.ts';
-import type { PassedMethod } from './host-messages.ts';
+
+/**
+ * Calls of a process that have no answer yet. A sound one waits for half as many at most (`clientCountMax`); the others
+ * may have been given up.
+ */
+const CALL_COUNT_MAX = 1024 * 1024;
+
+const COPY_COUNT_MAX = 16;
+
+/** Before the entries of all indexes. */
+const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
+
+const SKEW_MS_MAX = 2 ** 53;
 
 /** True for a value of the shape. Data of another shape is refused before anybody uses it. */
 type Shape = (value: unknown) => boolean;
 
 const text: Shape = (value) => typeof value === 'string';
 const flag: Shape = (value) => typeof value === 'boolean';
-export const bytes: Shape = (value) => value instanceof Uint8Array;
+const bytes: Shape = (value) => value instanceof Uint8Array;
 
 /** 0 or more, and perhaps without end. */
 export const amount: Shape = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
@@ -70,21 +83,11 @@ function struct(members: Readonly<Record<string, Shape>>): Shape {
     shapes.every(([name, shape]) => shape((value as Readonly<Record<string, unknown>>)[name]));
 }
 
-/**
- * Calls of a process that have no answer yet. A sound one waits for half as many at most (`clientCountMax`); the others
- * may have been given up.
- */
-const CALL_COUNT_MAX = 1024 * 1024;
-
-const COPY_COUNT_MAX = 16;
 const copies = whole(0, COPY_COUNT_MAX);
 
 /** The keys of maps, and those of their indexes. No other process touches the keeper's own records. */
 const recordKey: Shape = (value) =>
   typeof value === 'string' && value >= MAP_START && (value < INTENT_PREFIX || value > INDEXED_END);
-
-/** Before the entries of all indexes. */
-const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 
 const sentValue = struct({
   value: either(oneOf(null), bytes),
@@ -226,10 +229,9 @@ function isRequest({ kind }: Message): boolean {
 
 const node = whole(0, ADDRESS_MAX);
 const partition = whole();
-const SKEW_MS_MAX = 2 ** 53;
 const skewMs: Shape = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
 
-const parameterShapes: Readonly<Record<PassedMethod, Shape>> = {
+const parameterShapes = {
   killNode: tuple(node),
   restartNode: tuple(node),
   wipeNode: tuple(node),
@@ -244,7 +246,10 @@ const parameterShapes: Readonly<Record<PassedMethod, Shape>> = {
   ringReports: tuple(),
   pauseTransfers: tuple(flag),
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
-};
+} satisfies Partial<Record<keyof HostHandle, Shape>>;
+
+/** The methods that another process may call: plain data in, plain data out. */
+export type PassedMethod = keyof typeof parameterShapes;
 
 /** @throws {MalformedError} unless the method may be called with these parameters; as `resolveCommand` */
 export function checkPassed(

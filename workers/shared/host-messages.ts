@@ -2,8 +2,8 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
 import type { ClusterHost, HostEvent } from '../../lib/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
-import type { HostHandle } from '../host/open-host.ts';
 import type { BackupProgress } from '../link/thread-messages.ts';
+import type { PassedMethod } from './call-gate.ts';
 
 /** The channels of a {@link Wire}. Those of links to threads follow. */
 export const ITEMS_CHANNEL = 0;
@@ -33,25 +33,6 @@ export type HostNews =
   | { readonly type: 'event'; readonly event: HostEvent }
   /** Of the backup that this process has asked for. */
   | { readonly type: 'backup'; readonly progress: BackupProgress };
-
-/** The methods that another process may call: plain data in, plain data out. See `call-gate.ts`. */
-export type PassedMethod = Extract<
-  keyof HostHandle,
-  | 'killNode'
-  | 'restartNode'
-  | 'wipeNode'
-  | 'pauseNode'
-  | 'resumeNode'
-  | 'skewClock'
-  | 'applyNetwork'
-  | 'networkCounters'
-  | 'stats'
-  | 'diskReport'
-  | 'listRecords'
-  | 'ringReports'
-  | 'pauseTransfers'
-  | 'controlTransfer'
->;
 
 export interface HostMethods {
   /** Comes first. Earlier builds answer with `null`, and take no batches of reads. @throws {RingletError} RINGLET_OTHER_RELEASE */

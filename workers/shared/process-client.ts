@@ -20,6 +20,7 @@ import {
 } from '../link/thread-messages.ts';
 import { randomNumber } from '../system/random.ts';
 import { readVersion } from '../system/version.ts';
+import type { PassedMethod } from './call-gate.ts';
 import {
   HOST_CHANNEL,
   type HostMethods,
@@ -27,7 +28,6 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NEWS_CHANNEL,
-  type PassedMethod,
 } from './host-messages.ts';
 import type { PresentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
@@ -51,9 +51,14 @@ export class ProcessClient implements PresentHost {
   private readonly calls: CallPort<Record<never, never>, HostMethods>;
   /** For each call that names no other time. */
   private readonly wait: Pick<Wait, 'timeoutMs' | 'signal'>;
-  /** These come before {@link join} has ended. */
+  /** This and the members of a {@link HostView} come before {@link join} has ended. */
   open!: OpenNotice;
-  private view!: HostView;
+  nodes!: HostView['nodes'];
+  founders!: HostView['founders'];
+  membership!: HostView['membership'];
+  isRingAtRest!: boolean;
+  areTransfersPaused!: boolean;
+  private up!: HostView['up'];
   takesBatches = false;
   /** Notices after the first one, until somebody takes them. */
   private waiting: ClientNotice[] = [];
@@ -115,7 +120,7 @@ export class ProcessClient implements PresentHost {
       else this.takeNotice(notice);
     });
     wire.open(NEWS_CHANNEL, 'values').on('message', (news: HostNews) => {
-      if (news.type === 'view') this.view = news.view;
+      if (news.type === 'view') Object.assign(this, news.view);
       if (news.type === 'heirs') this.heirsBefore = news.count;
       if (news.type === 'leaving') this.replacementMs = news.replacementMs ?? 0;
       if (news.type === 'backup') this.onBackupProgress(news.progress);
@@ -157,28 +162,8 @@ export class ProcessClient implements PresentHost {
 
   // -------------------------------------------------------------------------------- the host
 
-  get nodes() {
-    return this.view.nodes;
-  }
-
-  get founders() {
-    return this.view.founders;
-  }
-
-  get membership() {
-    return this.view.membership;
-  }
-
-  get isRingAtRest() {
-    return this.view.isRingAtRest;
-  }
-
-  get areTransfersPaused() {
-    return this.view.areTransfersPaused;
-  }
-
   isUp(address: ActorAddress): boolean {
-    return this.view.up.includes(address);
+    return this.up.includes(address);
   }
 
   onRingNews(listener: () => void): () => void {
@@ -240,29 +225,22 @@ export class ProcessClient implements PresentHost {
     return 1 + randomNumber();
   }
 
-  freeAddresses(): never {
-    throw refusedHere('plan: the ring is changed');
-  }
-
-  async addNode(): Promise<never> {
-    throw refusedHere('plan: the ring is changed');
-  }
-
-  async discardNode(): Promise<never> {
-    throw refusedHere('plan: the ring is changed');
-  }
-
   learnRing(): void {
     // The host hears of it from the nodes.
   }
 
-  async observeNetwork(): Promise<never> {
-    throw refusedHere('observe: messages are seen');
+  freeAddresses(): never {
+    throw refusedHere('plan: the ring is changed');
   }
 
-  async openClientPort(): Promise<never> {
-    throw refusedHere('client: ports for other threads are opened');
-  }
+  readonly addNode = refuse('plan: the ring is changed');
+  readonly discardNode = refuse('plan: the ring is changed');
+  readonly observeNetwork = refuse('observe: messages are seen');
+  readonly openClientPort = refuse('client: ports for other threads are opened');
+}
+
+function refuse(what: string): () => Promise<never> {
+  return () => Promise.reject(refusedHere(what));
 }
 
 function refusedHere(what: string): RingletError {

@@ -32,7 +32,7 @@ type Form = 'values' | 'plain' | 'bytes';
 
 export class Wire {
   private readonly socket: Socket;
-  private readonly channels = new Map<number, Channel>();
+  private readonly channels = new Map<number, EventEmitter & { readonly form: Form }>();
   private chunks: Buffer[] = [];
   private heldBytes = 0;
   /** Bytes that the next frame needs, as far as that is known. */
@@ -64,16 +64,17 @@ export class Wire {
 
   /** Opens a channel. Both ends open it with the same form. */
   open(channel: number, form: Form): MessageLink {
-    const opened = new Channel(this, channel, form);
+    const opened = Object.assign(new EventEmitter(), {
+      form,
+      postMessage: (message: unknown) => this.send(channel, form, message),
+      close: () => this.channels.delete(channel),
+      unref: () => this.unref(),
+    });
     this.channels.set(channel, opened);
     return opened;
   }
 
-  forget(channel: number): void {
-    this.channels.delete(channel);
-  }
-
-  send(channel: number, form: Form, message: unknown): void {
+  private send(channel: number, form: Form, message: unknown): void {
     if (this.socket.destroyed) return;
     if (this.socket.writableLength > this.waitingBytesMax) {
       this.close();
@@ -153,29 +154,4 @@ function messageOf(form: Form, content: Buffer): unknown {
   if (form === 'bytes') return new Uint8Array(content);
   if (form === 'values' || content[0] === SERIALIZED) return deserialize(content);
   return readPacked(new Uint8Array(content.buffer, content.byteOffset, content.length));
-}
-
-class Channel extends EventEmitter implements MessageLink {
-  readonly form: Form;
-  private readonly wire: Wire;
-  private readonly number: number;
-
-  constructor(wire: Wire, number: number, form: Form) {
-    super();
-    this.wire = wire;
-    this.number = number;
-    this.form = form;
-  }
-
-  postMessage(message: unknown): void {
-    this.wire.send(this.number, this.form, message);
-  }
-
-  close(): void {
-    this.wire.forget(this.number);
-  }
-
-  unref(): void {
-    this.wire.unref();
-  }
 }
