@@ -11,11 +11,11 @@ import { NOTHING } from '../../lib/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/errors.ts';
 import type { Indexer } from '../../lib/map/index/item-indexes.ts';
 import type { OwnItems } from '../../lib/map/item-access.ts';
-import type { NewValue } from '../../lib/map/item-keeper.ts';
+import type { Decide, NewValue } from '../../lib/map/item-keeper.ts';
 import type { ItemLocation } from '../../lib/map/item-requests.ts';
 import type { ChangeSource } from '../../lib/map/watch/change-source.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallEnd, type CallMessage, CallPort } from './call-port.ts';
+import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
 import {
   type ChangeRequest,
   type ClientMethods,
@@ -60,19 +60,14 @@ class Deadlines {
 
 /** Serves what comes through a client's port, until that closes. */
 export function serveItems(port: MessageLink, items: OwnItems): void {
-  const answer = async <Result>(result: Promise<Result>): Promise<ItemAnswer<Result>> => ({
-    result: await result,
-    isSettled: items.isSettled,
-  });
   const watches = new Map<number, ChangeSource>();
   const tied = new Map<string, ItemLocation>();
   /** A function of the client. It has as long as the request for which the client gave it. */
   const indexerOf =
-    (indexer: number, { operation, timeoutMs }: ItemRequest, signal: AbortSignal): Indexer =>
+    (indexer: number, request: ItemRequest, signal: AbortSignal): Indexer =>
     (value, indexes) => {
-      const errorOf = (end: CallEnd) => endedError(operation, end, signal);
       const asked = { indexer, value: withOwnBuffer(value), indexes };
-      return calls.call('readIndexed', asked, { timeoutMs, signal, errorOf, isInBackground: true });
+      return calls.call('readIndexed', asked, waitOf(request, signal));
     };
   const receivedValue = (
     { indexer, ...next }: SentValue,
@@ -81,31 +76,33 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
   ): NewValue =>
     indexer === undefined ? next : { ...next, indexer: indexerOf(indexer, request, signal) };
   const deadlines = new Deadlines();
+  /** A method that refuses late requests, and whose answer says whether the items are settled. */
   const timely =
     <Request extends ItemRequest, Result>(
       work: (request: Request, signal: AbortSignal) => Promise<Result>,
     ) =>
-    async (request: Request, signal: AbortSignal) =>
-      work(deadlines.check(request), signal);
+    async (request: Request, signal: AbortSignal): Promise<ItemAnswer<Result>> => ({
+      result: await work(deadlines.check(request), signal),
+      isSettled: items.isSettled,
+    });
   const calls: CallPort<ItemMethods & WatchMethods, ClientMethods> = new CallPort(port, {
     read: timely((request: ItemRequest, signal) =>
-      answer(items.read(request.locations[0]!, settingsOf(request, signal)).then(sendable)),
+      items.read(request.locations[0]!, settingsOf(request, signal)).then(sendable),
     ),
     readMany: timely((request: ReadManyRequest, signal) => {
-      const { operation, locations, batch, timeoutMs } = request;
+      const { locations, batch } = request;
       // Reads change nothing and end at their deadline, so none of them listens to the signal.
       const settings = settingsOf(request, null);
       const reads = locations.map((location) => items.read(location, settings));
-      const errorOf = (end: CallEnd) => endedError(operation, end, signal);
-      const wait = { timeoutMs, signal: null, errorOf, isInBackground: true };
+      const wait = { ...waitOf(request, signal), signal: null };
       const sendEarly = (ends: ReadEnds) =>
         void calls.call('endReads', { batch, ends }, wait).catch(() => {});
-      return answer(gatherReads(reads, sendEarly));
+      return gatherReads(reads, sendEarly);
     }),
     set: timely((request: SetRequest, signal) => {
       const { operation, locations } = request;
       const next = receivedValue(request.next, request, signal);
-      return answer(items.set(operation, locations[0]!, next, settingsOf(request, signal)));
+      return items.set(operation, locations[0]!, next, settingsOf(request, signal));
     }),
     setMany: timely((request: SetManyRequest, signal) => {
       const { locations, next, firstIndex } = request;
@@ -113,43 +110,32 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
         location,
         next: receivedValue(next[index]!, request, signal),
       }));
-      return answer(items.setMany(writes, settingsOf(request, signal), firstIndex));
+      return items.setMany(writes, settingsOf(request, signal), firstIndex);
     }),
     change: timely((request: ChangeRequest, signal) => {
       const { operation, locations, change } = request;
       const endMs = hostTime.nowMs + request.timeoutMs;
-      const errorOf = (end: CallEnd) => endedError(operation, end, signal);
-      return answer(
-        items.change(
-          operation,
-          locations,
-          async (found) => {
-            const asked = { change, items: found.map(sendable) };
-            const timeoutMs = endMs - hostTime.nowMs;
-            const wait = { timeoutMs, signal, errorOf, isInBackground: true };
-            const decided = await calls.call('decide', asked, wait);
-            return decided.map((next) => next && receivedValue(next, request, signal));
-          },
-          settingsOf(request, signal),
-        ),
-      );
+      const decide: Decide = async (found) => {
+        const asked = { change, items: found.map(sendable) };
+        const wait = waitOf({ operation, timeoutMs: endMs - hostTime.nowMs }, signal);
+        const decided = await calls.call('decide', asked, wait);
+        return decided.map((next) => next && receivedValue(next, request, signal));
+      };
+      return items.change(operation, locations, decide, settingsOf(request, signal));
     }),
-    ready: timely((request: ItemRequest, signal) =>
-      answer(items.ready(settingsOf(request, signal))),
-    ),
+    ready: timely((request: ItemRequest, signal) => items.ready(settingsOf(request, signal))),
     index: timely((request: IndexRequest, signal) => {
       const { method, parameters, indexer } = request;
       const own = indexer === null ? [] : [indexerOf(indexer, request, signal)];
       const call = items.indexes[method] as (...given: unknown[]) => Promise<unknown>;
-      return answer(call(...parameters, ...own, settingsOf(request, signal)));
+      return call(...parameters, ...own, settingsOf(request, signal));
     }),
-    tie: timely((request: TieRequest, signal) => {
+    tie: timely(async (request: TieRequest, signal) => {
       const { isTied } = request;
       const location = request.locations[0]!;
       if (isTied) tied.set(location.recordKey, location);
       else tied.delete(location.recordKey);
-      const asked = items.tie(location, isTied, settingsOf(request, signal));
-      return answer(asked.then(({ term }) => term));
+      return (await items.tie(location, isTied, settingsOf(request, signal))).term;
     }),
     watch: async ({ watch, wanted, ...request }) => {
       watches.set(watch, items.watch(wanted, settingsOf(request, null)));
@@ -168,11 +154,17 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
   });
 }
 
-/** The client did not answer for one of its functions. */
-function endedError(operation: string, end: CallEnd, signal: AbortSignal): RingletError {
-  if (end !== 'late') return abortError(operation, signal, true);
-  const problem = `${operation}: the decision took too long`;
-  return new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+/** How long the keeper waits for one of the client's functions. */
+function waitOf(
+  { operation, timeoutMs }: Pick<ItemRequest, 'operation' | 'timeoutMs'>,
+  signal: AbortSignal,
+): Wait {
+  const errorOf = (end: CallEnd) => {
+    if (end !== 'late') return abortError(operation, signal, true);
+    const problem = `${operation}: the decision took too long`;
+    return new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+  };
+  return { timeoutMs, signal, errorOf, isInBackground: true };
 }
 
 function settingsOf(
