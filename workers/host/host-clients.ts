@@ -4,7 +4,6 @@
  *
  * Invariant: every client has a link to every thread that runs.
  */
-
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import {
   type ActorAddress,
@@ -140,7 +139,7 @@ export class HostClients {
 
   /** The same for a client in this thread. */
   private linkNear(thread: Thread, client: ActorAddress): MessageLink {
-    return thread.linkClient?.(client) ?? this.link(thread, client);
+    return thread.body.linkClient?.(client) ?? this.link(thread, client);
   }
 
   /**

@@ -23,19 +23,14 @@ import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { processorMs } from '../system/processes.ts';
 import { explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { NodeThread, ThreadApi } from '../thread/node-thread.ts';
-import { startWorker, type ThreadBody, type ThreadWorker } from './thread-worker.ts';
+import { type ThreadBody, ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. After a restart it is another object. */
 export interface Thread {
   readonly index: number;
   readonly control: Control<ThreadApi>;
   readonly noticePort: MessagePort;
-  /** Resolves when the thread was stopped, rejects with the reason when it died. */
-  readonly ended: Promise<void>;
-  /** See `ThreadBody`. */
-  readonly linkClient: ((client: ActorAddress) => MessageLink) | undefined;
-  /** Terminates the thread, whatever it is doing. Resolves when its worker is gone. */
-  end(reason: Error): Promise<void>;
+  readonly body: ThreadBody;
 }
 
 interface ThreadFleetOptions {
@@ -89,7 +84,7 @@ export class ThreadFleet {
   /** Starts a thread, and connects it with all others. It must not be running. */
   start(index: number): void {
     const thread = this.launch(index);
-    thread.ended.then(
+    thread.body.ended.then(
       () => this.onEnded(thread, null),
       (error: unknown) => this.onEnded(thread, error),
     );
@@ -110,7 +105,7 @@ export class ThreadFleet {
     const isOwn = config.threads === 0;
     const body: ThreadBody = isOwn
       ? new OwnThread()
-      : (workers.shift() ?? startWorker(config, threadEntry));
+      : (workers.shift() ?? new ThreadWorker(config, threadEntry));
     body.begin({ ...createTask(index), ...ports });
     const end = (reason: Error) => body.end(reason);
     // This thread cannot be late for itself: when it was busy, it has neither asked nor answered.
@@ -120,14 +115,7 @@ export class ThreadFleet {
       if (message === PROGRESS) calls.noteProgress();
       else onNotice(message);
     });
-    return {
-      index,
-      control: calls,
-      noticePort: notice.port1,
-      ended: body.ended,
-      linkClient: body.linkClient?.bind(body),
-      end,
-    };
+    return { index, control: calls, noticePort: notice.port1, body };
   }
 
   private onEnded(thread: Thread, error: unknown): void {
@@ -147,7 +135,7 @@ export class ThreadFleet {
 
   /** Waits until the worker is gone, then starts the thread again if that is wanted. */
   private async restartWhenGone(thread: Thread, cause: Error, willRestart: boolean): Promise<void> {
-    await thread.end(cause);
+    await thread.body.end(cause);
     this.endings.delete(thread.index);
     if (willRestart && this.options.restartsThreads()) this.start(thread.index);
   }
@@ -227,22 +215,22 @@ export class ThreadFleet {
   }
 
   /** @returns what the thread threw when it stopped, or `null` */
-  private async stop({ control, ended, end }: Thread): Promise<unknown> {
+  private async stop({ control, body }: Thread): Promise<unknown> {
     let problem: unknown = null;
     const stopped = control.call('stop').catch((error) => {
       if (!isEnd(error)) problem = error;
-      end(error);
+      body.end(error);
     });
-    const over = ended.catch(() => {});
+    const over = body.ended.catch(() => {});
     // The thread may be gone before its answer has come.
     await Promise.race([stopped, over]);
     // The stores are closed, so the thread should end at once.
     const { controlTimeoutMs } = this.options.config;
-    const timer = setTimeout(() => end(new Error('did not stop')), controlTimeoutMs);
+    const timer = setTimeout(() => body.end(new Error('did not stop')), controlTimeoutMs);
     await over;
     clearTimeout(timer);
     await stopped;
-    await end(new Error('stopped'));
+    await body.end(new Error('stopped'));
     return problem;
   }
 }
@@ -257,27 +245,22 @@ export function isEnd(error: unknown): boolean {
  * code runs them, and gets the same messages, but no other thread wakes for each.
  */
 class OwnThread implements ThreadBody {
-  readonly ended: Promise<void>;
-  private readonly resolve: () => void;
-  private readonly fail: (reason: unknown) => void;
+  private readonly outcome = Promise.withResolvers<void>();
+  readonly ended = this.outcome.promise;
   private running: Promise<NodeThread | null> = Promise.resolve(null);
   private threadOf: readonly number[] = [];
   private hasEnded = false;
 
   constructor() {
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    this.ended = promise;
-    this.resolve = resolve;
-    this.fail = reject;
     // Nobody may wait for it yet.
-    promise.catch(() => {});
+    this.ended.catch(() => {});
   }
 
   begin(task: ThreadTask): void {
     this.threadOf = task.threadOf;
     task.controlPort.once('close', () => {
       this.hasEnded = true;
-      this.resolve();
+      this.outcome.resolve();
     });
     this.running = this.run(task);
   }
@@ -288,7 +271,7 @@ class OwnThread implements ThreadBody {
       const { NodeThread } = await import('../thread/node-thread.ts');
       return new NodeThread(task);
     } catch (error) {
-      this.fail(error);
+      this.outcome.reject(error);
       return null;
     }
   }
@@ -301,7 +284,7 @@ class OwnThread implements ThreadBody {
 
   /** Stops the nodes as a crash would. */
   async end(reason: Error): Promise<void> {
-    this.fail(reason);
+    this.outcome.reject(reason);
     const thread = await this.running;
     if (thread === null || this.hasEnded) return;
     for (const node of this.threadOf.keys()) thread.killNode(nodeAddress(node));

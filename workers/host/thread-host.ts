@@ -320,7 +320,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
    */
   async terminateThread(threadIndex: number): Promise<void> {
     await this.threads.settled(threadIndex);
-    this.threads.get(threadIndex)?.end(new Error('terminated'));
+    this.threads.get(threadIndex)?.body.end(new Error('terminated'));
   }
 
   stats(): Promise<ThreadStats[]> {
@@ -579,7 +579,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     for (const { address } of this.nodes) this.onStatus(address, 'down', problem);
     this.phase.current = 'closed';
     this.disks.stop();
-    const ends = this.threads.running.map((thread) => thread.end(new Error(problem)));
+    const ends = this.threads.running.map(({ body }) => body.end(new Error(problem)));
     this.closing = Promise.all(ends).then(() => this.stopAll());
     await this.closing.catch(() => {});
   }

@@ -40,7 +40,7 @@ export class ThreadWorker implements ThreadBody {
   private readonly fail: (reason: unknown) => void;
 
   /** @param entry The file that the thread loads, as a URL. */
-  constructor(heapBytesMax: number, entry = defaultEntry()) {
+  constructor({ limits }: ClusterConfig, entry = defaultEntry()) {
     // Not a pool of piscina: with one worker that has one task for life it brings nothing, and each
     // process and thread would load its modules, which takes half a megabyte and a few milliseconds.
     // The thread has the flags of its process. With `--input-type`, which programs on a command line need,
@@ -48,7 +48,7 @@ export class ThreadWorker implements ThreadBody {
     const start = `import ${JSON.stringify(entry)}`;
     const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
       resourceLimits: {
-        maxOldGenerationSizeMb: heapBytesMax / MEBIBYTE,
+        maxOldGenerationSizeMb: limits.threadHeapBytesMax / MEBIBYTE,
         maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB,
       },
     });
@@ -79,11 +79,7 @@ export class ThreadWorker implements ThreadBody {
 /** Starts the threads that a cluster will have by its options. An existing folder may want fewer or more. */
 export function startWorkers(options: ClusterOptions, entry?: string): ThreadWorker[] {
   const config = resolveConfig(options, { coreCount: availableParallelism(), randomSeed: 0 });
-  return Array.from({ length: config.threads }, () => startWorker(config, entry));
-}
-
-export function startWorker({ limits }: ClusterConfig, entry?: string): ThreadWorker {
-  return new ThreadWorker(limits.threadHeapBytesMax, entry);
+  return Array.from({ length: config.threads }, () => new ThreadWorker(config, entry));
 }
 
 /** Ends workers that get no task, and empties the list. */
