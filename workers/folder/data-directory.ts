@@ -183,7 +183,7 @@ function directoryOf(
  * @throws {RingletError} RINGLET_DATADIR_LINK, RINGLET_FORMAT_NEWER
  */
 function checkFiles(directory: string, id: string): void {
-  checkNodeLinks(directory, [{ id }]);
+  checkNodeLinks(directory, [id]);
   try {
     checkHeader(storePathIn(directory, id));
   } catch (error) {

@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { checkNodeId, type NodeConfig } from '../../lib/config.ts';
+import { checkNodeId } from '../../lib/config.ts';
 import { codeOf } from '../../lib/errors.ts';
 import { companionSuffixes } from '../journal/file-names.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
@@ -91,11 +91,8 @@ export function checkClusterLinks(directory: string): void {
 }
 
 /** @throws {RingletError} RINGLET_DATADIR_LINK */
-export function checkNodeLinks(directory: string, nodes: readonly Pick<NodeConfig, 'id'>[]): void {
-  checkLinks(
-    directory,
-    nodes.flatMap(({ id }) => storeFiles(id)),
-  );
+export function checkNodeLinks(directory: string, nodeIds: readonly string[]): void {
+  checkLinks(directory, nodeIds.flatMap(storeFiles));
 }
 
 /** Refuses links. Through a link two clusters, or two nodes, could write to the same file. */

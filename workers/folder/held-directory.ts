@@ -32,10 +32,10 @@ const TOUCH_MS = 3_600_000;
 export const LABEL_FILE = 'ringlet.temporary';
 
 /** Abandoned folders that one call removes at most, so that it does not keep the disk busy for long. */
-const DIRECTORY_COUNT_MAX = 10;
+const REMOVED_COUNT_MAX = 10;
 
 /** The names that `mkdtemp` makes of the prefix. */
-const NAME = new RegExp(`^${TEMPORARY_PREFIX}[A-Za-z0-9]{6}$`);
+const TEMPORARY_NAME = new RegExp(`^${TEMPORARY_PREFIX}[A-Za-z0-9]{6}$`);
 
 /**
  * Creates a temporary folder for any files. If this process is killed, another one removes the
@@ -179,8 +179,8 @@ export async function removeAbandonedDirectories(parent = os.tmpdir()): Promise<
   const names = await fs.promises.readdir(parent).catch(() => []);
   let removedCount = 0;
   for (const name of names) {
-    if (removedCount === DIRECTORY_COUNT_MAX) return;
-    if (!NAME.test(name)) continue;
+    if (removedCount === REMOVED_COUNT_MAX) return;
+    if (!TEMPORARY_NAME.test(name)) continue;
     const isRemoved = await removeIfAbandoned(path.join(parent, name)).catch(() => false);
     if (isRemoved) removedCount++;
   }

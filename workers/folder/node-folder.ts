@@ -172,10 +172,7 @@ export class NodeFolder {
     if (this.isClosed || !isSameFile(fs.statSync(entry.path), identity)) return MISSING;
     this.take(holdDirectory(entry.path, { ...owner.lockOptions, departed }));
     if (look.file !== null && hasDiverged(look.file, owner.cluster)) owner.diverged.add(this.id);
-    checkNodeLinks(
-      this.path,
-      entry.nodes.map((id) => ({ id })),
-    );
+    checkNodeLinks(this.path, entry.nodes);
     createMarksFolder(this.path);
     return null;
   }

@@ -32,10 +32,10 @@ const SEARCH_COUNT_MAX = 5;
  * The copy waits this long for a node before it goes on without it. Files are missing for a moment when
  * a node joins or leaves, and go one after the other when a folder is deleted.
  */
-const WAIT_MS = 3000;
+const ABSENCE_WAIT_MS = 3000;
 
 /** An attempt at an absent node copies a whole store, so the pause between two doubles up to this. */
-const PAUSE_MS_MAX = 300_000;
+const RETRY_MS_MAX = 300_000;
 
 /** An event during a pass. */
 export type FollowerEvent =
@@ -310,7 +310,7 @@ class AbsentNodes {
   add(id: string, reason: string, wasCostly: boolean): void {
     const { nowMs } = hostTime;
     const sinceMs = this.absences.get(id)?.sinceMs ?? nowMs;
-    const retryMs = wasCostly ? nowMs + Math.min(PAUSE_MS_MAX, nowMs - sinceMs) : nowMs;
+    const retryMs = wasCostly ? nowMs + Math.min(RETRY_MS_MAX, nowMs - sinceMs) : nowMs;
     this.absences.set(id, { reason, sinceMs, retryMs });
   }
 
@@ -325,7 +325,7 @@ class AbsentNodes {
   }
 
   isAwaited(id: string): boolean {
-    return hostTime.nowMs < this.absences.get(id)!.sinceMs + WAIT_MS;
+    return hostTime.nowMs < this.absences.get(id)!.sinceMs + ABSENCE_WAIT_MS;
   }
 
   reasonOf(id: string): string {

@@ -8,11 +8,11 @@
  * 2. The source is not changed.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
 import { logSuffixes } from '../journal/file-names.ts';
 import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../journal/log-file.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
+import { ifThere } from '../system/lost-files.ts';
 
 /** Bytes that are read at a time, unless a row is longer. */
 const SLICE_BYTES = 1024 * 1024;
@@ -191,7 +191,7 @@ export class LogTail {
     const descriptors: number[] = [];
     try {
       for (const suffix of logSuffixes) {
-        const descriptor = openIfThere(this.files.storePath + suffix);
+        const descriptor = ifThere(() => fs.openSync(this.files.storePath + suffix, 'r'));
         if (descriptor !== null) descriptors.push(descriptor);
       }
       const logs = descriptors.flatMap((descriptor) => readLog(descriptor, this.seed) ?? []);
@@ -224,13 +224,4 @@ function readLog(descriptor: number, seed: number): OpenLog | null {
 
 function readWhole(descriptor: number, bytes: Buffer, position: number): boolean {
   return fs.readSync(descriptor, bytes, 0, bytes.length, position) === bytes.length;
-}
-
-function openIfThere(file: string): number | null {
-  try {
-    return fs.openSync(file, 'r');
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return null;
-    throw error;
-  }
 }

@@ -141,7 +141,10 @@ export function surveyDirectory(name: string, takesSpare = false): DirectorySurv
   const owner = [directory, ...present].map(findOwner).find((one) => one !== null) ?? null;
   const nodes = cluster?.members ?? ownStores(directory);
   if (cluster === null && nodes.length === 0) return null;
-  checkNodeLinks(directory, nodes);
+  checkNodeLinks(
+    directory,
+    nodes.map(({ id }) => id),
+  );
   const [isInUse, ownerPid] = [owner !== null, owner?.pid ?? null];
   return { path: directory, cluster, folders, nodes, isInUse, ownerPid, problems };
 }

@@ -24,9 +24,10 @@ import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/base/address.ts';
 import { ByteReader, MalformedError } from '../../lib/base/bytes.ts';
-import { codeOf, messageOf, RingletError } from '../../lib/errors.ts';
+import { messageOf, RingletError } from '../../lib/errors.ts';
 import { PLACE_COUNT, type Place } from '../../lib/store/place.ts';
 import { hostTime, performance } from '../system/host-time.ts';
+import { ifThere } from '../system/lost-files.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 
 const LENGTH = 4;
@@ -43,7 +44,17 @@ const UINT32_MAX = 2 ** 32 - 1;
 export const RECORD_HEAD_BYTES_MAX = 15;
 
 /** Bytes that are copied at a time, unless a row is longer. */
-const SLICE_BYTES = 512 * 1024;
+const COPY_SLICE_BYTES = 512 * 1024;
+
+/** A file grows by as much as it has, within these bounds: most logs of an idle cluster are small. */
+const GROWTH_BYTES_MIN = 64 * 1024;
+const GROWTH_BYTES_MAX = 1024 * 1024;
+
+/**
+ * A log grows by writes of this size. Linux keeps what one write has added in one piece, and looks at each
+ * block of the piece whenever a row is written into it.
+ */
+const zeros = new Uint8Array(16 * 1024);
 
 /** A row's number, and the last one that was synced when it was written. */
 interface RowNumbers {
@@ -51,7 +62,7 @@ interface RowNumbers {
   readonly syncedNumber: number;
 }
 
-/** Writes the head of a row that is otherwise complete. @param seed Of the store's checksums. */
+/** Writes the head of a row that is otherwise complete. @param seed The seed of the store's checksums. */
 export function sealRow(
   row: Uint8Array,
   seed: number,
@@ -121,16 +132,6 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
   }
 }
 
-/** A file grows by as much as it has, within these bounds: most logs of an idle cluster are small. */
-const GROWTH_BYTES_MIN = 64 * 1024;
-const GROWTH_BYTES_MAX = 1024 * 1024;
-
-/**
- * A log grows by writes of this size. Linux keeps what one write has added in one piece, and looks at each
- * block of the piece whenever a row is written into it.
- */
-const zeros = new Uint8Array(16 * 1024);
-
 export class LogFile {
   readonly path: string;
   /** The commit before its rows. Only a file that was begun has one. */
@@ -164,7 +165,7 @@ export class LogFile {
 
   /** All sound rows, the first one included. */
   read(): { readonly bytes: Buffer; readonly rows: readonly LogRow[] } {
-    const bytes = readIfThere(this.path);
+    const bytes = ifThere(() => fs.readFileSync(this.path)) ?? Buffer.alloc(0);
     const first = rowAt(bytes, 0, this.seed);
     const rows: LogRow[] = [];
     for (let row = first; row !== null; row = this.rowAfter(bytes, row)) rows.push(row);
@@ -292,15 +293,6 @@ function isNext(row: LogRow, before: LogRow): boolean {
   return row.salt === before.salt && row.commitNumber > before.commitNumber;
 }
 
-function readIfThere(path: string): Buffer {
-  try {
-    return fs.readFileSync(path);
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return Buffer.alloc(0);
-    throw error;
-  }
-}
-
 /**
  * Copies a log file while its store goes on writing to it.
  *
@@ -317,7 +309,7 @@ export async function copyRows(
   const from = await fs.promises.open(path, 'r');
   const to = await fs.promises.open(target, 'wx', 0o600);
   try {
-    let slice = Buffer.allocUnsafe(SLICE_BYTES);
+    let slice = Buffer.allocUnsafe(COPY_SLICE_BYTES);
     for (let at = 0; at < end; ) {
       check();
       const { bytesRead } = await from.read(slice, 0, Math.min(slice.length, end - at), at);

@@ -111,14 +111,10 @@ async function copyFile(source: string, target: string): Promise<number | null> 
   try {
     await copyChangingFile(source, target);
   } catch (error) {
-    if (isMissing(error)) return null;
+    if (codeOf(error) === 'ENOENT') return null;
     throw error;
   }
   // A copy may inherit the permissions of its source, and SQLite must be able to write to it.
   fs.chmodSync(target, 0o600);
   return fs.statSync(target).size;
-}
-
-function isMissing(error: unknown): boolean {
-  return codeOf(error) === 'ENOENT';
 }

@@ -1,8 +1,9 @@
 /**
- * Detects files that were deleted or replaced while they are open. The system goes on accepting
- * writes to such a file, and all of them are lost when it is closed.
+ * Detects files that are missing, or that were deleted or replaced while they are open. The system
+ * goes on accepting writes to such a file, and all of them are lost when it is closed.
  */
 import fs from 'node:fs';
+import { codeOf } from '../../lib/errors.ts';
 
 interface OpenFile {
   readonly path: string;
@@ -30,5 +31,15 @@ export class OpenFiles {
       const what = status === undefined ? 'deleted' : 'replaced';
       throw new Error(`${JSON.stringify(path)} was ${what} while it was open`);
     }
+  }
+}
+
+/** Opens or reads a file that may be missing. @returns `null` if it is */
+export function ifThere<Result>(use: () => Result): Result | null {
+  try {
+    return use();
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return null;
+    throw error;
   }
 }
