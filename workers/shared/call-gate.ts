@@ -135,7 +135,7 @@ export class CallGate {
         : null;
       if (shape?.(request) !== true) throw new MalformedError('a request');
       if (++this.callCount > CALL_COUNT_MAX) throw new MalformedError('too many requests');
-    }
+    } else if (type !== 'failure' && type !== 'abandon') throw new MalformedError('a message');
     if (type === 'answer' || type === 'failure') this.owed.delete(id);
   }
 }

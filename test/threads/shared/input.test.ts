@@ -74,6 +74,11 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
     await client.closed;
   }
 
+  // A message of an unknown type must not be served as a call, whose checks it has not passed.
+  const sly = await join(dataDir);
+  sly.items.postMessage({ type: 'other', id: 1, method: 'read', request: {} });
+  await within(sly.closed, () => 'an open connection');
+
   // Requests with anything in them. Each gets an answer, or ends the connection.
   const values = [null, {}, [], 'text', { locations: [{}], wanted: {}, timeoutMs: 1000 }];
   for (const method of [
