@@ -32,6 +32,8 @@ export class ClientEndpoint implements ClientLink {
   private direct: DirectReads | null;
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
+  /** Members about which the present host has sent a notice, which is newer than the start that it gave. */
+  private readonly noticed = new Set<ActorAddress>();
   private isFlushScheduled = false;
   /** Callbacks for the next round of the event loop. */
   private delayed: (() => void)[] = [];
@@ -82,6 +84,7 @@ export class ClientEndpoint implements ClientLink {
   }
 
   private moveTo({ address, ring, threadOf, memory }: ClientStart): void {
+    this.noticed.clear();
     this.threads = threadOf;
     this.direct = memory && new DirectReads(memory);
     this.client.moveTo(address, this.direct);
@@ -91,6 +94,7 @@ export class ClientEndpoint implements ClientLink {
   /** Sends what has waited. */
   arrive({ ring, down }: ClientStart): void {
     for (const { address } of ring.members) {
+      if (this.noticed.has(address)) continue;
       this.client.onMemberStatus(address, down.includes(address) ? 'down' : 'up');
     }
   }
@@ -124,6 +128,7 @@ export class ClientEndpoint implements ClientLink {
       case 'ring':
         return this.client.updateRing(notice.ring);
       case 'member':
+        this.noticed.add(notice.member);
         return this.client.onMemberStatus(notice.member, notice.status);
     }
   }

@@ -173,6 +173,7 @@ test('processes share a cluster by any folder, and take over without the first',
   }
   await host.kill();
   t.deepEqual(await valuesOf(cluster), [2]);
+  await setItems(cluster, 3);
   t.like((await cluster.disks()).folders, [{ status: 'missing' }, { status: 'ok' }]);
   t.false(fs.existsSync(folders[0]!));
 });

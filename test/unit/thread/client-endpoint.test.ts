@@ -1,4 +1,5 @@
 /** The end of the data path in the application's thread. */
+import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import test from 'ava';
 import {
@@ -53,4 +54,25 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
     endpoint.client.get(0 as PartitionId, key, 'quorum', settings).catch(() => {});
   });
   t.true(timerCount() <= countBefore + 1);
+});
+
+test('a client that arrives at another host keeps what that has told it since', async (t) => {
+  const config = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
+  const [members, hashSeed] = [equalMembers(3), { high: 1, low: 2 }];
+  const ring = createRing({ partitionCount: 8, replicationFactor: 3, members, hashSeed });
+  const down = [nodeAddress(1), nodeAddress(2)];
+  const state = { config, ring, down, threadOf: [0, 0, 0], randomSeed: 1, memory: null };
+  const endpoint = ClientEndpoint.attach({ ...state, address: clientAddress(0), links: [] });
+  t.teardown(() => endpoint.close());
+  endpoint.leave();
+  const { port1, port2 } = new MessageChannel();
+  const start = { ...state, address: clientAddress(1), links: [{ threadIndex: 0, port: port1 }] };
+  ClientEndpoint.attach(start, endpoint);
+  for (const member of down) endpoint.onNotice({ type: 'member', member, status: 'excused' });
+  endpoint.arrive(start);
+  // The read is sent only if its quorum leaves the excused nodes out.
+  const settings = settingsOf({ n: 3, r: 2, w: 2, strict: true });
+  const key = recordKey(bucketPrefix('b'), 'k');
+  const read = endpoint.client.get(0 as PartitionId, key, 'quorum', settings);
+  await t.notThrowsAsync(Promise.race([read, once(port2, 'message')]));
 });
