@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import config from './ava.config.js';
+import { reportWantingAtExit } from './test/helpers/runner/wanting.ts';
 import { bundle } from './test/together/bundled-thread.js';
 
 /** For each of these folders, a file in `test/together/` loads the test files into one process. */
@@ -58,6 +59,7 @@ export default {
   sortTestFiles: (a, b) => isTogether(b) - isTogether(a) || (a < b ? -1 : 1),
   environmentVariables: {
     ...config.environmentVariables,
+    ...reportWantingAtExit(),
     RINGLET_TOGETHER: together.join(),
     // `--import` would not do: no thread starts in a program that is passed with `--eval` then.
     NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,

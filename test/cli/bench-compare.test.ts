@@ -8,6 +8,7 @@ import type { SettingFigures } from '../../lib/cli/bench/figures.ts';
 import { formatCount, formatMs } from '../../lib/cli/terminal/output.ts';
 import { findBrowser, TestBrowser } from '../helpers/browser/browser.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { needing } from '../helpers/runner/wanting.ts';
 
 /**
  * Ten operations in each round: the figures mean nothing, and all of the command is used. The seed decides how many are
@@ -92,7 +93,7 @@ const lookAtPage = `({
 })`;
 
 const browserCommand = findBrowser();
-const testInBrowser = browserCommand === null ? test.skip : test.serial;
+const testInBrowser = needing('chromium', browserCommand !== null, test.serial);
 
 testInBrowser('the report has the numbers of the JSON, and needs nothing else', async (t) => {
   const name = 'half & <i>half</i>';

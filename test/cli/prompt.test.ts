@@ -7,11 +7,12 @@ import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../lib/index.ts';
 import { commandLine } from '../helpers/command/command.ts';
 import { within } from '../helpers/runner/ask-until.ts';
+import { needing } from '../helpers/runner/wanting.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 /** The tests need the program `script` to create a terminal. Without it they are skipped. */
 const hasTerminals = spawnSync('script', ['--version']).error === undefined;
-const testWithTerminal = hasTerminals ? test : test.skip;
+const testWithTerminal = needing('script', hasTerminals, test);
 
 /** Runs a command in a terminal of its own. */
 function spawnTerminal(args: readonly string[]) {

@@ -7,6 +7,8 @@ import { Cluster } from '../../lib/index.ts';
 import { findCluster } from '../../workers/folder/cluster-file.ts';
 import { openDataDirectory } from '../../workers/folder/data-directory.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { MountedDisk } from '../helpers/disks/mounted-disk.ts';
+import { needing } from '../helpers/runner/wanting.ts';
 import { snapshotOf } from '../helpers/store/data-folder.ts';
 import {
   fillFolders,
@@ -134,9 +136,10 @@ test.serial('a node stays where it is until its files are in the new folder', as
   t.deepEqual(await readAll(dataDir), [0, 1]);
 });
 
-test.serial('--folder takes the files along from a disk that has become read-only', async (t) => {
-  const disk = mountSmallDisk('16m');
-  if (disk === null) return t.pass('this process may not mount a disk');
+const mountTest = needing('the right to mount', MountedDisk.isPossible('tmpfs'), test.serial);
+
+mountTest('--folder takes the files along from a disk that has become read-only', async (t) => {
+  const disk = mountSmallDisk('16m')!;
   t.teardown(() => removeSmallDisk(disk));
   const [first = '', third = ''] = planFolders(t, ['a', 'b']).folders;
   const options = {

@@ -18,6 +18,7 @@ import { browserOptions, findBrowser } from '../helpers/browser/browser.ts';
 import { isThere, readText } from '../helpers/project/project-files.ts';
 import { parseSource } from '../helpers/project/tidy-sources.ts';
 import { seedFingerprints } from '../helpers/runner/browser-seeds.ts';
+import { needing } from '../helpers/runner/wanting.ts';
 
 /** The entry and all that it imports, directly or not, types aside. */
 function closureOf(entry: string): Map<string, readonly string[]> {
@@ -100,7 +101,7 @@ async function serve(): Promise<{ url: string; answer: Promise<unknown>; close: 
 const browser = findBrowser();
 
 /** Without a browser it is skipped: RINGLET_BROWSER may be the command of one. */
-const testWithBrowser = browser === null ? test.skip : test;
+const testWithBrowser = needing('chromium', browser !== null, test);
 
 testWithBrowser('seeds have the same fingerprints in a browser', async (t) => {
   t.timeout(120_000);

@@ -7,6 +7,7 @@ import { untilAnswering } from '../../../workers/folder/node-folder.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import {
   eventsOf,
   isNews,
@@ -16,8 +17,11 @@ import {
   writeRound,
 } from '../../helpers/store/several-folders.ts';
 
-const testWith = (system: FileSystem) => (MountedDisk.isPossible(system) ? test : test.skip);
-const mountTest = testWith('tmpfs');
+const canMount = MountedDisk.isPossible('tmpfs');
+const mountTest = needing('the right to mount', canMount, test);
+const ext4Test = canMount
+  ? needing('mkfs.ext4 with a loop device', MountedDisk.isPossible('ext4'), test)
+  : mountTest;
 
 function mount(t: ExecutionContext, system: FileSystem = 'tmpfs'): MountedDisk {
   const disk = MountedDisk.mount(system)!;
@@ -82,21 +86,18 @@ mountTest(
   },
 );
 
-testWith('ext4')(
-  'a frozen file system counts as not answering, although it can be read',
-  async (t) => {
-    const disk = mount(t, 'ext4');
-    disk.freeze();
-    let hasAnswered = false;
-    const answer = untilAnswering(disk.path).then(() => {
-      hasAnswered = true;
-    });
-    // More callers than the pool has threads must leave some for the reads.
-    for (let count = 0; count < 8; count++) void untilAnswering(disk.path);
-    for (let count = 0; count < 20; count++)
-      await within(fs.promises.readdir(disk.path), () => 'a read');
-    t.false(hasAnswered);
-    disk.thaw();
-    await answer;
-  },
-);
+ext4Test('a frozen file system counts as not answering, although it can be read', async (t) => {
+  const disk = mount(t, 'ext4');
+  disk.freeze();
+  let hasAnswered = false;
+  const answer = untilAnswering(disk.path).then(() => {
+    hasAnswered = true;
+  });
+  // More callers than the pool has threads must leave some for the reads.
+  for (let count = 0; count < 8; count++) void untilAnswering(disk.path);
+  for (let count = 0; count < 20; count++)
+    await within(fs.promises.readdir(disk.path), () => 'a read');
+  t.false(hasAnswered);
+  disk.thaw();
+  await answer;
+});

@@ -10,6 +10,7 @@ import type { NodeStats } from '../../../workers/link/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -103,7 +104,9 @@ test.after.always(() => {
   if (disk !== null) removeSmallDisk(disk);
 });
 
-(disk === null ? test.skip : test)(
+const mountTest = needing('the right to mount', disk !== null, test);
+
+mountTest(
   'a folder on a disk without a byte left is opened and read, and a new one is refused',
   async (t) => {
     const settings = { nodes: 2, threads: 1, limits: { sharedBytesMax: 0 } };

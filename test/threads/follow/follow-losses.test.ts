@@ -4,6 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 
@@ -111,23 +112,22 @@ test.after.always(() => {
   if (disk !== null) removeSmallDisk(disk);
 });
 
-(disk === null ? test.serial.skip : test.serial)(
-  'on a full disk the copy stays whole, and goes on when there is room',
-  async (t) => {
-    const followed = new FollowedCluster(t);
-    await using cluster = await followed.open();
-    await cluster.map('teas').set('green', 1);
-    const follower = await followed.follow(path.join(disk!, 'copy'));
-    const { latestPath } = follower.paths;
-    fillDisk(disk!);
-    // The first node gets a part of its rows.
-    fs.truncateSync(path.join(disk!, 'fill'), fs.statSync(path.join(disk!, 'fill')).size - 20_000);
-    const long = 'x'.repeat(100_000);
-    await cluster.map('teas').set('long', long);
-    await t.throwsAsync(follower.pass(), { code: 'RINGLET_DISK_FULL', message: /copy": no space/ });
-    t.deepEqual(await followed.read(latestPath), { green: 1 });
-    fs.rmSync(path.join(disk!, 'fill'));
-    await follower.pass();
-    t.deepEqual(await followed.read(latestPath), { green: 1, long });
-  },
-);
+const mountTest = needing('the right to mount', disk !== null, test.serial);
+
+mountTest('on a full disk the copy stays whole, and goes on when there is room', async (t) => {
+  const followed = new FollowedCluster(t);
+  await using cluster = await followed.open();
+  await cluster.map('teas').set('green', 1);
+  const follower = await followed.follow(path.join(disk!, 'copy'));
+  const { latestPath } = follower.paths;
+  fillDisk(disk!);
+  // The first node gets a part of its rows.
+  fs.truncateSync(path.join(disk!, 'fill'), fs.statSync(path.join(disk!, 'fill')).size - 20_000);
+  const long = 'x'.repeat(100_000);
+  await cluster.map('teas').set('long', long);
+  await t.throwsAsync(follower.pass(), { code: 'RINGLET_DISK_FULL', message: /copy": no space/ });
+  t.deepEqual(await followed.read(latestPath), { green: 1 });
+  fs.rmSync(path.join(disk!, 'fill'));
+  await follower.pass();
+  t.deepEqual(await followed.read(latestPath), { green: 1, long });
+});

@@ -7,6 +7,7 @@ import { openPage } from '../../../lib/page/entry.ts';
 import type { FaultsNews } from '../../../lib/page/faults/fault-calls.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { settingsOf } from '../../helpers/serve/client-settings.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 
@@ -33,7 +34,7 @@ test.after.always(async () => {
 });
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 const linkIsHidden = `document.querySelector('#panels a[href="#faults"]').hidden`;
 const items = `document.querySelectorAll('.met li')`;
 const textOf = (selector: string) => `document.querySelector('${selector}').textContent`;

@@ -4,9 +4,10 @@ import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { openAllStates, PROBLEM } from '../../helpers/jobs/all-states.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 
 testWithBrowser('a person looks at jobs, tries them again, cancels and removes them', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, threads: 1, durability: 'memory' });

@@ -5,9 +5,10 @@ import { PageServer } from '../../../lib/page/server.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 
 testWithBrowser('a person changes and deletes items of a bucket and of a table', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });

@@ -4,9 +4,10 @@ import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 
 test.serial('nothing is followed when the last page is closed', async (t) => {
   t.timeout(30_000, 'a trace makes reads slower');

@@ -14,6 +14,7 @@ import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { storyAddress } from '../../../lib/sim/plan/plan-changes.ts';
 import { brokenStoryFiles, failingFields } from '../../helpers/browser/broken-story.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const terminal: Terminal = {
@@ -22,7 +23,7 @@ const terminal: Terminal = {
 };
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 const browser = command === null ? null : await TestBrowser.open(command);
 test.after.always(() => browser?.close());
 

@@ -5,6 +5,7 @@ import test from 'ava';
 import { Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 
 const cluster = await Cluster.open({
   threads: 1,
@@ -119,7 +120,7 @@ test.serial('the load goes on when its page is loaded again', async (t) => {
 });
 
 const command = findBrowser();
-const testWithBrowser = command === null ? test.skip : test.serial;
+const testWithBrowser = needing('chromium', command !== null, test.serial);
 
 testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it', async (t) => {
   const browser = await TestBrowser.open(command!);

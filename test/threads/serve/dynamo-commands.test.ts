@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { serve } from '../../../lib/serve/serve.ts';
 import { limitPages } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { openServedCluster } from '../../helpers/serve/served-cluster.ts';
 
 const run = promisify(execFile);
@@ -40,13 +41,19 @@ test.after.always(async () => {
   await cluster.close();
 });
 
-(python === undefined ? test.skip : test)('a program for boto3', async (t) => {
+needing(
+  'boto3',
+  python !== undefined,
+  test,
+)('a program for boto3', async (t) => {
   t.timeout(120_000);
   const program = path.join(import.meta.dirname, '../../helpers/serve/boto3-program.py');
   await t.notThrowsAsync(run(python!, [program, server.url], { env }));
 });
 
-(works('aws', '--version') ? test : test.skip)("AWS's command line", async (t) => {
+const testWithAws = needing('aws', works('aws', '--version'), test);
+
+testWithAws("AWS's command line", async (t) => {
   t.timeout(120_000);
   const TableName = 'music';
   const aws = async (operation: string, input: object = {}, ...more: readonly string[]) => {

@@ -5,6 +5,7 @@ import test from 'ava';
 import { Redis } from 'ioredis';
 import { createClient, RESP_TYPES } from 'redis';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
 
 const run = promisify(execFile);
@@ -190,8 +191,9 @@ for (const RESP of [2, 3] as const) {
 }
 
 const hasTools = spawnSync('redis-cli', ['--version']).status === 0;
+const testWithTools = needing('redis-cli', hasTools, test.serial);
 
-(hasTools ? test.serial : test.serial.skip)('redis-cli and redis-benchmark work', async (t) => {
+testWithTools('redis-cli and redis-benchmark work', async (t) => {
   const { port } = await openRedis(t);
   const cli = async (...args: string[]) =>
     (await run('redis-cli', ['-p', String(port), ...args])).stdout;

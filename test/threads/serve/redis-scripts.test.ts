@@ -7,6 +7,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import '../../helpers/runner/same-cases.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { ask, hasRedis, openRealRedis } from '../../helpers/serve/real-redis.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
 
@@ -112,7 +113,9 @@ function comparable(text: string): string {
     .replaceAll(/\$\r\n(table|function): .*/g, '$1');
 }
 
-(hasRedis ? test : test.skip)('random scripts do what they do in Redis', async (t) => {
+const testWithRedis = needing('redis-server', hasRedis, test);
+
+testWithRedis('random scripts do what they do in Redis', async (t) => {
   const socket = await openRealRedis(t);
   const { port } = await openRedis(t, { nodes: 1 });
   const property = fc.asyncProperty(script, async (source) => {

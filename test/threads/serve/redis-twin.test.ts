@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import '../../helpers/runner/same-cases.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { ask, askInTurns, hasRedis, openRealRedis } from '../../helpers/serve/real-redis.ts';
 import { openRedis } from '../../helpers/serve/redis-fixture.ts';
 
@@ -317,7 +318,9 @@ async function answersOf(address: number | string, requests: readonly string[][]
   return sameEnds.replaceAll(/[$=]\d+(\r\n(?:txt:)?# Keyspace)|(avg_ttl)=\d+/g, '$1$2');
 }
 
-(hasRedis ? test : test.skip)('Ringlet answers what Redis answers', async (t) => {
+const testWithRedis = needing('redis-server', hasRedis, test);
+
+testWithRedis('Ringlet answers what Redis answers', async (t) => {
   const socket = await openRealRedis(t);
   const { port } = await openRedis(t);
   const property = fc.asyncProperty(conversation, async (requests) => {
@@ -387,7 +390,7 @@ async function compareTurns(
   );
 }
 
-(hasRedis ? test : test.skip)('two clients hear of each other what Redis tells them', (t) => {
+testWithRedis('two clients hear of each other what Redis tells them', (t) => {
   // The message of a script comes before its answer, although that to `PING` is known at once.
   const publish = ['EVAL', "return redis.call('PUBLISH', KEYS[1], 'x')", '1', 'a'];
   const requests = [['HELLO', '3'], ['SUBSCRIBE', 'a'], publish, ['PUBLISH', 'a', 'y']];
@@ -447,6 +450,6 @@ const watchTurns = fc
     ],
   );
 
-(hasRedis ? test : test.skip)('watched keys end the transactions that they end in Redis', (t) =>
+testWithRedis('watched keys end the transactions that they end in Redis', (t) =>
   compareTurns(t, watchTurns, []),
 );

@@ -10,6 +10,7 @@ import { SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -132,7 +133,7 @@ test('a process that may not run the nodes waits for another one', async (t) => 
   t.is(await items.get('a', { timeoutMs: 60_000 }), 1);
 });
 
-const rootTest = process.getuid?.() === 0 ? test : test.skip;
+const rootTest = needing('root', process.getuid?.() === 0, test);
 
 rootTest('root does not take over from another user, whose files it would lock', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');

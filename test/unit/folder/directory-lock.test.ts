@@ -16,6 +16,7 @@ import { awaitDeparture } from '../../../workers/folder/departure.ts';
 import { findOwner, lockDirectory, noteOpen } from '../../../workers/folder/directory-lock.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -86,8 +87,8 @@ test('a process that copies its folder keeps the lock, and the copy has none', a
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-const linuxTest = isLinux ? test : test.skip;
-const containerTest = hasContainers() ? test : test.skip;
+const linuxTest = needing('Linux', isLinux, test);
+const containerTest = needing('unshare as root', hasContainers(), test);
 
 containerTest('a process of another container keeps a folder that it has copied', async (t) => {
   const directory = usedDirectory(t);

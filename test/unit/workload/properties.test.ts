@@ -9,6 +9,7 @@ import {
   standardWorkloads,
 } from '../../../lib/cli/workload/properties.ts';
 import { resolveWorkload, separateForeign } from '../../../lib/cli/workload/settings.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 
 const texts: [title: string, text: string, expected: [string, string][]][] = [
   ['nothing', '', []],
@@ -187,7 +188,7 @@ test('core workloads: there are six', (t) => {
 });
 
 /** These tests are skipped unless RINGLET_DATA names a folder with `ycsb/` in it. */
-const testWithFiles = hasFiles ? test : test.skip;
+const testWithFiles = needing('RINGLET_DATA', hasFiles, test);
 
 for (const [name, properties] of standardWorkloads) {
   testWithFiles(`core workloads: ${name} says what its file says`, async (t) => {
