@@ -118,7 +118,7 @@ export class NodeParts {
   protected readonly monitor: PeerMonitor;
 
   constructor(options: NodePartsOptions) {
-    const { address: self, config, store, memory = null } = options;
+    const { address: self, config, store } = options;
     const { limits, background, partitions: partitionCount } = config;
     const { n: replicationFactor } = config.replication;
     this.options = options;
@@ -143,40 +143,8 @@ export class NodeParts {
     const { detector: peers, admission, ids } = this;
 
     // Records, and what is kept about them.
-    const published = memory === null ? null : new PublishedCopies({ self, store, ...memory });
-    const notes = new PartitionNotes({ self, store, ring, partitionCount, loss: options.loss });
-    const floor = new DotFloor(self, store);
-    const hints = new HintTable({ hints: store.hints, notes, floor, limits, published });
-    const trees = new RangeTrees({ self, ring, replicationFactor });
-    const count = new RecordCount({ store, trees, partitionCount });
-    const search = new TombstoneSearch({
-      self,
-      partitionCount,
-      ring,
-      store,
-      admission,
-      limits,
-      background,
-      clockSkewMsMax: CLOCK_SKEW_MS_MAX,
-    });
-    const copies = memory?.copies ?? null;
-    const { siblingCountMax, spentCountMax } = limits;
-    const runs = new DeletedRuns(store);
-    const records = new OwnRecords({ store, copies, trees, count, search, runs, spentCountMax });
-    const collected = new CollectedRecords();
-    const removal = new RecordRemoval({ store, records, hints, notes, floor, collected });
-    const replica = new Replica({
-      store,
-      records,
-      hints,
-      notes,
-      floor,
-      removal,
-      collected,
-      published,
-      siblingCountMax,
-      clockSkewMsMax: CLOCK_SKEW_MS_MAX,
-    });
+    const parts = createReplicaParts(options, ring, admission);
+    const { published, notes, hints, trees, count, search, runs, removal, replica } = parts;
     this.published = published;
     this.notes = notes;
     this.hints = hints;
@@ -319,6 +287,52 @@ export class NodeParts {
     this.handoff.expectWork();
     this.coordinator.onRingChanged(context);
   };
+}
+
+/** Builds the parts that keep a node's copies. Tests of these parts build them here too. */
+export function createReplicaParts(
+  options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
+  ring: Pick<RingView, 'owners' | 'firstFactor'>,
+  admission: Pick<Admission, 'admit'>,
+) {
+  const { address: self, config, store, memory = null } = options;
+  const { limits, background, partitions: partitionCount } = config;
+  const { n: replicationFactor } = config.replication;
+  const published = memory === null ? null : new PublishedCopies({ self, store, ...memory });
+  const notes = new PartitionNotes({ self, store, ring, partitionCount, loss: options.loss });
+  const floor = new DotFloor(self, store);
+  const hints = new HintTable({ hints: store.hints, notes, floor, limits, published });
+  const trees = new RangeTrees({ self, ring, replicationFactor });
+  const count = new RecordCount({ store, trees, partitionCount });
+  const search = new TombstoneSearch({
+    self,
+    partitionCount,
+    ring,
+    store,
+    admission,
+    limits,
+    background,
+    clockSkewMsMax: CLOCK_SKEW_MS_MAX,
+  });
+  const copies = memory?.copies ?? null;
+  const { siblingCountMax, spentCountMax } = limits;
+  const runs = new DeletedRuns(store);
+  const records = new OwnRecords({ store, copies, trees, count, search, runs, spentCountMax });
+  const collected = new CollectedRecords();
+  const removal = new RecordRemoval({ store, records, hints, notes, floor, collected });
+  const replica = new Replica({
+    store,
+    records,
+    hints,
+    notes,
+    floor,
+    removal,
+    collected,
+    published,
+    siblingCountMax,
+    clockSkewMsMax: CLOCK_SKEW_MS_MAX,
+  });
+  return { published, notes, floor, hints, trees, count, search, runs, records, removal, replica };
 }
 
 /** The addresses of all members of a ring. */

@@ -3,14 +3,23 @@
  * damage, crash and replace by an older one. The test decides what a turn is. What a turn has
  * stored is durable when the turn is committed.
  */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
+
+import { createReplicaParts } from '../../../actors/node-parts.ts';
+import type { Admission } from '../../../actors/replica/admission.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/base/address.ts';
 import { nodeAddress } from '../../../lib/base/address.ts';
 import { Prng } from '../../../lib/base/prng.ts';
-import { decodeVersionSet, NO_EXPIRY, type VersionSet } from '../../../lib/clock/version-set.ts';
-import type { VersionVector } from '../../../lib/clock/version-vector.ts';
+import { decodeVersionSet, type VersionSet } from '../../../lib/clock/version-set.ts';
+import {
+  type Background,
+  type ClusterConfig,
+  type Limits,
+  REPLICATION_FACTOR_MAX,
+  resolveConfig,
+} from '../../../lib/config.ts';
 import { RingletError } from '../../../lib/errors.ts';
-import type { ClientPut } from '../../../lib/protocol/messages.ts';
-import type { Context, TimerId } from '../../../lib/runtime/actor.ts';
+import type { RingView } from '../../../lib/ring/ring-view.ts';
+import type { Context } from '../../../lib/runtime/actor.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -22,27 +31,43 @@ import {
   type MemoryImage,
   openMemoryStore,
 } from '../../../lib/store/memory-store.ts';
-import { openReplicaParts, type ReplicaParts } from './replica-parts.ts';
-import { samples } from './samples.ts';
 
 type SpaceName = 'records' | 'hints' | 'notes';
+
+export type ReplicaParts = ReturnType<typeof createReplicaParts> & {
+  readonly store: PartitionStore;
+};
 
 export interface ReplicaMachineOptions {
   /** @default 0 */
   readonly address?: number;
   /** @default 1 */
   readonly seed?: number;
-  /** @default partitions 0 to 3 */
-  readonly owned?: readonly PartitionId[];
+  /** @default 4 */
+  readonly partitionCount?: number;
+  /** @default the node owns partitions 0 to 3, and leads none */
+  readonly ring?: Pick<RingView, 'owners' | 'firstFactor'>;
   /** @default false */
   readonly isBehind?: boolean;
-  /** @default 1000 */
-  readonly hintCountMax?: number;
-  /** @default 1 MiB */
-  readonly hintBytesMax?: number;
-  /** @default 100 */
-  readonly siblingCountMax?: number;
+  readonly limits?: Partial<Limits>;
+  readonly background?: Partial<Background>;
+  /** @default all work is admitted */
+  readonly admission?: Pick<Admission, 'admit'>;
+  /** @default messages are lost */
+  readonly send?: Context['send'];
+  /** @default only the sites in `forced` are taken, and `seen` is filled */
+  readonly probe?: Context['probe'];
 }
+
+/** A ring in which a node owns these partitions, and leads none. */
+export function owning(owned: readonly number[]): Pick<RingView, 'owners' | 'firstFactor'> {
+  return {
+    owners: () => [],
+    firstFactor: (partition) => (owned.includes(partition) ? 1 : REPLICATION_FACTOR_MAX + 1),
+  };
+}
+
+const defaultConfig = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
 
 /** A change that the replica has announced. */
 interface RecordChange {
@@ -53,6 +78,7 @@ interface RecordChange {
 
 export class ReplicaMachine {
   readonly address: ActorAddress;
+  readonly config: ClusterConfig;
   readonly context: Context;
   /** Ids of `sometimes` whose condition has held. */
   readonly seen = new Set<string>();
@@ -62,20 +88,30 @@ export class ReplicaMachine {
   /** Sites of `buggify` whose rare branches are taken. */
   forced = new Set<string>();
   isFull = false;
+  /** See {@link damage}. Clearing it makes all records sound again. */
+  readonly damaged = new Set<string>();
   parts: ReplicaParts;
   private readonly options: ReplicaMachineOptions;
-  private readonly damaged = new Set<string>();
   private image: MemoryImage = createMemoryImage();
 
   constructor(options: ReplicaMachineOptions = {}) {
     this.options = options;
     this.address = nodeAddress(options.address ?? 0);
+    this.config = {
+      ...defaultConfig,
+      partitions: options.partitionCount ?? 4,
+      limits: { ...defaultConfig.limits, ...options.limits },
+      background: { ...defaultConfig.background, ...options.background },
+    };
     this.context = this.createContext(new Prng((options.seed ?? 1) * 100 + this.address));
     this.parts = this.open(options.isBehind ?? false);
   }
 
   private createContext(random: Prng): Context {
     const machine = this;
+    const refuse = (): never => {
+      throw new Error('no timers here');
+    };
     return {
       self: this.address,
       get nowMs() {
@@ -85,39 +121,37 @@ export class ReplicaMachine {
         return machine.wallMs;
       },
       random,
-      probe: {
+      probe: this.options.probe ?? {
         buggify: (site) => this.forced.has(site),
         sometimes: (id, condition) => {
           if (condition) this.seen.add(id);
         },
       },
-      send() {},
+      send: this.options.send ?? (() => {}),
       turn: 1,
       isWaiting: false,
       backgroundShare: 1,
-      schedule: () => 1 as TimerId,
-      cancel() {},
+      schedule: refuse,
+      cancel: refuse,
     };
   }
 
   private open(isBehind: boolean): ReplicaParts {
-    const { address, context, image } = this;
+    const { address, config, context, image } = this;
     const incarnation = context.random.int(2 ** 30);
     const store = openMemoryStore({ incarnation, image });
     if (isBehind && image.incarnation !== incarnation) store.renewIncarnation(incarnation);
     this.addFaults(store);
-    const owned = this.options.owned ?? [0, 1, 2, 3].map((id) => id as PartitionId);
-    const { hintCountMax = 1000, hintBytesMax = 2 ** 20, siblingCountMax = 100 } = this.options;
-    const parts = openReplicaParts({
-      self: address,
-      store,
-      owned,
-      isBehind,
-      limits: { hintCountMax, hintBytesMax, siblingCountMax },
-      onChange: (_, key, before, after) => this.changes.push({ key, before, after }),
-    });
+    const { ring = owning([0, 1, 2, 3]), admission = { admit: () => true } } = this.options;
+    const loss = isBehind ? 'promises' : 'nothing';
+    const parts = createReplicaParts({ address, config, store, loss }, ring, admission);
+    const { onChange } = parts.trees;
+    parts.trees.onChange = (partition, key, before, after) => {
+      this.changes.push({ key, before, after });
+      onChange.call(parts.trees, partition, key, before, after);
+    };
     parts.replica.start(context);
-    return parts;
+    return { ...parts, store };
   }
 
   private addFaults(store: PartitionStore): void {
@@ -207,40 +241,4 @@ function cloneImage({ incarnation, committed }: MemoryImage): MemoryImage {
   image.incarnation = incarnation;
   image.committed.applyAll(committed);
   return image;
-}
-
-export interface PutOptions {
-  readonly context?: VersionVector;
-  /** @default 3 */
-  readonly replicationFactor?: number;
-  /** @default false */
-  readonly lastWriterWins?: boolean;
-  /** @default never */
-  readonly expiresMs?: number;
-}
-
-/** A client's write. @param value `null` deletes; a number is one byte. */
-export function putOf(
-  partition: PartitionId,
-  key: RecordKey,
-  value: number | null,
-  options: PutOptions = {},
-): ClientPut {
-  const { context = [], replicationFactor = 3, lastWriterWins = false } = options;
-  const bytes = value === null ? null : new Uint8Array([value & 0xff, value >> 8]);
-  const id = 1 as RequestId;
-  const n = replicationFactor;
-  return {
-    ...samples.ClientPut,
-    requestId: id,
-    partition,
-    key,
-    replicationFactor: n,
-    writeQuorum: 1,
-    lastWriterWins,
-    context,
-    value: bytes,
-    timeoutMs: 1000,
-    expiresMs: options.expiresMs ?? NO_EXPIRY,
-  };
 }

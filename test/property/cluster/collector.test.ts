@@ -24,10 +24,9 @@ import {
   k,
   l,
   Members,
-  putOf,
   valuesOf,
 } from '../../helpers/protocol/collecting-members.ts';
-import { putOfCopy } from '../../helpers/protocol/copies.ts';
+import { putOf, putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import '../../helpers/runner/same-cases.ts';
 
@@ -58,7 +57,7 @@ class Storm {
   private readonly keys = [k, l];
 
   constructor(seed: number) {
-    this.members = new Members(5, seed, 1);
+    this.members = new Members(5, { spentCountMax: 1 }, seed);
     this.random = new Prng(seed);
   }
 
@@ -81,7 +80,7 @@ class Storm {
     else if (what < 14) this.repair();
     else if (what < 20) this.synchronise(this.node, this.node, random.pick(this.keys));
     else if (what < 30) this.tick(this.node);
-    else if (what < 32) members.restart(this.node);
+    else if (what < 32) members.nodes[this.node]!.restart();
     else if (what < 35) this.calm();
     else this.deliver();
   }
@@ -101,7 +100,7 @@ class Storm {
     members.turn(
       node,
       (turn, { replica }) => {
-        const put = putOf(HOME, key, value, context);
+        const put = putOf(HOME, key, value, { context });
         const result = replica.coordinate(turn, put, hintFor);
         if (result.status !== 'stored') return;
         if (crash !== 'before') this.writes.push({ key, dot: result.dot, context, value });
@@ -126,7 +125,7 @@ class Storm {
   }
 
   private readAt(node: number, key: RecordKey): ReadRecord | null {
-    const { replica, hints } = this.members.machines[node]!.parts;
+    const { replica, hints } = this.members.nodes[node]!.parts;
     const record = node < 3 ? replica.read(HOME, key) : hints.read(HOME, key);
     if (!(record instanceof Uint8Array)) return null;
     return { key, record, epoch: replica.epochOf(HOME) };
@@ -259,13 +258,13 @@ test('nothing deleted comes back and nothing written is lost, whatever happens',
           t.false(isTombstone, `seed ${seed} node ${node}: a tombstone is left`);
         }
       }
-      for (const { parts } of members.machines) {
+      for (const { parts } of members.nodes) {
         t.is(parts.hints.count, 0);
         t.true(parts.handoff.isIdle && parts.collector.isIdle);
         collectedCount += parts.collector.counters.collectedCount;
         shortenedCount += parts.collector.counters.shortenedCount;
       }
-      for (const id of members.seen.keys()) seen.add(id);
+      for (const id of members.seen) seen.add(id);
     }),
     { numRuns: 60 },
   );

@@ -17,13 +17,9 @@ import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
 import { createRing } from '../../../lib/ring/ring.ts';
 import { CORRUPT } from '../../../lib/store/contract.ts';
 import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/store/hash-tree.ts';
+import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
-import {
-  keyOf,
-  recordOf,
-  SyncFixture,
-  type SyncNode,
-} from '../../helpers/protocol/sync-fixture.ts';
+import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';
 import '../../helpers/runner/same-cases.ts';
 
 // --------------------------------------------------------------------------------------------- one tree
@@ -266,14 +262,14 @@ testProp(
     // What is damaged is found by the scrub's next pass; here by a read.
     for (const { node, partition, key } of damages) {
       if (node.read(partition, key) !== CORRUPT) continue;
-      if (node.trees.noteDamage(partition, key)) node.owed.add(partition);
+      if (node.trees.noteDamage(partition, key)) node.notes.requireSync(partition);
     }
-    fixture.loss = 0;
+    fixture.faults.loss = 0;
     const tookMs = fixture.runUntil(() => fixture.isConverged, 60_000);
     if (!Number.isFinite(tookMs)) t.fail(fixture.differences().join('; '));
     t.true(Number.isFinite(fixture.runUntil(() => isQuiet(fixture), 60_000)), 'comes to rest');
     for (const node of fixture.nodes) t.deepEqual(node.wrongRanges(4), []);
-    const writeCount = fixture.nodes.reduce((sum, node) => sum + node.writeCount, 0);
+    const writeCount = fixture.nodes.reduce((sum, node) => sum + node.changes.length, 0);
     fixture.sent = [];
     fixture.run(4_000);
     const kinds = Object.keys(fixture.counts()).sort();
@@ -282,7 +278,7 @@ testProp(
       kinds.join(),
     );
     t.is(
-      fixture.nodes.reduce((sum, node) => sum + node.writeCount, 0),
+      fixture.nodes.reduce((sum, node) => sum + node.changes.length, 0),
       writeCount,
     );
     for (const node of fixture.nodes) t.is(node.scrub.counters.scrubMismatchCount, 0);
@@ -303,11 +299,13 @@ testProp(
     const [first] = fixture.owners(0, 1);
     const last = fixture.owners(0, other).at(-1)!;
     first!.put(0 as PartitionId, key, recordOf(1, 'one', one));
-    last.merge(0 as PartitionId, key, recordOf(2, 'other', other), 0);
+    last.turn(({ replica }, context) =>
+      replica.merge(context, 0 as PartitionId, key, recordOf(2, 'other', other), 0),
+    );
     t.true(Number.isFinite(fixture.runUntil(() => fixture.isConverged, 60_000)));
     for (const node of fixture.nodes) {
       const isOwner = fixture.owners(0, Math.max(one, other)).includes(node);
-      t.is(node.read(0 as PartitionId, key) !== null, isOwner, `node ${node.self}`);
+      t.is(node.read(0 as PartitionId, key) !== null, isOwner, `node ${node.address}`);
     }
     fixture.runUntil(() => isQuiet(fixture), 60_000);
     for (const node of fixture.nodes) t.deepEqual(node.wrongRanges(4), []);

@@ -32,8 +32,12 @@ import {
 import { type ActorId, counterOf, type VersionVector } from '../../../lib/clock/version-vector.ts';
 import type { CollectionEpoch } from '../../../lib/protocol/messages.ts';
 import type { MemoryImage } from '../../../lib/store/memory-store.ts';
-import { putOf, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
-import type { ReplicaParts } from '../../helpers/protocol/replica-parts.ts';
+import { putOf } from '../../helpers/protocol/copies.ts';
+import {
+  owning,
+  ReplicaMachine,
+  type ReplicaParts,
+} from '../../helpers/protocol/replica-fixture.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const HOME = 1 as PartitionId;
@@ -114,9 +118,8 @@ class Model {
         new ReplicaMachine({
           address,
           seed,
-          owned: address < ownerCount ? [HOME] : [],
-          hintCountMax: this.hintCountMax,
-          hintBytesMax: HINT_BYTES_MAX,
+          ring: owning(address < ownerCount ? [HOME] : []),
+          limits: { hintCountMax: this.hintCountMax, hintBytesMax: HINT_BYTES_MAX },
         }),
     );
   }

@@ -137,7 +137,7 @@ test('the floor covers the times of removed hints', (t) => {
 // ------------------------------------------------------------------------------------------ limits
 
 test('hints beyond the limit are refused', (t) => {
-  const machine = new ReplicaMachine({ hintCountMax: 2 });
+  const machine = new ReplicaMachine({ limits: { hintCountMax: 2 } });
   const { hints } = machine.parts;
   t.is(hints.put(P, k, recordOf(1), a), 'stored');
   t.is(hints.put(Q, k, recordOf(1), a), 'stored');
@@ -161,7 +161,7 @@ test("the limit of a partition's bytes is exact", (t) => {
     [bytes, 'stored'],
     [bytes - 1, 'overloaded'],
   ] as const) {
-    const machine = new ReplicaMachine({ hintBytesMax });
+    const machine = new ReplicaMachine({ limits: { hintBytesMax } });
     const { hints } = machine.parts;
     t.is(hints.put(P, k, recordOf(1, 50), a), 'stored');
     t.is(hints.put(P, l, recordOf(1, 20), a), status);
@@ -249,7 +249,7 @@ test('a damaged hint is given up, and the incarnation is retired', (t) => {
 
 test('a damaged hint is replaced, and counts as given up too', (t) => {
   for (const isKnown of [true, false]) {
-    const machine = withDamage(isKnown, { hintCountMax: 2 });
+    const machine = withDamage(isKnown, { limits: { hintCountMax: 2 } });
     machine.turn(({ hints }) => {
       t.is(hints.put(P, k, recordOf(1), b), 'stored');
       t.deepEqual(hints.get(P, k), { record: recordOf(1), targets: [b] });

@@ -30,7 +30,8 @@ import {
   type VersionVector,
 } from '../../../lib/clock/version-vector.ts';
 import { CORRUPT } from '../../../lib/store/contract.ts';
-import { type PutOptions, putOf, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
+import { type PutOptions, putOf } from '../../helpers/protocol/copies.ts';
+import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 
 const P = 1 as PartitionId;
 const Q = 2 as PartitionId;
@@ -161,7 +162,7 @@ test('each change is reported with the earlier record', (t) => {
 });
 
 test('too many siblings, and too many actors, are refused before anything is stored', (t) => {
-  const machine = new ReplicaMachine({ siblingCountMax: 2 });
+  const machine = new ReplicaMachine({ limits: { siblingCountMax: 2 } });
   written(machine, 1);
   written(machine, 2);
   t.is(write(machine, 3).status, 'too-many-siblings');
@@ -226,7 +227,7 @@ test('a fallback keeps its copy as a hint, and goes on from it', (t) => {
 });
 
 test('a hint that does not fit is refused, whoever writes', (t) => {
-  const machine = new ReplicaMachine({ hintCountMax: 1 });
+  const machine = new ReplicaMachine({ limits: { hintCountMax: 1 } });
   written(machine, 1, { hintFor: b });
   t.is(write(machine, 1, { hintFor: b, key: l }).status, 'overloaded');
   t.is(merge(machine, setOf(1), { hintFor: b, key: l }), 'overloaded');

@@ -11,9 +11,10 @@ import {
 import { json } from '../../../lib/base/json.ts';
 import { decodeVersionSet, siblingsOf } from '../../../lib/clock/version-set.ts';
 import { kindName, type Message, MessageKind, ping } from '../../../lib/protocol/messages.ts';
-import type { Context, TimerId } from '../../../lib/runtime/actor.ts';
+import type { Context } from '../../../lib/runtime/actor.ts';
 import { checkError, checkIdle } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import test from '../../helpers/runner/serial.ts';
 
 // ------------------------------------------------------------------------------------ members
@@ -206,19 +207,8 @@ test('a ping is answered with the load', async (t) => {
   for (const node of nodes) {
     const sent: [ActorAddress, Message][] = [];
     const { self, nowMs, wallMs, random, probe } = world.cell(node);
-    const context: Context = {
-      self,
-      nowMs,
-      wallMs,
-      random,
-      probe,
-      send: (target, message) => sent.push([target, message]),
-      turn: 1,
-      isWaiting: false,
-      backgroundShare: 1,
-      schedule: () => 1 as TimerId,
-      cancel() {},
-    };
+    const send: Context['send'] = (target, message) => sent.push([target, message]);
+    const context = { ...new ReplicaMachine().context, self, nowMs, wallMs, random, probe, send };
     const client = clientAddress(0);
     world.node(node).receive(context, client, ping({ requestId: 5 as RequestId, progress: null }));
     const [[target, message] = []] = sent;

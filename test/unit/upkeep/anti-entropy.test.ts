@@ -6,21 +6,12 @@
 import test from 'ava';
 import { RecordWalk, wholePartition } from '../../../actors/replica/record-walk.ts';
 import { intervalOf } from '../../../actors/upkeep/anti-entropy.ts';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
 import { decodeVersionSet, siblingCount } from '../../../lib/clock/version-set.ts';
-import {
-  type Message,
-  MessageKind,
-  type RepairRangeReply,
-} from '../../../lib/protocol/messages.ts';
+import { MessageKind, type RepairRangeReply } from '../../../lib/protocol/messages.ts';
 import { CORRUPT, type StoreEntry } from '../../../lib/store/contract.ts';
-import { copiesIn } from '../../helpers/protocol/copies.ts';
-import {
-  keyOf,
-  recordOf,
-  SyncFixture,
-  type SyncNode,
-} from '../../helpers/protocol/sync-fixture.ts';
+import { copiesIn, keyOf, recordOf } from '../../helpers/protocol/copies.ts';
+import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';
 
 const P = 0 as PartitionId;
 const names = Array.from({ length: 60 }, (_, index) => `k${String(index).padStart(2, '0')}`);
@@ -45,7 +36,7 @@ function sweepAll(fixture: SyncFixture): void {
 }
 
 function owed(nodes: readonly SyncNode[]): number {
-  return nodes.reduce((sum, node) => sum + node.owed.size, 0);
+  return nodes.reduce((sum, node) => sum + node.notes.owedCount, 0);
 }
 
 function repliesOf(fixture: SyncFixture): Omit<RepairRangeReply, 'kind' | 'requestId'>[] {
@@ -61,11 +52,11 @@ function repliesOf(fixture: SyncFixture): Omit<RepairRangeReply, 'kind' | 'reque
 test('owners that hold the same send each other nothing but roots, and write nothing', (t) => {
   const fixture = new SyncFixture({ seed: 1 });
   fill(fixture);
-  const writeCounts = fixture.nodes.map((node) => node.writeCount);
+  const writeCounts = fixture.nodes.map((node) => node.changes.length);
   sweepAll(fixture);
   t.deepEqual(Object.keys(fixture.counts()).sort(), ['SyncRoots', 'SyncRootsReply']);
   t.deepEqual(
-    fixture.nodes.map((node) => node.writeCount),
+    fixture.nodes.map((node) => node.changes.length),
     writeCounts,
   );
   for (const { antiEntropy } of fixture.nodes) {
@@ -78,7 +69,7 @@ test('every node asks each of the others in turn, once in a period', (t) => {
   const fixture = new SyncFixture({ seed: 2, nodeCount: 4, antiEntropyMs: 1000 });
   fill(fixture, ['k']);
   fixture.run(12_000);
-  const owners = fixture.owners(P).map(({ self }) => self);
+  const owners = fixture.owners(P).map(({ address }) => address);
   for (const owner of owners) {
     const asked = fixture.sent
       .filter(({ source, message }) => source === owner && message.kind === MessageKind.SyncRoots)
@@ -100,7 +91,7 @@ test('only what differs travels, to who lacks it', (t) => {
   sweepAll(fixture);
   t.deepEqual(fixture.differences(), []);
   t.deepEqual(distinct(fixture.keysSent()), distinct([...lacking, keyOf('k20')]));
-  const toFirst = fixture.sent.filter(({ target }) => target === first!.self);
+  const toFirst = fixture.sent.filter(({ target }) => target === first!.address);
   const keysToFirst = toFirst.flatMap(({ message }) => copiesIn(message).map(({ key }) => key));
   t.is(keysToFirst.filter((key) => lacking.includes(key)).length, 3);
   const stored = fixture.nodes.reduce((sum, { antiEntropy }) => {
@@ -165,10 +156,10 @@ test('a node whose tree is being built is asked again later', (t) => {
   first!.remove(P, keyOf('k05'));
   fixture.admission.admit = (work) => work !== 'scrub';
   second!.trees.invalidate(P);
-  first!.owed.add(P);
+  first!.notes.requireSync(P);
   fixture.run(3_000);
   t.true(fixture.seen.has('anti-entropy: a peer has no complete tree'));
-  t.true(first!.owed.has(P));
+  t.not(first!.notes.syncReason(P), null);
   t.truthy(first!.read(P, keyOf('k05')), 'the third owner has it too');
   fixture.admission.admit = () => true;
   sweepAll(fixture);
@@ -181,17 +172,17 @@ test('a peer that does not answer is asked again, then given up, then asked anew
   fill(fixture);
   const [first] = fixture.owners(P);
   first!.remove(P, keyOf('k05'));
-  fixture.loss = 1;
-  first!.owed.add(P);
+  fixture.faults.loss = 1;
+  first!.notes.requireSync(P);
   fixture.run(5_000);
   const roots = fixture.sent.filter(({ message }) => message.kind === MessageKind.SyncRoots);
   const ids = new Set(roots.map(({ message }) => (message as { requestId: number }).requestId));
   t.true(first!.antiEntropy.counters.syncFailedCount >= 1);
   t.true(roots.length > ids.size, 'a question is repeated');
   t.true(roots.length <= 5 * ids.size);
-  t.true(first!.owed.has(P), 'nothing is settled without answers');
-  fixture.loss = 0;
-  t.true(Number.isFinite(fixture.runUntil(() => first!.owed.size === 0, 5_000)));
+  t.not(first!.notes.syncReason(P), null, 'nothing is settled without answers');
+  fixture.faults.loss = 0;
+  t.true(Number.isFinite(fixture.runUntil(() => first!.notes.owedCount === 0, 5_000)));
   t.true(fixture.isConverged);
 });
 
@@ -199,18 +190,18 @@ test('an owner that takes nothing does not keep the others busy', (t) => {
   const fixture = new SyncFixture({ seed: 8, antiEntropyMs: 60_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
-  second!.isReadOnly = true;
   second!.remove(P, keyOf('k05'));
-  first!.owed.add(P);
+  second!.isFull = true;
+  first!.notes.requireSync(P);
   fixture.run(5_000);
-  t.true(first!.owed.has(P));
+  t.not(first!.notes.syncReason(P), null);
   t.true(fixture.seen.has('anti-entropy: a comparison gets nowhere'));
   const sentCount = fixture.keysSent().length;
   t.true(sentCount >= 4 && sentCount <= 3 * 5, `${sentCount} in five seconds`);
-  second!.isReadOnly = false;
+  second!.isFull = false;
   fixture.run(2_000);
   t.true(fixture.isConverged);
-  t.false(first!.owed.has(P));
+  t.is(first!.notes.syncReason(P), null);
 });
 
 test('records are sent in the later of the two epochs, whoever asks and whoever has news', (t) => {
@@ -224,13 +215,13 @@ test('records are sent in the later of the two epochs, whoever asks and whoever 
     fill(fixture);
     const owners = fixture.owners(P);
     for (const owner of [owners[informed]!, owners[2]!]) {
-      owner.hearEpoch(fixture.contextOf(owner.self), P, 7);
+      fixture.turn(owner.address, (context, { replica }) => replica.hearEpoch(context, P, 7));
     }
     owners[writer]!.put(P, keyOf('new'), recordOf(writer, 'new'));
-    owners[0]!.owed.add(P);
+    owners[0]!.notes.requireSync(P);
     t.true(Number.isFinite(fixture.runUntil(() => owed(owners) === 0, 5_000)));
     t.true(fixture.isConverged);
-    for (const owner of owners) t.is(owner.epochOf(P), 7);
+    for (const owner of owners) t.is(owner.notes.epochOf(P), 7);
   }
 });
 
@@ -255,8 +246,8 @@ test('an answer that ends early is followed by a question about the rest', (t) =
   const [, second, third] = fixture.owners(P);
   for (const name of names) second!.put(P, keyOf(name), recordOf(1, name, 2));
   second!.put(P, keyOf('the last'), recordOf(1, 'v'));
-  third!.owed.add(P);
-  t.true(Number.isFinite(fixture.runUntil(() => third!.owed.size === 0, 5_000)));
+  third!.notes.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => third!.notes.owedCount === 0, 5_000)));
   t.truthy(third!.read(P, keyOf('the last')));
 });
 
@@ -367,36 +358,36 @@ test('what is owed is compared with all other owners at once, and then settled',
   const [first, second, third] = fixture.owners(P);
   first!.remove(P, keyOf('k01'));
   third!.put(P, keyOf('only'), recordOf(3, 'at the third'));
-  first!.owed.add(P);
-  const tookMs = fixture.runUntil(() => first!.owed.size === 0, 5_000);
+  first!.notes.requireSync(P);
+  const tookMs = fixture.runUntil(() => first!.notes.owedCount === 0, 5_000);
   t.true(tookMs <= 1_500, `took ${tookMs} ms`);
   for (const name of ['k01', 'only']) t.truthy(first!.read(P, keyOf(name)));
   t.is(first!.antiEntropy.counters.syncSettledCount, 1);
   const asked = fixture.sent.map(({ target }) => target);
-  t.deepEqual(distinct(asked), distinct([first!.self, second!.self, third!.self]));
+  t.deepEqual(distinct(asked), distinct([first!.address, second!.address, third!.address]));
 });
 
 test('an owed partition waits for an owner that is down, quietly', (t) => {
   const fixture = new SyncFixture({ seed: 14, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second, third] = fixture.owners(P);
-  fixture.down.add(third!.self);
+  fixture.down.add(third!.address);
   first!.remove(P, keyOf('k01'));
-  first!.owed.add(P);
+  first!.notes.requireSync(P);
   t.false(first!.antiEntropy.isIdle);
   t.true(Number.isFinite(fixture.runUntil(() => first!.antiEntropy.isIdle, 3_000)));
   t.truthy(first!.read(P, keyOf('k01')), 'the other one was asked');
-  t.true(first!.owed.has(P));
+  t.not(first!.notes.syncReason(P), null);
   fixture.sent = [];
   fixture.run(10_000);
   t.deepEqual(fixture.counts(), {});
-  fixture.down.delete(third!.self);
+  fixture.down.delete(third!.address);
   t.false(first!.antiEntropy.isIdle);
   fixture.run(1_500);
-  t.false(first!.owed.has(P));
+  t.is(first!.notes.syncReason(P), null);
   t.deepEqual(
     distinct(fixture.sent.map(({ target }) => target)),
-    distinct([first!.self, second!.self, third!.self]),
+    distinct([first!.address, second!.address, third!.address]),
   );
 });
 
@@ -412,9 +403,9 @@ test('a node that lost everything gets it back, of buckets with more copies too'
         owner.put(partition as PartitionId, key, recordOf(factor, 'v', factor));
       }
     }
-    lost.owed.add(partition as PartitionId);
+    lost.notes.requireSync(partition as PartitionId);
   }
-  t.true(Number.isFinite(fixture.runUntil(() => lost.owed.size === 0, 10_000)));
+  t.true(Number.isFinite(fixture.runUntil(() => lost.notes.owedCount === 0, 10_000)));
   t.deepEqual(fixture.differences(), []);
   for (let partition = 0; partition < 8; partition++) {
     for (const factor of [2, 3, 5]) {
@@ -432,8 +423,8 @@ test('owners that nobody thought of are compared with too before anything is set
   const [first] = owners;
   for (const owner of owners.slice(1)) owner.put(P, keyOf('k'), recordOf(1, 'v', 5));
   owners[4]!.put(P, keyOf('only'), recordOf(2, 'at the fifth', 5));
-  first!.owed.add(P);
-  t.true(Number.isFinite(fixture.runUntil(() => first!.owed.size === 0, 5_000)));
+  first!.notes.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => first!.notes.owedCount === 0, 5_000)));
   t.truthy(first!.read(P, keyOf('only')));
 });
 
@@ -442,14 +433,15 @@ test('a peer that does not answer is asked nothing more before the others', (t) 
   const fixture = new SyncFixture({ seed: 37, ...many });
   fixture.run(100);
   fixture.sent = [];
-  fixture.loss = 1;
+  fixture.faults.loss = 1;
   const [node] = fixture.nodes;
-  for (let partition = 0; partition < 64; partition++) node!.owed.add(partition as PartitionId);
+  for (let partition = 0; partition < 64; partition++)
+    node!.notes.requireSync(partition as PartitionId);
   fixture.run(5_000);
   t.is(distinct(fixture.sent.map(({ target }) => target)).length, 2);
   t.is(node!.antiEntropy.counters.syncFailedCount, 2);
-  fixture.loss = 0;
-  t.true(Number.isFinite(fixture.runUntil(() => node!.owed.size === 0, 10_000)));
+  fixture.faults.loss = 0;
+  t.true(Number.isFinite(fixture.runUntil(() => node!.notes.owedCount === 0, 10_000)));
 });
 
 // ---------------------------------------------------------------------------------------- damage, scrub
@@ -517,10 +509,11 @@ test('an owner that has a record damaged is given it by whoever asks', (t) => {
   first!.trees.noteDamage(P, keyOf('k30'));
   fixture.admission.admit = (work) => work === 'scrub';
   fixture.runUntil(() => first!.scrub.isIdle, 2_000);
-  t.true(first!.owed.delete(P), 'it would have asked itself');
+  t.not(first!.notes.syncReason(P), null, 'it would have asked itself');
+  first!.notes.finishSync(P);
   fixture.admission.admit = () => true;
-  second!.owed.add(P);
-  t.true(Number.isFinite(fixture.runUntil(() => second!.owed.size === 0, 5_000)));
+  second!.notes.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => second!.notes.owedCount === 0, 5_000)));
   t.true(first!.read(P, keyOf('k30')) instanceof Uint8Array);
 });
 
@@ -603,10 +596,17 @@ test('the scrub waits while it is not admitted', (t) => {
 test('damaged hints are given up, sound ones left alone', (t) => {
   const fixture = new SyncFixture({ seed: 24, scrubPeriodMs: 1_000, maintainCountMax: 1 });
   const [node] = fixture.nodes;
-  for (const [index, name] of names.entries()) node!.hints.set(keyOf(name), index % 7 !== 0);
+  const { hints } = node!.parts;
+  const keys = names.map(keyOf);
+  const damaged = keys.filter((_, index) => index % 7 === 0);
+  for (const key of keys) hints.put(P, key, recordOf(9, 'v'), nodeAddress(1));
+  for (const key of damaged) node!.damage('hints', P, key);
   fixture.run(3_000);
-  t.deepEqual(node!.droppedHints, names.filter((_, index) => index % 7 === 0).map(keyOf));
-  t.is(node!.scrub.counters.scrubCorruptCount, node!.droppedHints.length);
+  t.deepEqual(
+    keys.filter((key) => hints.read(P, key) === null),
+    damaged,
+  );
+  t.is(node!.scrub.counters.scrubCorruptCount, damaged.length);
 });
 
 test('records of which a node is no owner are counted and left alone', (t) => {
@@ -715,7 +715,7 @@ test('a repair by hand tells lost records from owners that were not compared', (
   fixture.repair(first!, P);
   fixture.run(3_000);
   t.truthy(first!.read(P, keyOf('k01')));
-  fixture.down.add(third!.self);
+  fixture.down.add(third!.address);
   fixture.repair(first!, P);
   fixture.run(3_000);
   const lost = ['k30', 'sole'].map(keyOf);
@@ -747,7 +747,7 @@ test('a repair by hand does without an owner that is down, and says so', (t) => 
   const fixture = new SyncFixture({ seed: 29, antiEntropyMs: 1_000_000 });
   fill(fixture);
   const [first, second] = fixture.owners(P);
-  fixture.down.add(second!.self);
+  fixture.down.add(second!.address);
   first!.remove(P, keyOf('k01'));
   fixture.repair(first!, P);
   fixture.run(1_000);
@@ -806,10 +806,7 @@ test('answers that repeat, or to questions of before, change nothing', (t) => {
   );
   const [node] = fixture.nodes;
   fixture.sent = [];
-  for (const { source, message } of replies) {
-    const reply = message as Message & { kind: typeof MessageKind.SyncKeysReply };
-    node!.antiEntropy.onSyncKeysReply(fixture.contextOf(node!.self), source, reply);
-  }
+  for (const reply of replies) fixture.deliver({ ...reply, target: node!.address });
   t.deepEqual(fixture.counts(), {});
 });
 

@@ -26,7 +26,7 @@ test('a question is answered once: again with the same words, later with a refus
   t.deepEqual(second!.message, first!.message);
   t.like(first!.message, { isClear: true, epoch: 1, confirmed: new Uint8Array([1]) });
   // After a restart the member does not know what it had said, only that it knew the epoch.
-  members.restart(1);
+  members.nodes[1]!.restart();
   members.deliver(question!);
   const [third] = members.take(MessageKind.CollectCheckReply);
   t.like(third!.message, { isClear: false, epoch: 1 });
@@ -146,15 +146,15 @@ test('an order removes only tombstones that are as they were, at whoever confirm
   t.like(members.mail.pop()?.message, { removedCount: 0 }, 'again');
 
   members.turn(2, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 1)));
-  members.machines[2]!.damaged.add(k);
+  members.nodes[2]!.damage('records', HOME, k);
   send(2);
   t.is(members.recordAt(2, l), null);
   t.deepEqual(members.mail, [], 'no answer while something is left');
-  members.machines[2]!.damaged.clear();
-  members.machines[2]!.isFull = true;
+  members.nodes[2]!.damaged.clear();
+  members.nodes[2]!.isFull = true;
   send(2);
   t.deepEqual(members.mail, [], 'nor here');
-  members.machines[2]!.isFull = false;
+  members.nodes[2]!.isFull = false;
   send(2);
   t.like(members.mail.pop()?.message, { removedCount: 1 });
 
@@ -203,7 +203,7 @@ test('what was under way since before the collection is refused, with the key go
   members.write(k, 'new', [2, 1]);
   members.deliver(late);
   t.deepEqual(valuesOf(members.recordAt(1, k)), ['new']);
-  const { hints } = members.machines[3]!.parts;
+  const { hints } = members.nodes[3]!.parts;
   const { message } = asHint;
   const { record, epoch } = copiesIn(message)[0]!;
   members.deliver({

@@ -10,23 +10,22 @@ import {
   deleted,
   HOME,
   k,
-  keyOf,
   l,
   Members,
-  putOf,
   valuesOf,
 } from '../../helpers/protocol/collecting-members.ts';
+import { keyOf, putOf } from '../../helpers/protocol/copies.ts';
 
 test('a key that was deleted everywhere is collected, of either kind', (t) => {
   for (const isLast of [false, true]) {
     const members = deleted([k], isLast);
-    t.false(members.machines[0]!.parts.collector.isIdle);
+    t.false(members.nodes[0]!.parts.collector.isIdle);
     members.run(0, 5 * COLLECT_MS);
     checkGone(t, members);
     t.is(members.counters(0).collectedCount, 1);
     t.is(members.counters(1).collectedCount, 1);
     for (const node of [0, 1, 2, 3, 4]) t.is(members.epochAt(node), 1);
-    t.true(members.machines[0]!.parts.collector.isIdle);
+    t.true(members.nodes[0]!.parts.collector.isIdle);
     const { mail, nowMs } = members;
     members.run(0, 5 * COLLECT_MS);
     t.deepEqual(mail, []);
@@ -43,11 +42,11 @@ test('a key that has expired is collected when it has by all clocks that are nea
     members.write(k, 'v', [0, 1, 2], isLast, 100_000);
     members.run(0, 130_000);
     checkKept(t, members);
-    t.true(members.machines[0]!.parts.collector.isIdle);
+    t.true(members.nodes[0]!.parts.collector.isIdle);
     members.run(0, 20_000);
     checkGone(t, members);
     t.is(members.counters(0).collectUnconfirmedCount, 0);
-    t.true(members.machines[0]!.parts.collector.isIdle);
+    t.true(members.nodes[0]!.parts.collector.isIdle);
   }
 });
 
@@ -95,10 +94,8 @@ test('where few values expire each record is read about once an hour', (t) => {
 
 /** Members, and how many records the collector of the first one has read. */
 function countReads() {
-  const members = new Members(3);
-  members.collectCountMax = 100;
-  members.restart(0);
-  const { replica } = members.machines[0]!.parts;
+  const members = new Members(3, { collectCountMax: 100 });
+  const { replica } = members.nodes[0]!.parts;
   const { entries } = replica;
   let count = 0;
   replica.entries = (...range) => {
@@ -114,7 +111,7 @@ test('values, and keys with a value left, are not collected', (t) => {
   members.write(l, 'one', [0, 1, 2]);
   members.turn(0, (context, { replica }) => {
     // A blind deletion leaves the value as a sibling.
-    t.is(replica.coordinate(context, putOf(HOME, l, null, []), null).status, 'stored');
+    t.is(replica.coordinate(context, putOf(HOME, l, null), null).status, 'stored');
   });
   members.run(0, 10 * COLLECT_MS);
   checkGone(t, members);
@@ -123,7 +120,7 @@ test('values, and keys with a value left, are not collected', (t) => {
 });
 
 test('writers of which nothing is left go from a vector, and their dots are not made again', (t) => {
-  const members = new Members(5, 1, 1);
+  const members = new Members(5, { spentCountMax: 1 });
   for (const [index, node] of [0, 1, 2, 0].entries()) {
     members.write(k, `${index}`, [node, ...[0, 1, 2].filter((other) => other !== node)]);
   }
@@ -154,7 +151,7 @@ test('only the first owner of a partition collects', (t) => {
 test('a deleted key is left alone for a while', (t) => {
   const members = new Members(5);
   members.run(0, 10 * COLLECT_MS);
-  const { collector } = members.machines[0]!.parts;
+  const { collector } = members.nodes[0]!.parts;
   t.is(collector.candidateCount, 0);
   members.write(k, null, [0, 1, 2]);
   t.is(collector.candidateCount, 1);
@@ -173,9 +170,7 @@ test('more keys than one collection takes are collected one after the other', (t
 });
 
 test('what needs too long a message is divided', (t) => {
-  const members = new Members(5);
-  members.collectCountMax = 1000;
-  members.restart(0);
+  const members = new Members(5, { collectCountMax: 1000 });
   const keys = Array.from({ length: 70 }, (_, i) => `${keyOf(i)}${'x'.repeat(1020)}` as RecordKey);
   for (const key of keys) members.write(key, null, [0, 1, 2]);
   members.run(0, 5 * COLLECT_MS);
@@ -185,10 +180,10 @@ test('what needs too long a message is divided', (t) => {
 
 test('nothing is read without admission', (t) => {
   const members = deleted();
-  members.isAdmitted = false;
+  members.admission.admit = () => false;
   members.run(0, 5 * COLLECT_MS);
   checkKept(t, members);
-  members.isAdmitted = true;
+  members.admission.admit = () => true;
   members.run(0, 5 * COLLECT_MS);
   checkGone(t, members);
 });
@@ -205,13 +200,13 @@ test('a cluster of one node collects by itself', (t) => {
 test('with a member down nothing is tried, and the collector is idle', (t) => {
   for (const member of [2, 4]) {
     const members = deleted();
-    members.machines[0]!.down.add(nodeAddress(member));
+    members.down.add(nodeAddress(member));
     members.run(0, 10 * COLLECT_MS);
     checkKept(t, members);
     t.is(members.counters(0).collectionCount, 0);
-    t.true(members.machines[0]!.parts.collector.isIdle);
-    members.machines[0]!.down.clear();
-    t.false(members.machines[0]!.parts.collector.isIdle);
+    t.true(members.nodes[0]!.parts.collector.isIdle);
+    members.down.clear();
+    t.false(members.nodes[0]!.parts.collector.isIdle);
     members.run(0, 10 * COLLECT_MS);
     checkGone(t, members);
   }
@@ -220,10 +215,10 @@ test('with a member down nothing is tried, and the collector is idle', (t) => {
 test('a member that goes down ends a collection', (t) => {
   const members = deleted();
   t.is(members.runUntilAsked(0).length, 4);
-  members.machines[0]!.down.add(nodeAddress(3));
+  members.down.add(nodeAddress(3));
   members.tick(0);
   t.is(members.counters(0).collectDownCount, 1);
-  members.machines[0]!.down.clear();
+  members.down.clear();
   members.run(0, 10 * COLLECT_MS);
   checkGone(t, members);
 });
@@ -231,10 +226,10 @@ test('a member that goes down ends a collection', (t) => {
 test('a hint of the partition anywhere stops it, until it is delivered', (t) => {
   for (const holder of [0, 1, 4]) {
     const members = deleted();
-    const { hints } = members.machines[holder]!.parts;
+    const { hints } = members.nodes[holder]!.parts;
     members.turn(holder, (context, { replica }) => {
       const target = nodeAddress(2);
-      const result = replica.coordinate(context, putOf(HOME, l, 'v', []), target);
+      const result = replica.coordinate(context, putOf(HOME, l, 'v'), target);
       t.is(result.status, 'stored');
     });
     members.run(0, 10 * COLLECT_MS);
@@ -252,8 +247,7 @@ test('a hint of the partition anywhere stops it, until it is delivered', (t) => 
 test('a copy that is behind stops it, and does not take the epoch', (t) => {
   for (const member of [0, 2]) {
     const members = deleted();
-    members.machines[member]!.isBehind = true;
-    members.restart(member);
+    members.nodes[member]!.restart(true);
     members.run(0, 10 * COLLECT_MS);
     checkKept(t, members);
     t.is(members.epochAt(member), 0);
@@ -266,10 +260,10 @@ test('a copy that is behind stops it, and does not take the epoch', (t) => {
 test('a full disk, of the leader or of a member, stops it', (t) => {
   for (const member of [0, 2, 4]) {
     const members = deleted();
-    members.machines[member]!.isFull = true;
+    members.nodes[member]!.isFull = true;
     members.run(0, 10 * COLLECT_MS);
     checkKept(t, members);
-    members.machines[member]!.isFull = false;
+    members.nodes[member]!.isFull = false;
     members.run(0, 20 * COLLECT_MS);
     checkGone(t, members);
   }
@@ -283,7 +277,7 @@ test('a key of which an owner has another record is kept, and the partition is o
   checkGone(t, members, [l]);
   checkKept(t, members);
   t.true(members.counters(0).collectUnconfirmedCount >= 1);
-  t.is(members.machines[0]!.parts.notes.syncReason(HOME), 'missed');
+  t.is(members.nodes[0]!.parts.notes.syncReason(HOME), 'missed');
   members.deliver(members.put(0, 2, k));
   members.run(0, 20 * COLLECT_MS);
   checkGone(t, members);
@@ -292,7 +286,10 @@ test('a key of which an owner has another record is kept, and the partition is o
 test('so is one that any other member has, though it is not an owner by the record that the leader has', (t) => {
   const members = deleted();
   members.turn(4, (context, { replica }) => {
-    t.is(replica.coordinate(context, putOf(HOME, k, 'v', [], 5), null).status, 'stored');
+    t.is(
+      replica.coordinate(context, putOf(HOME, k, 'v', { replicationFactor: 5 }), null).status,
+      'stored',
+    );
   });
   members.run(0, 10 * COLLECT_MS);
   checkKept(t, members);
@@ -300,10 +297,10 @@ test('so is one that any other member has, though it is not an owner by the reco
 
 test('one that an owner has damaged is kept until that is put right', (t) => {
   const members = deleted();
-  members.machines[1]!.damaged.add(k);
+  members.nodes[1]!.damage('records', HOME, k);
   members.run(0, 10 * COLLECT_MS);
   checkKept(t, members);
-  members.machines[1]!.damaged.clear();
+  members.nodes[1]!.damaged.clear();
   members.run(0, 20 * COLLECT_MS);
   checkGone(t, members);
 });
@@ -317,7 +314,7 @@ test('an owner that has nothing of the key confirms it', (t) => {
 
 test('failures are followed by longer and longer pauses, up to a limit', (t) => {
   const members = deleted();
-  members.machines[1]!.damaged.add(k);
+  members.nodes[1]!.damage('records', HOME, k);
   const startMs = members.nowMs;
   const attempts: number[] = [];
   while (members.nowMs < startMs + 60 * COLLECT_MS) {
@@ -341,7 +338,11 @@ test('while one partition cannot be collected, others are', (t) => {
   const other = 2 as PartitionId;
   members.write(k, null, [0, 1]);
   members.turn(0, (context, { replica }) => {
-    const result = replica.coordinate(context, putOf(other, k, null, [], 1), null);
+    const result = replica.coordinate(
+      context,
+      putOf(other, k, null, { replicationFactor: 1 }),
+      null,
+    );
     t.is(result.status, 'stored');
   });
   members.turn(1, (_, { hints }) => {
@@ -349,5 +350,5 @@ test('while one partition cannot be collected, others are', (t) => {
   });
   members.run(0, 5 * COLLECT_MS);
   t.not(members.recordAt(0, k), null);
-  t.is(members.machines[0]!.parts.replica.read(other, k), null);
+  t.is(members.nodes[0]!.parts.replica.read(other, k), null);
 });

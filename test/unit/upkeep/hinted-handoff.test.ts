@@ -4,18 +4,16 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
-import type { PartitionNotes } from '../../../actors/replica/partition-notes.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { HintedHandoff } from '../../../actors/upkeep/hinted-handoff.ts';
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   updateVersionSet,
 } from '../../../lib/clock/version-set.ts';
 import { createActorId } from '../../../lib/clock/version-vector.ts';
-import { defaultLimits } from '../../../lib/config.ts';
+import type { Limits } from '../../../lib/config.ts';
 import {
   type CollectionEpoch,
   type Message,
@@ -26,10 +24,7 @@ import {
 } from '../../../lib/protocol/messages.ts';
 import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
 import { createRing } from '../../../lib/ring/ring.ts';
-import type { Context, TimerId } from '../../../lib/runtime/actor.ts';
-import { CORRUPT, type PartitionStore } from '../../../lib/store/contract.ts';
-import { createMemoryImage, openMemoryStore } from '../../../lib/store/memory-store.ts';
-import { openReplicaParts } from '../../helpers/protocol/replica-parts.ts';
+import { owning, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 
 const NODE_COUNT = 6;
@@ -67,59 +62,45 @@ interface Sent {
 type Status = ReplicaPutReply['status'];
 
 /** A node that holds hints, and others that answer what the test says. */
-class Rig {
-  readonly image = createMemoryImage();
+class Rig extends ReplicaMachine {
   readonly down = new Set<ActorAddress>();
   /** The records that this node's replica was given, and the epochs that it knows. */
   readonly merged: RecordKey[] = [];
   readonly epochs = new Map<PartitionId, CollectionEpoch>();
-  readonly damaged = new Set<RecordKey>();
-  readonly limits: typeof defaultLimits;
   mergeStatus: Status = 'stored';
-  isFull = false;
   admittedCount = Number.POSITIVE_INFINITY;
-  nowMs = 1000;
+  override nowMs = 1000;
   sent: Sent[] = [];
   /** The owners that were told to compare a partition. */
   told: [ActorAddress, PartitionId][] = [];
-  rare: string | null = null;
-  private readonly random = new Prng(1);
   private readonly ids = new RequestIds();
-  private store!: PartitionStore;
-  notes!: PartitionNotes;
   hints!: HintTable;
   handoff!: HintedHandoff;
 
-  constructor(limits: Partial<typeof defaultLimits> = {}) {
-    this.limits = { ...defaultLimits, ...limits };
-    this.ids.start(this.random);
+  constructor(limits: Partial<Limits> = {}) {
+    const send = (target: ActorAddress, message: Message) => {
+      if (message.kind === MessageKind.ReplicaPut) this.sent.push({ target, message });
+      if (message.kind === MessageKind.RangeOwed) this.told.push([target, message.partition]);
+    };
+    super({
+      address: self,
+      partitionCount: PARTITION_COUNT,
+      ring: owning(partitions),
+      limits,
+      send,
+    });
+    this.ids.start(this.context.random);
     this.start();
   }
 
-  /** Starts the node again, with what its store has committed. */
-  start(): void {
-    this.store = openMemoryStore({ incarnation: 1, image: this.image });
-    const { store } = this;
-    const { get, entries, put, remove } = store.hints;
-    store.hints.get = (partition, key) =>
-      this.damaged.has(key) ? CORRUPT : get.call(store.hints, partition, key);
-    store.hints.entries = (...args) =>
-      entries
-        .apply(store.hints, args)
-        .map((entry) => (this.damaged.has(entry.key) ? { ...entry, record: CORRUPT } : entry));
-    store.hints.put = (...args) => !this.isFull && put.apply(store.hints, args);
-    store.hints.remove = (...args) => !this.isFull && remove.apply(store.hints, args);
-    const { limits } = this;
-    const parts = openReplicaParts({ self, store, owned: partitions, isBehind: false, limits });
-    const { notes } = parts;
-    this.notes = notes;
-    this.hints = parts.hints;
+  private start(): void {
+    this.hints = this.parts.hints;
     this.handoff = new HintedHandoff({
       self,
       ring: viewOf(ring),
       replicationFactor: 3,
       hints: this.hints,
-      notes,
+      notes: this.parts.notes,
       replica: {
         merge: (_context, _partition, key) => {
           this.merged.push(key);
@@ -134,34 +115,15 @@ class Rig {
       peers: { isDown: (peer) => this.down.has(peer) },
       admission: { admit: () => this.admittedCount-- > 0 },
       ids: this.ids,
-      limits,
+      limits: this.config.limits,
       background: { handoffMs: HANDOFF_MS },
     });
   }
 
-  restart(): void {
-    this.store.commit();
-    this.store.discard();
+  override restart(): void {
+    this.parts.store.commit();
+    super.restart();
     this.start();
-  }
-
-  private get context(): Context {
-    return {
-      self,
-      nowMs: this.nowMs,
-      wallMs: this.nowMs,
-      random: this.random,
-      probe: { buggify: (site) => site === this.rare, sometimes() {} },
-      send: (target: ActorAddress, message: Message) => {
-        if (message.kind === MessageKind.ReplicaPut) this.sent.push({ target, message });
-        if (message.kind === MessageKind.RangeOwed) this.told.push([target, message.partition]);
-      },
-      turn: 1,
-      isWaiting: false,
-      backgroundShare: 1,
-      schedule: () => 1 as TimerId,
-      cancel() {},
-    };
   }
 
   add(key: RecordKey, targets: readonly ActorAddress[], record = recordOf('v')): void {
@@ -548,7 +510,7 @@ test('a node that has become an owner takes the record itself', (t) => {
 test('a damaged hint is given up, the owners are told, and the others are delivered', (t) => {
   const rig = new Rig();
   for (const index of [0, 1, 2]) rig.add(keyOf(index), [first]);
-  rig.damaged.add(keyOf(1));
+  rig.damage('hints', home, keyOf(1));
   rig.run(1_000);
   t.is(rig.hints.count, 0);
   t.is(rig.counters.handoffDeliveredCount, 2);
@@ -565,9 +527,9 @@ test('what is sent again at once arrives twice and is settled once', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
   rig.tick();
-  rig.rare = 'handoff: send again at once';
+  rig.forced.add('handoff: send again at once');
   rig.tick();
-  rig.rare = null;
+  rig.forced.clear();
   const [one, two] = rig.take();
   t.false(rig.answer(one!));
   t.true(rig.answer(two!));
@@ -577,10 +539,10 @@ test('what is sent again at once arrives twice and is settled once', (t) => {
 test('a look that is left out comes later', (t) => {
   const rig = new Rig();
   rig.add(keyOf(0), [first]);
-  rig.rare = 'handoff: not now';
+  rig.forced.add('handoff: not now');
   rig.tick();
   t.is(rig.sent.length, 0);
-  rig.rare = null;
+  rig.forced.clear();
   rig.tick();
   t.is(rig.sent.length, 1);
 });

@@ -3,8 +3,6 @@
  * reorder messages.
  */
 import test from 'ava';
-import type { BackgroundWork } from '../../../actors/replica/admission.ts';
-import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { READ_COUNT_MAX, Transfers } from '../../../actors/ring/transfer.ts';
 import {
   type ActorAddress,
@@ -12,19 +10,17 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../../lib/base/address.ts';
-import { ByteReader, ByteWriter } from '../../../lib/base/bytes.ts';
 import { createHashSeed } from '../../../lib/base/hash.ts';
-import { Prng } from '../../../lib/base/prng.ts';
 import { siblingCount } from '../../../lib/clock/version-set.ts';
-import { readMessage, writeMessage } from '../../../lib/protocol/frame.ts';
-import { type Message, MessageKind } from '../../../lib/protocol/messages.ts';
+import { MessageKind } from '../../../lib/protocol/messages.ts';
 import { createRing, reviseRing } from '../../../lib/ring/ring.ts';
 import { RingCache, RingView } from '../../../lib/ring/ring-view.ts';
 import type { Context } from '../../../lib/runtime/actor.ts';
 import type { TransferState } from '../../../lib/runtime/transfer.ts';
+import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
+import { type Envelope, type Faults, LinkedMachines } from '../../helpers/protocol/machines.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
-import { keyOf, recordOf } from '../../helpers/protocol/sync-fixture.ts';
 
 const NODE_COUNT = 4;
 const NEW_OWNER = nodeAddress(3);
@@ -40,50 +36,34 @@ const view = { settled, planned, isReading: false, removed: new Set<ActorAddress
 const partitions = Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
 const names = Array.from({ length: 50 }, (_, index) => `k${String(index).padStart(2, '0')}`);
 
-interface Faults {
-  readonly loss?: number;
-  readonly repetition?: number;
-  /** Milliseconds that a message may take beyond 1. */
-  readonly delayMs?: number;
-  /** Share of work that is not admitted. */
-  readonly refusal?: number;
-}
+type TestNode = ReplicaMachine & { readonly transfers: Transfers };
 
-interface TestNode {
-  readonly machine: ReplicaMachine;
-  readonly transfers: Transfers;
-}
-
-class TransferFixture {
-  readonly ring = new RingView(view, new RingCache());
+class TransferFixture extends LinkedMachines<TestNode> {
+  readonly nodes: readonly TestNode[];
   readonly newPartitions = partitions.filter((partition) => {
     const isNew = this.ring.isNewOwner(partition, NEW_OWNER);
     return isNew && this.ring.firstFactor(partition, NEW_OWNER) <= 3;
   });
-  readonly down = new Set<ActorAddress>();
   readonly behind = new Set<ActorAddress>();
-  readonly sent: { source: ActorAddress; target: ActorAddress; message: Message }[] = [];
-  faults: Faults;
   /** The share of work that the present owners grant background work. */
   share = 0.001;
   /** The shares that the new owner was told to go by. */
   readonly followed: number[] = [];
-  nowMs = 0;
-  private readonly random = new Prng(1);
-  private readonly events: { atMs: number; run: () => void }[] = [];
-  private readonly nodes: TestNode[];
 
   constructor(faults: Faults = {}) {
-    this.faults = faults;
+    super(new RingView(view, new RingCache()), 1, faults);
     this.nodes = Array.from({ length: NODE_COUNT }, (_, index) => this.open(nodeAddress(index)));
     for (const partition of partitions) {
       for (const owner of this.ring.readers(partition, 3)) {
         for (const name of names) this.put(owner, partition, name, 1);
       }
     }
-    for (let atMs = 0; atMs < 100_000; atMs += 10) {
-      this.at(atMs, () => this.owner.transfers.tick(this.contextOf(NEW_OWNER)));
-    }
+    this.after(0, () => this.tick());
+  }
+
+  private tick(): void {
+    this.turn(NEW_OWNER, (context) => this.owner.transfers.tick(context));
+    this.after(10, () => this.tick());
   }
 
   get owner(): TestNode {
@@ -95,37 +75,30 @@ class TransferFixture {
   }
 
   private open(self: ActorAddress): TestNode {
-    const machine = new ReplicaMachine({ address: self, owned: partitions });
-    const ids = new RequestIds();
-    ids.start(this.random);
-    const { replica } = machine.parts;
+    const machine = new ReplicaMachine(this.machineOptions(self));
     const transfers = new Transfers({
-      self,
-      replicationFactor: 3,
-      ring: this.ring,
-      replica,
+      ...this.partOptions(machine),
       notes: { isBehind: () => this.behind.has(self) },
       trees: { isComplete: () => false, factorsOf: () => [], noteDamage: () => true },
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
       admission: {
-        admit: (_work: BackgroundWork) => !this.random.chance(this.faults.refusal ?? 0),
+        ...this.admission,
         share: () => this.share,
         follow: (share) => this.followed.push(share),
       },
-      ids,
       limits: { mailboxBytesMax: 2048 },
     });
-    return { machine, transfers };
+    return Object.assign(machine, { transfers });
   }
 
   /** Writes a record past the protocol. */
   put(node: ActorAddress, partition: PartitionId, name: string, writer: number): void {
-    const { store } = this.nodes[node]!.machine.parts;
+    const { store } = this.nodes[node]!.parts;
     store.put(partition, keyOf(name), recordOf(writer, name.padEnd(20, '.')));
   }
 
   has(partition: PartitionId, key: RecordKey): boolean {
-    return this.owner.machine.parts.store.get(partition, key) !== null;
+    return this.owner.parts.store.get(partition, key) !== null;
   }
 
   /** Records that the new owner lacks. */
@@ -139,48 +112,11 @@ class TransferFixture {
     return [...new Set(this.owner.transfers.list().map(({ state }) => state))];
   }
 
-  run(durationMs: number): void {
-    const endMs = this.nowMs + durationMs;
-    for (let event = this.events[0]; event !== undefined; event = this.events[0]) {
-      if (event.atMs > endMs) break;
-      this.events.shift();
-      this.nowMs = event.atMs;
-      event.run();
-    }
-    this.nowMs = endMs;
-  }
-
-  private at(atMs: number, run: () => void): void {
-    const later = this.events.findLastIndex((event) => event.atMs <= atMs);
-    this.events.splice(later + 1, 0, { atMs, run });
-  }
-
-  private contextOf(self: ActorAddress): Context {
-    const { context } = this.nodes[self]!.machine;
-    return {
-      ...context,
-      nowMs: this.nowMs,
-      send: (target, message) => this.send(self, target, message),
-    };
-  }
-
-  private send(source: ActorAddress, target: ActorAddress, message: Message): void {
-    this.sent.push({ source, target, message });
-    const writer = new ByteWriter();
-    writeMessage(writer, message);
-    const bytes = writer.take();
-    const { loss = 0, repetition = 0, delayMs = 0 } = this.faults;
-    for (let copies = this.random.chance(repetition) ? 2 : 1; copies > 0; copies--) {
-      if (this.random.chance(loss)) continue;
-      const atMs = this.nowMs + 1 + this.random.int(delayMs + 1);
-      this.at(atMs, () => this.receive(source, target, readMessage(new ByteReader(bytes))));
-    }
-  }
-
-  private receive(source: ActorAddress, target: ActorAddress, message: Message): void {
-    if (this.down.has(target)) return;
-    const { transfers } = this.nodes[target]!;
-    const context = this.contextOf(target);
+  protected receive(
+    context: Context,
+    { transfers }: TestNode,
+    { source, message }: Envelope,
+  ): void {
     if (message.kind === MessageKind.TransferRead) {
       transfers.onTransferRead(context, source, message);
     } else if (message.kind === MessageKind.TransferReadReply) {
@@ -282,31 +218,31 @@ test('what the new owner was given meanwhile is merged with what comes', (t) => 
   const [partition] = fixture.newPartitions;
   fixture.put(NEW_OWNER, partition!, 'k07', 9);
   fixture.run(5000);
-  t.is(siblingCount(fixture.owner.machine.record(partition!, keyOf('k07'))!), 2);
+  t.is(siblingCount(fixture.owner.record(partition!, keyOf('k07'))!), 2);
   t.is(fixture.missingCount, 0);
 });
 
 test('a batch from before a collection is not taken but asked for again', (t) => {
   const fixture = begin({ delayMs: 100 });
   fixture.run(20);
-  const { machine, transfers } = fixture.owner;
+  const { parts, context, transfers } = fixture.owner;
   for (const partition of fixture.newPartitions) {
-    machine.parts.replica.hearEpoch(machine.context, partition, 5);
+    parts.replica.hearEpoch(context, partition, 5);
   }
   fixture.run(20_000);
   t.is(fixture.missingCount, 0);
   t.true(transfers.counters.transferFailedCount > 0);
   const [partition] = fixture.newPartitions;
   const [source] = fixture.sources(partition!);
-  t.is(fixture.node(source!).machine.parts.replica.epochOf(partition!), 5);
+  t.is(fixture.node(source!).parts.replica.epochOf(partition!), 5);
 });
 
 test('a full disk stops nothing for good', (t) => {
   const fixture = begin();
-  fixture.owner.machine.isFull = true;
+  fixture.owner.isFull = true;
   fixture.run(1000);
   t.false(fixture.states.includes('filled'));
-  fixture.owner.machine.isFull = false;
+  fixture.owner.isFull = false;
   fixture.run(5000);
   t.is(fixture.missingCount, 0);
 });
