@@ -27,7 +27,6 @@ import {
   valuesOf,
 } from '../../helpers/protocol/collecting-members.ts';
 import { putOf, putOfCopy } from '../../helpers/protocol/copies.ts';
-import { samples } from '../../helpers/protocol/samples.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /** A write that was stored: its name, and what it replaced. */
@@ -143,14 +142,8 @@ class Storm {
     if (parts.length === 0) return;
     const merged = parts.map(({ record }) => decodeVersionSet(record)).reduce(syncVersionSets);
     const epoch = Math.min(...parts.map((part) => part.epoch));
-    const message = {
-      ...samples.ReplicaPut,
-      requestId: NO_REPLY,
-      partition: HOME,
-      key,
-      record: encodeVersionSet(merged),
-      epoch,
-    };
+    const record = encodeVersionSet(merged);
+    const message = putOfCopy(NO_REPLY, { partition: HOME, key, record, epoch });
     const [source, target] = [nodeAddress(this.node), nodeAddress(this.random.int(3))];
     this.members.mail.push({ source, target, message });
   }

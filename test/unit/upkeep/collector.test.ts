@@ -73,7 +73,7 @@ test('values that expire all the time cost a few reads each, and leave little be
   const { collectedCount } = members.counters(0);
   const storedCount = 5 * liveCount - collectedCount;
   t.log({ readCount: readCount(), collectedCount, storedCount });
-  t.true(readCount() < 10 * collectedCount);
+  t.true(readCount() >= collectedCount && readCount() < 10 * collectedCount);
   t.true(storedCount < 1.6 * liveCount);
 });
 
@@ -95,11 +95,11 @@ test('where few values expire each record is read about once an hour', (t) => {
 /** Members, and how many records the collector of the first one has read. */
 function countReads() {
   const members = new Members(3, { collectCountMax: 100 });
-  const { replica } = members.nodes[0]!.parts;
-  const { entries } = replica;
+  const { store } = members.nodes[0]!.parts;
+  const { entries } = store;
   let count = 0;
-  replica.entries = (...range) => {
-    const found = entries.apply(replica, range);
+  store.entries = (...range) => {
+    const found = entries.apply(store, range);
     count += found.length;
     return found;
   };
