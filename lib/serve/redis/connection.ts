@@ -7,6 +7,10 @@
  * 2. All connections together hold a limited number of bytes. A command whose reply has no room is
  *    refused before it changes anything. A connection whose requests have none is ended.
  * 3. What has taken effect is answered, as long as the client reads.
+ * 4. A client that sends several commands at once gets what it would get if each waited for the one before.
+ *
+ * Commands wait for a key in one line, that of its map. The connection has none: if a command must not run beside
+ * those under way, it reads no further.
  */
 
 import type { Socket } from 'node:net';
@@ -15,7 +19,6 @@ import type { FaultDraws } from '../faults.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
 import { CALLER_COMMAND } from '../tried/redis-callers.ts';
 import { readCaller, type Sender } from '../tried/sender.ts';
-import { type Caller, GoneError, outOfMemory } from './caller.ts';
 import { type ClientState, nameOf, type Totals } from './commands/command.ts';
 import { keyIn } from './key-names.ts';
 import type { Keyspace } from './keyspace.ts';
@@ -32,7 +35,7 @@ import {
 import { ProtocolError, RequestParser, sizeOfRequest } from './request-parser.ts';
 import type { Cursors } from './scan-cursors.ts';
 import { Session } from './session.ts';
-import { type Task, TaskOrder } from './task-order.ts';
+import { type Caller, GoneError, outOfMemory, type Task } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
 /** Bytes of a request, and of one that is not complete. */
@@ -74,25 +77,18 @@ class Slot implements Caller {
   /** The version of the protocol when the request came. */
   readonly version: ProtocolVersion;
   /** The bytes of the request, of the items that it reads, and of the reply. */
-  bytes: number;
+  bytes = 0;
   readonly isWrite: boolean;
   /** The connection ends instead of this reply. */
   readonly isLost: boolean;
   /** `undefined` until it is known. */
   reply: Reply | undefined;
 
-  constructor(
-    connection: Connection,
-    version: ProtocolVersion,
-    task: Task | null,
-    isLost: boolean,
-  ) {
+  constructor(connection: Connection, version: ProtocolVersion, isWrite = false, isLost = false) {
     this.connection = connection;
     this.version = version;
-    this.bytes = 0;
-    this.isWrite = task?.isWrite === true;
+    this.isWrite = isWrite;
     this.isLost = isLost;
-    this.reply = undefined;
   }
 
   get isGone(): boolean {
@@ -117,7 +113,10 @@ export class Connection {
   private readonly client: ClientState;
   private readonly session: Session;
   private readonly parser = new RequestParser(REQUEST_BYTES_MAX);
-  private readonly order = new TaskOrder();
+  /** The keys of the tasks under way, and how many of these use each. */
+  private readonly usedKeys = new Map<string, { readonly share: Task['share']; count: number }>();
+  /** A task of all keys is under way. */
+  private usesAllKeys = false;
   /** The requests whose replies were not sent, in their order. */
   private slots: Slot[] = [];
   /** The task that was read last, until those before it let it begin. */
@@ -264,7 +263,8 @@ export class Connection {
       const answer = this.session.handle(name, request);
       const task = 'run' in answer ? answer : null;
       const isLost = task !== null && this.isAnswerLost(task, name, request);
-      const slot = this.addSlot(task, isLost);
+      const slot = new Slot(this, this.client.version, task?.isWrite, isLost);
+      this.slots.push(slot);
       slot.bytes = sizeOfRequest(request);
       this.pendingBytes += slot.bytes;
       if ('reply' in answer) slot.reply = answer.reply;
@@ -272,7 +272,9 @@ export class Connection {
       return true;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.addSlot(null, false).reply = new ReplyError(`ERR Protocol error: ${error.message}`);
+      const slot = new Slot(this, this.client.version);
+      slot.reply = new ReplyError(`ERR Protocol error: ${error.message}`);
+      this.slots.push(slot);
       this.client.isEnding = true;
       return false;
     }
@@ -293,19 +295,13 @@ export class Connection {
       .draw('lostAnswers');
   }
 
-  private addSlot(task: Task | null, isLost: boolean): Slot {
-    const slot = new Slot(this, this.client.version, task, isLost);
-    this.slots.push(slot);
-    return slot;
-  }
-
   /**
    * Sends a message of a channel before all replies that are not known yet. So it comes after that to `SUBSCRIBE`, which
-   * waits for those before it, and before that to a `PUBLISH` or a script of the same client. Who does not read its messages
-   * is cut off.
+   * waits for those before it, and before that to a `PUBLISH` or a script of the same client. A client that does not read
+   * its messages is cut off.
    */
   private push(message: ReplyPush): void {
-    const slot = new Slot(this, this.client.version, null, false);
+    const slot = new Slot(this, this.client.version);
     const unready = this.slots.findIndex(({ reply }) => reply === undefined);
     this.slots.splice(unready < 0 ? this.slots.length : unready, 0, slot);
     slot.reply = message;
@@ -319,7 +315,7 @@ export class Connection {
   private beginNext(): boolean {
     if (this.next === null) return true;
     const { task, slot } = this.next;
-    if (!this.order.begin(task)) return false;
+    if (!this.takeKeys(task)) return false;
     this.next = null;
     this.isHeld = task.isHolding === true;
     if (slot.isLost) this.client.isEnding = true;
@@ -331,7 +327,7 @@ export class Connection {
       const hasRoom = this.hold(slot, requestBytes + sizeOfReply(reply) - slot.bytes);
       this.runningBytes -= slot.bytes;
       slot.reply = hasRoom || task.isWrite ? reply : outOfMemory();
-      this.order.end(task);
+      this.freeKeys(task);
       this.isHeld = false;
     };
     const endLater = (reply: Reply) => {
@@ -344,6 +340,29 @@ export class Connection {
       answer.then(endLater, (error) => endLater(replyOfFailure(error, task.isPartial)));
     } else end(answer);
     return true;
+  }
+
+  /** @returns false if the task must not run beside those under way. Otherwise {@link freeKeys} must follow. */
+  private takeKeys({ keys, share }: Task): boolean {
+    const { usedKeys } = this;
+    if (this.usesAllKeys) return false;
+    if (keys === null) {
+      this.usesAllKeys = usedKeys.size === 0;
+      return this.usesAllKeys;
+    }
+    for (const key of keys) {
+      const use = usedKeys.get(key);
+      if (use !== undefined && (share === null || use.share !== share)) return false;
+    }
+    for (const key of keys)
+      usedKeys.set(key, { share, count: (usedKeys.get(key)?.count ?? 0) + 1 });
+    return true;
+  }
+
+  private freeKeys({ keys }: Task): void {
+    if (keys === null) this.usesAllKeys = false;
+    else
+      for (const key of keys) if (--this.usedKeys.get(key)!.count === 0) this.usedKeys.delete(key);
   }
 
   /** Replies that are ready in the same round of the event loop leave together. */

@@ -8,7 +8,6 @@ import { Prng } from '../../base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../index.ts';
 import { isOld } from '../faults.ts';
 import { MemoryBudget } from '../memory-budget.ts';
-import { type Caller, nobody, withRoom } from './caller.ts';
 import { Databases, type KeyBounds, type MapSource } from './databases.ts';
 import { noteOwners, StaleParts } from './hash-fields.ts';
 import { HashSweep } from './hash-sweep.ts';
@@ -17,6 +16,7 @@ import { keyIn } from './key-names.ts';
 import { PubSub } from './pub-sub.ts';
 import { type Reply, ReplyError } from './reply.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
+import { type Caller, nobody, withRoom } from './task.ts';
 
 export type { MapSource } from './databases.ts';
 

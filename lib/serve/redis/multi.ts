@@ -7,7 +7,6 @@
  * replies, changes nothing. If earlier ones have changed something, only its own commands have the error as their reply.
  */
 
-import { type Caller, withRoom } from './caller.ts';
 import {
   type Command,
   type DatabaseCommand,
@@ -23,7 +22,7 @@ import type { Snapshot } from './items.ts';
 import { type Keyspace, TooManyItems } from './keyspace.ts';
 import { NO_LIST, type Reply, ReplyError, refusalOf } from './reply.ts';
 import { type Request, sizeOfRequest } from './request-parser.ts';
-import type { Task } from './task-order.ts';
+import { type Caller, type Task, withRoom } from './task.ts';
 import type { WatchedKeys } from './watched-keys.ts';
 
 /** Keys that change in one step. Others wait for all of them. */

@@ -4,7 +4,6 @@
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { type Caller, withRoom } from './caller.ts';
 import {
   type ClientState,
   type Command,
@@ -25,10 +24,10 @@ import { type Reply, ReplyError, replyOfFailure } from './reply.ts';
 import type { Request } from './request-parser.ts';
 import type { Cursors } from './scan-cursors.ts';
 import { checkSize } from './stored-value.ts';
-import type { Task } from './task-order.ts';
+import { type Caller, type Task, withRoom } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
-/** What a client of version 2 may do while it hears messages: it could not tell replies from them. */
+/** The commands that a client of version 2 may send while it hears messages: it could not tell other replies from them. */
 const SUBSCRIBED = /^(?:[ps]?(?:un)?subscribe|ping|quit)$/;
 
 type Answer = { readonly reply: Reply } | Task;
@@ -73,8 +72,8 @@ export class Session {
 
   private answerTo(name: string, request: Request): Answer {
     try {
-      const answer = this.handleMulti(name, request);
-      if (answer !== null) return answer;
+      if (name === 'multi' || name === 'exec' || name === 'discard')
+        return this.handleMulti(name, request);
       const command = findCommand(name, request);
       const { version, subscriber } = this.client;
       if (version === 2 && isSubscribed(subscriber) && !SUBSCRIBED.test(name)) {
@@ -94,8 +93,7 @@ export class Session {
     }
   }
 
-  private handleMulti(name: string, request: Request): Answer | null {
-    if (name !== 'multi' && name !== 'exec' && name !== 'discard') return null;
+  private handleMulti(name: string, request: Request): Answer {
     checkArity(name, { arity: 1 }, request);
     const { multi, keyspace, cursors, client } = this;
     if (name === 'multi') {
@@ -140,38 +138,23 @@ export class Session {
     const { keyspace, client } = this;
     const { database } = client;
     const names = namesOf(command, request, database, keyspace);
+    const isWrite = command.kind === 'write';
+    if (isWrite && names.length <= 1 && !command.isAcross) {
+      const write = this.write(command, request);
+      const run = (caller: Caller) => keyspace.write(names[0]!, write, caller);
+      return { keys: names, share: 'write', isWrite, isPartial: false, run };
+    }
+    const keys = [...new Set(names)];
     const decide = (snapshot: Snapshot) => command.run(request, snapshot.in(database));
-    if (command.kind === 'read') {
-      return {
-        keys: [...new Set(names)],
-        share: 'read',
-        isWrite: false,
-        isPartial: false,
-        // What `EXEC` writes may rest on it, and an old value would not count as a change.
-        run: (caller) =>
-          keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : lastValue),
-      };
+    if (!isWrite) {
+      // The writes of `EXEC` may rest on the reply, and an old value would not count as a change.
+      const run = (caller: Caller) =>
+        keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : lastValue);
+      return { keys, share: 'read', isWrite, isPartial: false, run };
     }
-    if (names.length > 1 && command.merge !== undefined) {
-      return this.mergedTask(command, request, names);
-    }
-    if (names.length > 1 || command.isAcross) {
-      return {
-        keys: command.isAcross ? null : [...new Set(names)],
-        share: null,
-        isWrite: true,
-        isPartial: false,
-        run: (caller) => keyspace.change(names, withRoom(decide, caller)),
-      };
-    }
-    const write = this.write(command, request);
-    return {
-      keys: names,
-      share: 'write',
-      isWrite: true,
-      isPartial: false,
-      run: (caller) => keyspace.write(names[0]!, write, caller),
-    };
+    if (command.merge !== undefined) return this.mergedTask(command, request, names);
+    const run = (caller: Caller) => keyspace.change(names, withRoom(decide, caller));
+    return { keys: command.isAcross ? null : keys, share: null, isWrite, isPartial: false, run };
   }
 
   /** A command that treats each of its keys for itself. */

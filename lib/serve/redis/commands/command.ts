@@ -1,6 +1,5 @@
 /** The definition of a command, and the ways to read its arguments. */
 
-import type { Caller } from '../caller.ts';
 import type { Items } from '../items.ts';
 import { DATABASE_COUNT, keyName } from '../key-names.ts';
 import type { Keyspace } from '../keyspace.ts';
@@ -9,6 +8,7 @@ import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import type { Cursors } from '../scan-cursors.ts';
 import type { EndMs, StoredValue } from '../stored-value.ts';
+import type { Caller } from '../task.ts';
 import type { WatchedKeys } from '../watched-keys.ts';
 
 interface CommandBase {

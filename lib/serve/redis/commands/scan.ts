@@ -5,11 +5,11 @@
  * Invariant: a key that is there from the first call to the last is returned.
  */
 
-import type { Caller } from '../caller.ts';
 import type { KeyBounds } from '../databases.ts';
 import type { Reply } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import type { FoundKey, Page, Position, Range } from '../scan-cursors.ts';
+import type { Caller } from '../task.ts';
 import { type DatabaseContext, readInteger, syntaxError, typeOf, wordOf } from './command.ts';
 import { literalStart, matchesGlob } from './glob.ts';
 

@@ -1,5 +1,23 @@
-/** The client that waits for the reply of a command, and the memory that the reply takes. */
+/** A command that is under way: its work, the client that waits for it, and the memory that its reply takes. */
 import { type Reply, ReplyError, sizeOfReply } from './reply.ts';
+
+/** The work of a command that reads or changes keys. */
+export interface Task {
+  /** Names of the keys, each of them once; `null` means all keys. */
+  readonly keys: readonly string[] | null;
+  /**
+   * The tasks of its connection that may use its keys at the same time. Reads run beside reads, and writes of one key beside
+   * others of it, which the keyspace carries out in the order of the calls. `null`: none.
+   */
+  readonly share: 'read' | 'write' | null;
+  /** True if the task may change keys. */
+  readonly isWrite: boolean;
+  /** The next request is read only when the task has ended, because the task may change its meaning. */
+  readonly isHolding?: boolean;
+  /** If it fails, some of its keys may have changed. */
+  readonly isPartial: boolean;
+  run(caller: Caller): Promise<Reply> | Reply;
+}
 
 export interface Caller {
   /** Nobody will read the reply. */
