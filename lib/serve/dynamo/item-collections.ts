@@ -3,7 +3,6 @@
  * is what a table with local indexes has for a partition key: its items, and their entries in these indexes.
  */
 import { isRingletError } from '../../errors.ts';
-import type { PreparedRequest } from './request-faults.ts';
 import type { BatchWriteItem, DeleteItem, PutItem, UpdateItem } from './requests/item-requests.ts';
 import type { TransactWriteItems } from './requests/transaction-requests.ts';
 import type { Catalogue } from './tables/catalogue.ts';
@@ -21,30 +20,26 @@ interface CollectionSize {
   readonly SizeEstimateRangeGB: readonly [lower: number, upper: number];
 }
 
-/** Adds the sizes to the answer, if the request asks for them. */
-export function withItemCollections(
+/** Adds the sizes to the answer of a write. */
+export async function withItemCollections(
   catalogue: Catalogue,
   request: WriteRequest,
-  perform: PreparedRequest,
-): PreparedRequest {
-  if (request.ReturnItemCollectionMetrics !== 'SIZE') return perform;
-  return async (faults) => {
-    const answer = await perform(faults);
-    const sizes: Record<string, readonly CollectionSize[]> = Object.create(null);
-    try {
-      const written = Map.groupBy(writtenItems(request, answer), ([name]) => name);
-      for (const [name, items] of written) {
-        const found = await measure(catalogue, name, items);
-        if (found.length > 0) sizes[name] = found;
-      }
-    } catch (error) {
-      // The items are written. After an error the program would write them again.
-      if (!isRingletError(error)) throw error;
+  answer: object,
+): Promise<object> {
+  const sizes: Record<string, readonly CollectionSize[]> = Object.create(null);
+  try {
+    const written = Map.groupBy(writtenItems(request, answer), ([name]) => name);
+    for (const [name, items] of written) {
+      const found = await measure(catalogue, name, items);
+      if (found.length > 0) sizes[name] = found;
     }
-    const [first] = Object.values(sizes);
-    if (first === undefined) return answer;
-    return { ...answer, ItemCollectionMetrics: 'TableName' in request ? first[0] : sizes };
-  };
+  } catch (error) {
+    // The items are written. After an error the program would write them again.
+    if (!isRingletError(error)) throw error;
+  }
+  const [first] = Object.values(sizes);
+  if (first === undefined) return answer;
+  return { ...answer, ItemCollectionMetrics: 'TableName' in request ? first[0] : sizes };
 }
 
 /** An item that was written, or its key, as the request has it. */

@@ -37,18 +37,17 @@ import * as tableRequests from './requests/table-requests.ts';
 import * as tagRequests from './requests/tag-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';
 import * as transactionRequests from './requests/transaction-requests.ts';
-import { isArn, tableNameOf } from './tables/arns.ts';
 import { Catalogue } from './tables/catalogue.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 import {
-  type Consumed,
   type CountedRequest,
+  counted,
   type RequestKind,
   refill,
-  withCapacity,
+  withAskedCapacity,
 } from './throughput.ts';
 
-/** @param address By which the program reached the server. */
+/** @param address The address at which the program reached the server. */
 type Operation = (
   catalogue: Catalogue,
   given: unknown,
@@ -63,44 +62,41 @@ function onTables<T>(
   return async (catalogue, given) => answer(catalogue, readRequest(shape, given));
 }
 
-type ItemRequest = CountedRequest &
-  (
+type ItemRequest = CountedRequest & { readonly ReturnItemCollectionMetrics?: string } & (
     | { readonly TableName: string }
     | { readonly RequestItems: object }
     | { readonly TransactItems: readonly object[] }
   );
 
 /**
- * Requests about items are carried out in two steps, between which they may meet faults.
+ * All that happens to a request about items, in its order. Most requests need nothing of steps 2 and 5.
  *
  * @param prepare Checks the request, and returns what then reads or writes.
  */
 function onItems<T extends ItemRequest>(
-  kind: 'Read' | 'Write',
+  kind: RequestKind,
   shape: Shape<T>,
   prepare: (catalogue: Catalogue, request: T) => Promise<PreparedRequest>,
 ): Operation {
-  return (catalogue, given, context) => {
-    const read = toExpressions(readRequest(shape, given));
-    return withCapacity(read, context.faults.options, async (request) => {
-      const perform = await prepare(catalogue, request);
-      const target = targetOf(kind, request);
-      const answer = await withFaults(catalogue, perform, target, context);
-      return isCounted(request.ReturnConsumedCapacity)
-        ? withGivenNames(answer, target.tables)
-        : answer;
-    });
+  return async (catalogue, given, context) => {
+    // 1. The request is read, and its older parameters become expressions.
+    const asked = toExpressions(readRequest(shape, given));
+    // 2. While throughput is limited, each request has to say what it consumes.
+    const isLimited = context.faults.options.burstSeconds != null;
+    const request = isLimited ? counted(asked) : asked;
+    // 3. It is checked against its tables.
+    const perform = await prepare(catalogue, request);
+    // 4. It reads or writes, and may meet faults.
+    const target = targetOf(kind, request);
+    let answer = await withFaults(catalogue, perform, target, context);
+    // 5. The answer gets what the program has asked for, and no more.
+    if (asked.ReturnItemCollectionMetrics === 'SIZE') {
+      answer = await withItemCollections(catalogue, asked as WriteRequest, answer);
+    }
+    return isLimited || isCounted(asked.ReturnConsumedCapacity)
+      ? withAskedCapacity(answer, asked, target.tables)
+      : answer;
   };
-}
-
-/** The same for writes, which may ask how large the item collections are. */
-function onWrites<T extends WriteRequest>(
-  shape: Shape<T>,
-  prepare: (catalogue: Catalogue, request: T) => Promise<PreparedRequest>,
-): Operation {
-  return onItems('Write', shape, async (catalogue, request) =>
-    withItemCollections(catalogue, request, await prepare(catalogue, request)),
-  );
 }
 
 function targetOf(kind: RequestKind, request: ItemRequest): RequestTarget {
@@ -118,12 +114,13 @@ function tablesOf(request: ItemRequest): readonly string[] {
 /** Statements say themselves whether they read or write, and which table. */
 function onStatements<T extends CountedRequest>(
   shape: Shape<T>,
-  answer: (catalogue: Catalogue, request: T, context: RequestContext) => Promise<object>,
+  carryOut: (catalogue: Catalogue, request: T, context: RequestContext) => Promise<object>,
 ): Operation {
-  return async (catalogue, given, context) =>
-    withCapacity(readRequest(shape, given), context.faults.options, (request) =>
-      answer(catalogue, request, context),
-    );
+  return async (catalogue, given, context) => {
+    const asked = readRequest(shape, given);
+    if (context.faults.options.burstSeconds == null) return carryOut(catalogue, asked, context);
+    return withAskedCapacity(await carryOut(catalogue, counted(asked), context), asked, []);
+  };
 }
 
 const operations: Readonly<Record<string, Operation>> = {
@@ -196,16 +193,20 @@ const operations: Readonly<Record<string, Operation>> = {
   ListTables: onTables(tableRequests.listTables, tables.listTables),
   DeleteTable: onTables(tableRequests.namedTable, tables.deleteTable),
   GetItem: onItems('Read', itemRequests.getItem, items.prepareGet),
-  PutItem: onWrites(itemRequests.putItem, items.preparePut),
-  DeleteItem: onWrites(itemRequests.deleteItem, items.prepareDelete),
-  UpdateItem: onWrites(itemRequests.updateItem, items.prepareUpdate),
+  PutItem: onItems('Write', itemRequests.putItem, items.preparePut),
+  DeleteItem: onItems('Write', itemRequests.deleteItem, items.prepareDelete),
+  UpdateItem: onItems('Write', itemRequests.updateItem, items.prepareUpdate),
   Query: onItems('Read', itemRequests.query, prepareQuery),
   Scan: onItems('Read', itemRequests.scan, prepareScan),
   BatchGetItem: onItems('Read', itemRequests.batchGetItem, batches.prepareBatchGet),
-  BatchWriteItem: onWrites(itemRequests.batchWriteItem, batches.prepareBatchWrite),
+  BatchWriteItem: onItems('Write', itemRequests.batchWriteItem, batches.prepareBatchWrite),
   ExecuteStatement: onStatements(statementRequests.executeStatement, executeStatement),
   TransactGetItems: onItems('Read', transactionRequests.transactGetItems, prepareTransactGet),
-  TransactWriteItems: onWrites(transactionRequests.transactWriteItems, prepareTransactWrite),
+  TransactWriteItems: onItems(
+    'Write',
+    transactionRequests.transactWriteItems,
+    prepareTransactWrite,
+  ),
   BatchExecuteStatement: onStatements(
     statementRequests.batchExecuteStatement,
     batchExecuteStatement,
@@ -225,7 +226,7 @@ const CLEAR_DELAY_MS = 60_000;
 const CLEAR_WRITE_COUNT = 10_000;
 
 /**
- * What an earlier process has left is removed at once, or short processes would leave more and more. Only the
+ * Items that an earlier process has left are removed at once, or short processes would leave more and more. Only the
  * first requests come before.
  */
 const START_DELAY_MS = 100;
@@ -234,7 +235,7 @@ const START_DELAY_MS = 100;
 export type RequestCheck = (operation: string, request: unknown) => void;
 
 interface RequestSource {
-  /** By which the program reached the server; '' if there is none. */
+  /** The address at which the program reached the server; '' if there is none. */
   readonly address?: string | undefined;
   readonly client?: WaitingClient;
   readonly sender?: Sender | null;
@@ -264,11 +265,10 @@ export class DynamoService {
 
   /**
    * @param given The request as JSON.
-   * @param address By which the program reached the server; '' if there is none.
    * @throws {DynamoError} whatever goes wrong
    */
-  async request(name: string, given: unknown, address = ''): Promise<object> {
-    const answer = await this.answer(name, given, { address });
+  async request(name: string, given: unknown): Promise<object> {
+    const answer = await this.answer(name, given);
     return answer instanceof JsonText ? (JSON.parse(answer.text || '{}') as object) : answer;
   }
 
@@ -326,17 +326,4 @@ export class DynamoService {
   private clearDropped(): Promise<unknown> {
     return attempt(() => this.catalogue.clearDropped(this.closing.signal));
   }
-}
-
-/** Calls tables what the request has called them: one that it has named by its ARN has that in the answer too. */
-function withGivenNames(answer: object, names: readonly string[]): object {
-  const { ConsumedCapacity: consumed } = answer as {
-    readonly ConsumedCapacity?: Consumed | readonly Consumed[];
-  };
-  const arns = new Map(names.filter(isArn).map((arn) => [tableNameOf(arn), arn]));
-  if (consumed === undefined || arns.size === 0) return answer;
-  const all = [consumed]
-    .flat()
-    .map((one) => ({ ...one, TableName: arns.get(one.TableName) ?? one.TableName }));
-  return { ...answer, ConsumedCapacity: Array.isArray(consumed) ? all : all[0] };
 }

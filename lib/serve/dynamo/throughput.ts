@@ -7,10 +7,12 @@
  * requests side by side do not slip through together, and the rest when it is known. So a bucket may owe
  * tokens, as with the service, and then refuses until it has filled again.
  */
+
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { FaultOptions } from '../fault-options.ts';
 import type { CapacityMode } from './operations/capacity.ts';
-import { arnOf, tableNameOf } from './tables/arns.ts';
+import { isCounted } from './operations/capacity.ts';
+import { arnOf, isArn, tableNameOf } from './tables/arns.ts';
 import type { SecondaryIndex } from './tables/secondary-index.ts';
 import type { Table } from './tables/table.ts';
 import type { TableRecord } from './tables/table-record.ts';
@@ -175,27 +177,31 @@ export interface CountedRequest {
   readonly ReturnConsumedCapacity?: CapacityMode;
 }
 
-/** Lets a request say what it consumes, and the answer only what the program has asked for. */
-export function withCapacity<T extends CountedRequest>(
-  request: T,
-  { burstSeconds }: FaultOptions,
-  run: (request: T) => Promise<object>,
-): Promise<object> {
-  return (burstSeconds ?? null) === null ? run(request) : answerWithCapacity(request, run);
+/** Lets a request say what it consumes, in each index. */
+export function counted<T extends CountedRequest>(request: T): T {
+  return { ...request, ReturnConsumedCapacity: 'INDEXES' };
 }
 
-async function answerWithCapacity<T extends CountedRequest>(
-  request: T,
-  run: (request: T) => Promise<object>,
-): Promise<object> {
-  const { ReturnConsumedCapacity: mode = 'NONE' } = request;
-  const answer = await run({ ...request, ReturnConsumedCapacity: 'INDEXES' });
-  if (mode === 'INDEXES') return answer;
+/**
+ * Leaves in an answer as much of its capacity as the program has asked for.
+ *
+ * @param names The tables as the request has called them. One that it has named by its ARN has that in the answer too.
+ */
+export function withAskedCapacity(
+  answer: object,
+  { ReturnConsumedCapacity: mode }: CountedRequest,
+  names: readonly string[],
+): object {
   const { ConsumedCapacity: consumed, ...rest } = answer as {
     readonly ConsumedCapacity?: Consumed | readonly Consumed[];
   };
-  if (mode === 'NONE' || consumed === undefined) return rest;
-  const total = ({ TableName, CapacityUnits }: Consumed) => ({ TableName, CapacityUnits });
-  const isList = (given: typeof consumed): given is readonly Consumed[] => Array.isArray(given);
-  return { ...rest, ConsumedCapacity: isList(consumed) ? consumed.map(total) : total(consumed) };
+  if (consumed === undefined) return answer;
+  if (!isCounted(mode)) return rest;
+  const arns = new Map(names.filter(isArn).map((arn) => [tableNameOf(arn), arn]));
+  const all = [consumed].flat().map(({ TableName, CapacityUnits, ...parts }) => ({
+    TableName: arns.get(TableName) ?? TableName,
+    CapacityUnits,
+    ...(mode === 'INDEXES' && parts),
+  }));
+  return { ...answer, ConsumedCapacity: Array.isArray(consumed) ? all : all[0] };
 }

@@ -13,7 +13,6 @@ import {
   readUnits,
   writeUnits,
 } from '../../../lib/serve/dynamo/operations/capacity.ts';
-import { unfailing } from '../../../lib/serve/dynamo/request-faults.ts';
 import type { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
@@ -128,13 +127,13 @@ test('a batch tells nothing of collections that it left unprocessed', async (t) 
   const parts = ['a', 'b'].map((id) => ({ DeleteRequest: { Key: { id: { S: id } } } }));
   const items = { async *query() {} };
   const table = { record: { keys: localKeys, indexes: [byDay] }, items };
-  const run = withItemCollections(
+  const answer = await withItemCollections(
     { find: async () => table } as unknown as Catalogue,
     { RequestItems: { users: parts }, ReturnItemCollectionMetrics: 'SIZE' },
-    async () => ({ UnprocessedItems: { users: [parts[0]] } }),
+    { UnprocessedItems: { users: [parts[0]] } },
   );
   const sizes = [{ ItemCollectionKey: { id: { S: 'b' } }, SizeEstimateRangeGB: [0, 1] }];
-  t.like(await run(unfailing), { ItemCollectionMetrics: { users: sizes } });
+  t.like(answer, { ItemCollectionMetrics: { users: sizes } });
 });
 
 test('a page is full where that of the service is', (t) => {
