@@ -380,7 +380,7 @@ test('an index waits for its lag, until there is none any more', async (t) => {
   await indexedOnce(catalogue, 'late', 'first');
   catalogue.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
   await put(catalogue, 'late', 'second');
-  await (await catalogue.table('late')).items.delete(placeOf('first'));
+  await (await catalogue.table('late')).items.put(placeOf('first'), undefined);
   t.deepEqual(await indexed(catalogue, 'late', new Lag(3_600_000)), ['first']);
   t.deepEqual(await indexed(catalogue, 'late'), ['second']);
 });
@@ -419,7 +419,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
   const changeAny = async () => {
     const item = { town: { S: random.pick(['Ulm', 'Bern']) }, id: { S: `${random.int(15)}` } };
     const key = keyOfItem(own, item);
-    if (random.int(4) === 0) return table.items.delete(key);
+    if (random.int(4) === 0) return table.items.put(key, undefined);
     const team = { S: random.pick(['red', 'blue']) };
     return table.items.put(key, { ...item, team, age: { N: `${random.int(9)}` } });
   };

@@ -135,10 +135,10 @@ class BatchAnswer {
   }
 }
 
-/** A write of a batch: an item, or `null` to delete. */
+/** A write of a batch: an item, or `undefined` to delete. */
 interface Write {
   readonly key: PrimaryKey;
-  readonly item: Item | null;
+  readonly item: Item | undefined;
 }
 
 export async function prepareBatchWrite(
@@ -209,19 +209,9 @@ async function writeOne(
   sender: RequestFaults['sender'],
 ): Promise<{ readonly ConsumedCapacity?: object }> {
   if (isCounted(mode)) {
-    const after = item ?? undefined;
-    let before: Item | undefined;
-    await items.change(
-      key,
-      (old) => {
-        before = old;
-        return after;
-      },
-      sender,
-    );
-    return consumedByWrite(mode, record, before, after);
+    return consumedByWrite(mode, record, await items.change(key, () => item, sender));
   }
-  await (item === null ? items.delete(key, sender) : items.put(key, item, sender));
+  await items.put(key, item, sender);
   return {};
 }
 
@@ -245,7 +235,7 @@ function readContent({ PutRequest, DeleteRequest }: WriteRequest): Content {
 
 /** @throws {DynamoError} ValidationException */
 function readWrite({ record }: Table, content: Content): Write {
-  if ('deleted' in content) return { key: readKey(record.keys, content.deleted), item: null };
+  if ('deleted' in content) return { key: readKey(record.keys, content.deleted), item: undefined };
   const { put: item } = content;
   // A batch says the same of a wrong key in an item as of one by itself.
   const key = readKey(record.keys, keyOf(record.keys, item));

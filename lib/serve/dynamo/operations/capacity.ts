@@ -1,6 +1,8 @@
 /** `ConsumedCapacity`: what a request would have cost. */
+
 import { nameOfKey } from '../tables/key-schema.ts';
 import { entryKeyOf, projected, type SecondaryIndex } from '../tables/secondary-index.ts';
+import type { Changed } from '../tables/table-items.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
@@ -55,7 +57,7 @@ export function indexWriteUnits(
   });
 }
 
-/** @param units Of the table itself. */
+/** @param units The units of the table itself. */
 export function capacityOf(
   mode: CapacityMode | undefined,
   table: string,
@@ -92,8 +94,7 @@ export function consumed(
 export function consumedByWrite(
   mode: CapacityMode | undefined,
   table: TableRecord,
-  before: Item | undefined,
-  after: Item | undefined,
+  { before, after }: Changed,
 ): { readonly ConsumedCapacity?: object } {
   if (!isCounted(mode)) return {};
   const units = writeUnits(...[before, after].map((item) => (item ? itemSize(item) : 0)));

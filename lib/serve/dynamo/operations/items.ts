@@ -1,15 +1,15 @@
 /** GetItem, PutItem, DeleteItem and UpdateItem. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { validationError } from '../errors.ts';
 import { type Path, project } from '../expressions/paths.ts';
 import { readOwnProjection, wholeItem } from '../expressions/projection.ts';
 import { JsonText } from '../json-text.ts';
-import { drawReading, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
+import { drawReading, type PreparedRequest } from '../request-faults.ts';
 import type { DeleteItem, GetItem, PutItem, UpdateItem } from '../requests/item-requests.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
-import { type PrimaryKey, readKey } from '../tables/key-schema.ts';
-import type { TableItems } from '../tables/table-items.ts';
-import type { TableRecord } from '../tables/table-record.ts';
+import { readKey } from '../tables/key-schema.ts';
+import type { Changed } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { consumed, consumedByWrite, isCounted, readUnits } from './capacity.ts';
@@ -40,10 +40,7 @@ export async function prepareGet(catalogue: Catalogue, request: GetItem): Promis
 
 export async function preparePut(catalogue: Catalogue, request: PutItem): Promise<PreparedRequest> {
   checkReturnValues(request);
-  const planned = await planPut(catalogue, request);
-  const { item } = planned;
-  return (faults) =>
-    write(catalogue, request, planned, faults, (items, key) => items.put(key, item, faults.sender));
+  return prepareWrite(catalogue, request, await planPut(catalogue, request), needsOldItem(request));
 }
 
 export async function prepareDelete(
@@ -52,62 +49,51 @@ export async function prepareDelete(
 ): Promise<PreparedRequest> {
   checkReturnValues(request);
   const planned = await planDelete(catalogue, request);
-  return (faults) =>
-    write(catalogue, request, planned, faults, (items, key) => items.delete(key, faults.sender));
+  return prepareWrite(catalogue, request, planned, needsOldItem(request));
 }
 
 export async function prepareUpdate(
   catalogue: Catalogue,
   request: UpdateItem,
 ): Promise<PreparedRequest> {
-  const planned = await planUpdate(catalogue, request);
-  return (faults) => write(catalogue, request, planned, faults, null);
+  return prepareWrite(catalogue, request, await planUpdate(catalogue, request), true);
 }
 
-/** @param writeBlindly Writes whatever the old item is. `null`: the new one depends on it. */
-async function write(
+/** @param needsOld The new item or the answer depends on the old item. */
+function prepareWrite(
   catalogue: Catalogue,
   request: Conditional,
   planned: PlannedWrite,
-  { sender, noteRepeat }: RequestFaults,
-  writeBlindly: ((items: TableItems, key: PrimaryKey) => Promise<void>) | null,
-): Promise<object> {
-  const { key, decide, paths } = planned;
-  const { items, record } = planned.table;
-  catalogue.transacting.checkFree(items, key);
-  if (writeBlindly !== null && !needsOldItem(request)) {
-    await writeBlindly(items, key);
-    return {};
-  }
-  let before: Item | undefined;
-  let after: Item | undefined;
-  await items.change(
-    key,
-    (old) => {
-      before = old;
-      after = decide(old);
-      return after;
-    },
-    sender,
-  );
-  noteRepeat?.(isRepeatNoticed(request, planned, before, after));
-  return answer(request, record, before, after, paths);
+  needsOld: boolean,
+): PreparedRequest {
+  const { table, key, decide, paths } = planned;
+  return async ({ sender, noteRepeat }) => {
+    const { items, record } = table;
+    catalogue.transacting.checkFree(items, key);
+    if (!needsOld) {
+      await items.put(key, decide(undefined), sender);
+      return {};
+    }
+    const changed = await items.change(key, decide, sender);
+    noteRepeat?.(isRepeatNoticed(request, planned, changed));
+    const attributes = returnedAttributes(request, changed, paths);
+    return {
+      ...(attributes && { Attributes: attributes }),
+      ...consumedByWrite(request.ReturnConsumedCapacity, record, changed),
+    };
+  };
 }
 
 /** Whether a program can tell that the same write has come twice. */
 function isRepeatNoticed(
   request: Conditional,
   { decide, paths }: PlannedWrite,
-  before: Item | undefined,
-  after: Item | undefined,
+  first: Changed,
 ): boolean {
+  const outcomeOf = (one: Changed) => [one.after, returnedAttributes(request, one, paths)];
   try {
-    const next = decide(after);
-    const [first, second] = [
-      [after, returnedAttributes(request, before, after, paths)],
-      [next, returnedAttributes(request, after, next, paths)],
-    ];
-    return !isDeepStrictEqual(first, second);
+    const second = { before: first.after, after: decide(first.after) };
+    return !isDeepStrictEqual(outcomeOf(first), outcomeOf(second));
   } catch {
     // Its condition does not hold any more.
     return true;
@@ -132,23 +118,9 @@ function checkReturnValues({ ReturnValues: returned = 'NONE' }: PutItem | Delete
   throw validationError('Return values set to invalid value');
 }
 
-function answer(
-  request: Conditional,
-  record: TableRecord,
-  before: Item | undefined,
-  after: Item | undefined,
-  paths: readonly Path[],
-): object {
-  const { ReturnConsumedCapacity: mode } = request;
-  const attributes = returnedAttributes(request, before, after, paths);
-  const returned = attributes === undefined ? {} : { Attributes: attributes };
-  return { ...returned, ...consumedByWrite(mode, record, before, after) };
-}
-
 function returnedAttributes(
   { ReturnValues: returned = 'NONE' }: Conditional,
-  before: Item | undefined,
-  after: Item | undefined,
+  { before, after }: Changed,
   paths: readonly Path[],
 ): Item | undefined {
   if (returned === 'NONE') return undefined;

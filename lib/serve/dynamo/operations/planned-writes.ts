@@ -50,7 +50,7 @@ type Plan<T> = Pick<T, keyof Conditional & keyof T> & { readonly TableName: stri
 export async function planPut(
   catalogue: Catalogue,
   request: Plan<PutItem> & Pick<PutItem, 'Item'>,
-): Promise<PlannedWrite & { readonly item: Item }> {
+): Promise<PlannedWrite> {
   const item = readItem(request.Item);
   checkItemSize(item);
   const check = readOwnCondition(request);
@@ -61,7 +61,7 @@ export async function planPut(
     check(old);
     return item;
   };
-  return { table, key, decide, paths: [], item };
+  return { table, key, decide, paths: [] };
 }
 
 type KeyRequest = Plan<DeleteItem> & Pick<DeleteItem, 'Key'>;

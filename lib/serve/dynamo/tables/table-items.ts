@@ -5,7 +5,6 @@ import type { Sender } from '../../tried/sender.ts';
 import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';
 import type { OtherWrite } from '../changes/client-tokens.ts';
 import { type Lag, LateChanges } from '../changes/late-changes.ts';
-import { WorkCount } from '../changes/work-count.ts';
 import type { Item } from '../values/attribute-value.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
 import { itemCodec, textCodec } from './item-codec.ts';
@@ -25,7 +24,7 @@ export interface TableEnvironment {
 export interface Reading {
   /** Which single copy is read. `undefined`: what more than half of the copies know. */
   readonly copy: ListOptions['copy'];
-  /** What it misses of the last changes; `null` for nothing. */
+  /** The last changes that it misses; `null` for none. */
   readonly lag: Lag | null;
 }
 
@@ -34,13 +33,19 @@ export const CURRENT: Reading = { copy: undefined, lag: null };
 /** Decides what becomes of an item: the next one, or `undefined` for none. */
 export type DecideItem = (old: Item | undefined) => Item | undefined;
 
+/** An item before and after a change; `undefined` where there is none. */
+export interface Changed {
+  readonly before: Item | undefined;
+  readonly after: Item | undefined;
+}
+
 export interface ItemChange {
   readonly items: TableItems;
   readonly key: PrimaryKey;
   readonly decide: DecideItem;
   /** The item had expired. @default false */
   readonly isExpiry?: boolean;
-  /** Who asked for it, if that is known. */
+  /** The sender of the request, if it is known. */
   readonly sender?: Sender | null;
 }
 
@@ -57,7 +62,9 @@ export class TableItems {
   private log: ChangeLog | null = null;
   /** Changes that some reads do not know yet. */
   readonly late: LateChanges;
-  private readonly unlogged = new WorkCount();
+  /** Writes under way that go to no log, and what tells {@link startLog} of their end. */
+  private unloggedCount = 0;
+  private unloggedEnd: PromiseWithResolvers<void> | null = null;
 
   constructor(environment: TableEnvironment, mapName: string, mayHaveItems: boolean) {
     this.mayHaveItems = mayHaveItems;
@@ -75,7 +82,9 @@ export class TableItems {
   /** Writes all further changes to a log too. Resolves when all earlier ones are over. */
   async startLog(log: ChangeLog): Promise<void> {
     this.log = log;
-    await this.unlogged.allEnded();
+    if (this.unloggedCount === 0) return;
+    this.unloggedEnd ??= Promise.withResolvers();
+    await this.unloggedEnd.promise;
   }
 
   stopLog(): void {
@@ -95,48 +104,36 @@ export class TableItems {
   }
 
   /**
-   * Writes an item, whatever was there. A table with a stream also logs the change, in one transaction with the
-   * item: see {@link changeItems}.
+   * Writes an item, whatever was there; `undefined` deletes it. A table with a stream also logs the change, in one
+   * transaction with the item: see {@link changeItems}.
    */
-  async put(key: PrimaryKey, item: Item, sender: Sender | null = null): Promise<void> {
-    if (this.needsOld) return this.change(key, () => item, sender);
-    await this.writeUnlogged(() => this.map.set(itemKeyOf(key), item));
-  }
-
-  async delete(key: PrimaryKey, sender: Sender | null = null): Promise<void> {
-    if (this.needsOld) return this.change(key, () => undefined, sender);
-    await this.writeUnlogged(() => this.map.delete(itemKeyOf(key)));
-  }
-
-  /** Somebody has to know what a changed item was before. */
-  private get needsOld(): boolean {
-    return this.log !== null || this.late.isOn;
-  }
-
-  private async writeUnlogged(write: () => Promise<unknown>): Promise<void> {
-    const end = this.beginUnlogged();
+  async put(key: PrimaryKey, item: Item | undefined, sender: Sender | null = null): Promise<void> {
+    // The log and old reads have to know what the item was before.
+    if (this.log !== null || this.late.isOn) {
+      await this.change(key, () => item, sender);
+      return;
+    }
+    const place = itemKeyOf(key);
+    this.beginWrite(null);
     try {
-      await write();
+      await (item === undefined ? this.map.delete(place) : this.map.set(place, item));
     } finally {
-      end();
+      this.endWrite(null);
     }
   }
 
-  private beginUnlogged(): () => void {
-    const endWrite = this.beginWrite();
-    const endUnlogged = this.unlogged.begin();
-    return () => {
-      endWrite();
-      endUnlogged();
-    };
-  }
-
-  private beginWrite(): () => void {
+  /** {@link endWrite} must follow, with the same log. */
+  private beginWrite(log: ChangeLog | null): void {
     this.mayHaveItems = true;
     this.writeCount++;
-    return () => {
-      this.writeCount++;
-    };
+    if (log === null) this.unloggedCount++;
+  }
+
+  private endWrite(log: ChangeLog | null): void {
+    this.writeCount++;
+    if (log !== null || --this.unloggedCount > 0) return;
+    this.unloggedEnd?.resolve();
+    this.unloggedEnd = null;
   }
 
   /**
@@ -145,24 +142,34 @@ export class TableItems {
    * @param decide It may be called again. If it throws, nothing is written, and the caller gets its
    * error.
    */
-  change(key: PrimaryKey, decide: DecideItem, sender: Sender | null = null): Promise<void> {
-    return changeItems([{ items: this, key, decide, sender }]);
+  async change(
+    key: PrimaryKey,
+    decide: DecideItem,
+    sender: Sender | null = null,
+  ): Promise<Changed> {
+    let changed!: Changed;
+    const decideAndNote = (before: Item | undefined) => {
+      changed = { before, after: decide(before) };
+      return changed.after;
+    };
+    await changeItems([{ items: this, key, decide: decideAndNote, sender }]);
+    return changed;
   }
 
   /** Begins a change, for {@link changeItems}. */
   async beginChange(): Promise<StartedChange> {
     const { log } = this;
-    if (log === null) return { entry: null, end: this.beginUnlogged() };
-    const endWrite = this.beginWrite();
+    this.beginWrite(log);
+    if (log === null) return { entry: null, end: () => this.endWrite(log) };
     try {
       const entry = await log.begin();
       const end = (error: unknown) => {
-        endWrite();
+        this.endWrite(log);
         log.end(entry, error);
       };
       return { entry, end };
     } catch (error) {
-      endWrite();
+      this.endWrite(log);
       throw error;
     }
   }
@@ -290,7 +297,7 @@ async function writeChanges(
   }
 }
 
-/** Where an item is. */
+/** The table and the key of an item. */
 export type PlacedItem = Pick<ItemChange, 'items' | 'key'>;
 
 /** Reads several items as of one moment. */

@@ -1,0 +1,25 @@
+/** The items of a table, over a map whose writes end on command. */
+import test from 'ava';
+import { TableItems } from '../../../lib/serve/dynamo/tables/table-items.ts';
+
+test('a log has begun only when all writes have ended that it lacks', async (t) => {
+  const ends: (() => void)[] = [];
+  const map = { set: () => new Promise<void>((end) => ends.push(end)) };
+  const items = new TableItems({ cluster: { map: () => map }, lagMs: () => 0 } as never, '', false);
+  await items.startLog({} as never);
+  for (const round of [1, 2]) {
+    items.stopLog();
+    const put = (id: string) => items.put({ partition: Buffer.from(id), sort: null }, {});
+    const [first] = [put('a'), put('b')];
+    let hasBegun = false;
+    const beginning = items.startLog({} as never).then(() => {
+      hasBegun = true;
+    });
+    ends.shift()!();
+    await first;
+    await new Promise(setImmediate);
+    t.false(hasBegun, `round ${round}`);
+    ends.shift()!();
+    await beginning;
+  }
+});
