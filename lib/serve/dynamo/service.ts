@@ -1,8 +1,8 @@
 /** DynamoDB's operations by their names, without HTTP around them. */
 
 import { setTimeout } from '../../../workers/system/host-time.ts';
+import { attempt } from '../background.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
-import { attempt } from '../pause.ts';
 import type { Sender } from '../tried/sender.ts';
 import { toDynamoError } from './errors.ts';
 import { type WriteRequest, withItemCollections } from './item-collections.ts';

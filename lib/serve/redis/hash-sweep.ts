@@ -2,7 +2,7 @@
  * Removes the parts of large hashes that no key has any more: because the key was deleted, overwritten
  * or has expired, or because a process ended before it had removed them.
  */
-import { attempt, Pause } from '../pause.ts';
+import { attempt, repeat } from '../background.ts';
 import type { Databases } from './databases.ts';
 import { divisionOf, PART_COUNT_MAX } from './hash-fields.ts';
 import type { Snapshot } from './items.ts';
@@ -12,7 +12,7 @@ const PAUSE_MS = 30_000;
 /** After a long sweep the pause is this many times as long. */
 const PAUSE_FACTOR = 20;
 
-/** Hashes that wait to be removed. Of more than these the next sweep takes care. */
+/** Hashes that wait to be removed. Further ones are left to the next sweep. */
 const DROPPED_COUNT_MAX = 1000;
 
 interface SweptKeys {
@@ -22,7 +22,6 @@ interface SweptKeys {
 export class HashSweep {
   private readonly keys: SweptKeys;
   private readonly databases: Databases;
-  private readonly pause = new Pause();
   private readonly dropped = new Set<string>();
   private isRemoving = false;
 
@@ -31,13 +30,9 @@ export class HashSweep {
     this.databases = databases;
   }
 
-  /** Looks for what is left now and then. */
-  work(): Promise<void> {
-    return this.pause.repeat(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR);
-  }
-
-  stop(): void {
-    this.pause.stop();
+  /** Sweeps now and then, until the signal aborts. */
+  work(signal: AbortSignal): Promise<void> {
+    return repeat(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
   }
 
   /** Removes hashes that a change has left without a key. Nobody waits for it. */

@@ -51,6 +51,7 @@ export class RedisServer {
   /** Such as `redis://127.0.0.1:6379`. */
   readonly url: string;
   private readonly state: ServerState;
+  private readonly closing = new AbortController();
   private readonly servers: readonly Server[];
   private readonly sockets: ReadonlySet<Socket>;
 
@@ -98,7 +99,7 @@ export class RedisServer {
     sockets: ReadonlySet<Socket>,
   ) {
     this.state = state;
-    void state.keyspace.sweep.work();
+    void state.keyspace.sweep.work(this.closing.signal);
     this.servers = servers;
     this.sockets = sockets;
     this.url = `redis://${authorityOf(servers[0])}`;
@@ -114,7 +115,7 @@ export class RedisServer {
 
   /** Ends all connections, idle or not, and frees the port. */
   async close(): Promise<void> {
-    this.state.keyspace.sweep.stop();
+    this.closing.abort();
     const closed = this.servers.map(closeServer);
     for (const socket of this.sockets) socket.destroy();
     await Promise.all(closed);

@@ -5,8 +5,9 @@
 
 import test from 'ava';
 import { RingletError } from '../../../lib/errors.ts';
+import { pause, repeat } from '../../../lib/serve/background.ts';
 import { ChangeLog } from '../../../lib/serve/dynamo/changes/change-log.ts';
-import { ExpirySweep } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
+import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
 import { LateChanges } from '../../../lib/serve/dynamo/changes/late-changes.ts';
 import { Sequence } from '../../../lib/serve/dynamo/changes/sequence.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
@@ -16,7 +17,6 @@ import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-clus
 import { ItemCounts } from '../../../lib/serve/dynamo/tables/item-counts.ts';
 import { mapName } from '../../../lib/serve/dynamo/tables/table.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
-import { Pause } from '../../../lib/serve/pause.ts';
 import { ADDRESS_HEADER } from '../../../lib/serve/tried/sender.ts';
 import {
   atEachMoment,
@@ -258,15 +258,15 @@ test('work in the background is tried again until the cluster is closed', async 
     const error = ends.shift();
     if (error) throw error;
   };
-  await within(new Pause().repeat(work, 0, 0), () => ends);
+  await within(repeat(work, 0, 0, noSignal), () => ends);
   t.deepEqual(ends, [null]);
 });
 
 test('a pause ends at once when its work is stopped', async (t) => {
-  const pause = new Pause();
-  const waiting = pause.wait(600_000);
-  pause.stop();
-  await t.notThrowsAsync(atOnce(Promise.all([waiting, pause.wait(600_000)])));
+  const stopping = new AbortController();
+  const waiting = pause(600_000, stopping.signal);
+  stopping.abort();
+  await t.notThrowsAsync(atOnce(Promise.all([waiting, pause(600_000, stopping.signal)])));
 });
 
 test('items are looked through for their ends again after a failure', async (t) => {
@@ -277,9 +277,10 @@ test('items are looked through for their ends again after a failure', async (t) 
     second.resolve();
     return [];
   };
-  const sweep = new ExpirySweep({ items: { all } } as never, () => 0);
+  const stopping = new AbortController();
+  void sweepExpired({ items: { all } } as never, () => 0, stopping.signal);
   await t.notThrowsAsync(within(second.promise, () => sweepCount));
-  sweep.stop();
+  stopping.abort();
 });
 
 test('items are counted anew after a failure, and after a write that came meanwhile', async (t) => {
@@ -442,11 +443,11 @@ test('a table that is deleted, emptied or loses its time to live is no longer lo
   for (const way of ['delete', 'empty', 'off']) {
     const { cluster, call, service, table } = await open();
     await call('UpdateTimeToLive', expiry);
-    const pause = Reflect.get(Reflect.get(table, 'sweep'), 'pause') as Pause;
+    const { signal } = Reflect.get(table, 'sweep') as AbortController;
     if (way === 'empty') await cluster.settle(service.clear());
     else if (way === 'off') await call('UpdateTimeToLive', off);
     else await call('DeleteTable', { TableName });
-    t.true(pause.isStopped, way);
+    t.true(signal.aborted, way);
     // A change of its settings may be answered only now.
     if (way !== 'off') await table.update(table.record);
     t.is(Reflect.get(table, 'sweep'), null, way);

@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { ClusterMap } from '../../../index.ts';
-import { attempt } from '../../pause.ts';
+import { attempt } from '../../background.ts';
 import { DynamoError } from '../errors.ts';
 import type { CreateBackup, ListBackups, NamedBackup } from '../requests/tool-requests.ts';
 import { arnOf, tableNameOf } from '../tables/arns.ts';

@@ -7,7 +7,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { attempt, Pause } from '../../pause.ts';
+import { attempt, repeat } from '../../background.ts';
 import { DynamoError, invalidParameter } from '../errors.ts';
 import type {
   RestoreTableFromBackup,
@@ -105,13 +105,13 @@ async function abandon(
   catalogue: Catalogue,
   table: Pick<TableRecord, 'id' | 'name'>,
 ): Promise<void> {
-  const pause = new Pause();
+  const dropped = new AbortController();
   const drop = async () => {
     await catalogue.drop(table);
-    pause.stop();
+    dropped.abort();
   };
   await attempt(drop);
-  void pause.repeat(drop, RETRY_MS, 0);
+  void repeat(drop, RETRY_MS, 0, dropped.signal);
 }
 
 /** The settings of a restored table. Like the service, this leaves out stream, time to live, tags, policies and protection. */

@@ -3,7 +3,7 @@
  * unless nothing was written since the last time. A table costs nothing as long as nobody asks.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { attempt } from '../../pause.ts';
+import { attempt } from '../../background.ts';
 import { itemSize } from '../values/item-size.ts';
 import { entryKeyOf, projected } from './secondary-index.ts';
 import type { TableItems } from './table-items.ts';

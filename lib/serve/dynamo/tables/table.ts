@@ -1,8 +1,8 @@
 /** A table that is in use: its items and its changes, each in a map of the cluster. */
 
-import { attempt, Pause } from '../../pause.ts';
+import { attempt, pause } from '../../background.ts';
 import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
-import { ExpirySweep } from '../changes/expiry-sweep.ts';
+import { sweepExpired } from '../changes/expiry-sweep.ts';
 import type { Sequence } from '../changes/sequence.ts';
 import { mapIndexesOf } from './item-codec.ts';
 import { ItemCounts } from './item-counts.ts';
@@ -28,11 +28,12 @@ export class Table {
   record: TableRecord;
   /** The log stays when nothing is written to it any more, because it knows which changes are under way. */
   private ownLog: ChangeLog | null = null;
-  private sweep: ExpirySweep | null = null;
+  /** Ends the deletion of expired items. */
+  private sweep: AbortController | null = null;
   /** The ids of the indexes that the items have. */
   private keptIndexes = '';
   private awaiting: Promise<void> | null = null;
-  private readonly pause = new Pause();
+  private readonly closing = new AbortController();
 
   constructor(environment: TablesEnvironment, record: TableRecord, mayHaveItems: boolean) {
     this.environment = environment;
@@ -43,13 +44,15 @@ export class Table {
   }
 
   get log(): ChangeLog {
-    this.ownLog ??= this.openLog();
+    const { cluster, sequence } = this.environment;
+    const name = mapName(this.record.id, LOG);
+    this.ownLog ??= new ChangeLog(cluster.map<Change>(name, { ttlMs: CHANGE_TTL_MS }), sequence);
     return this.ownLog;
   }
 
   /** Follows a change of the settings. */
   async update(record: TableRecord): Promise<void> {
-    if (this.pause.isStopped) return;
+    if (this.closing.signal.aborted) return;
     this.record = record;
     this.sweepIf(record.expiryAttribute !== null);
     const indexes = record.indexes.filter(({ kind }) => kind === 'global');
@@ -65,15 +68,16 @@ export class Table {
 
   /** Ends what goes on in the background. */
   async close(): Promise<void> {
-    this.pause.stop();
+    this.closing.abort();
     this.sweepIf(false);
     await this.awaiting;
   }
 
   /** Tells when indexes that were added have entries for all items. */
   private async awaitIndexes(): Promise<void> {
+    const { signal } = this.closing;
     const next = () => this.record.indexes.find(({ isFilling }) => isFilling);
-    for (let index = next(); index !== undefined && !this.pause.isStopped; index = next()) {
+    for (let index = next(); index !== undefined && !signal.aborted; index = next()) {
       const { id } = index;
       const isOpen = await attempt(async () => {
         // It lists nothing, but waits for the entries.
@@ -82,25 +86,17 @@ export class Table {
       });
       if (!isOpen) break;
       // Nodes may be down.
-      if (next()?.id === id) await this.pause.wait(RETRY_MS);
+      if (next()?.id === id) await pause(RETRY_MS, signal);
     }
     // This follows the last look at the indexes at once. Otherwise a further one could be missed.
     this.awaiting = null;
   }
 
   private sweepIf(hasExpiry: boolean): void {
-    if (hasExpiry) {
-      this.sweep ??= new ExpirySweep(this, this.environment.expiryLagMs);
-      return;
-    }
-    this.sweep?.stop();
-    this.sweep = null;
-  }
-
-  private openLog(): ChangeLog {
-    const { cluster, sequence } = this.environment;
-    const name = mapName(this.record.id, LOG);
-    return new ChangeLog(cluster.map<Change>(name, { ttlMs: CHANGE_TTL_MS }), sequence);
+    if (hasExpiry === (this.sweep !== null)) return;
+    this.sweep?.abort();
+    this.sweep = hasExpiry ? new AbortController() : null;
+    if (this.sweep) void sweepExpired(this, this.environment.expiryLagMs, this.sweep.signal);
   }
 }
 

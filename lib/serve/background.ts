@@ -1,0 +1,39 @@
+/** Work in the background, which outlasts nodes that are down and ends with a signal. */
+import { hostTime } from '../../workers/system/host-time.ts';
+import { untilAborted } from '../base/until-aborted.ts';
+import { isRingletError } from '../errors.ts';
+
+/** Does something that may fail, since the next attempt may find the nodes up again. @returns false if the cluster is closed */
+export async function attempt(work: () => Promise<void>): Promise<boolean> {
+  try {
+    await work();
+  } catch (error) {
+    if (!isRingletError(error)) throw error;
+    return error.code !== 'RINGLET_CLOSED';
+  }
+  return true;
+}
+
+/** Sleeps, at most until the signal aborts. The process may end meanwhile. */
+export function pause(durationMs: number, signal: AbortSignal): Promise<void> {
+  return untilAborted(hostTime.sleep(durationMs, true), signal).catch(() => {});
+}
+
+/**
+ * Does the same again and again, until the signal aborts or the cluster is closed.
+ *
+ * @param pauseMs The shortest pause between two times.
+ * @param factor After long work the pause is this many times as long.
+ */
+export async function repeat(
+  work: () => Promise<void>,
+  pauseMs: number,
+  factor: number,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const startMs = hostTime.wallMs;
+    if (!(await attempt(work))) return;
+    await pause(Math.max(pauseMs, factor * (hostTime.wallMs - startMs)), signal);
+  }
+}
