@@ -3,8 +3,13 @@
  * is what a table with local indexes has for a partition key: its items, and their entries in these indexes.
  */
 import { isRingletError } from '../../errors.ts';
-import type { BatchWriteItem, DeleteItem, PutItem, UpdateItem } from './requests/item-requests.ts';
-import type { TransactWriteItems } from './requests/transaction-requests.ts';
+import type {
+  BatchWriteItem,
+  DeleteItem,
+  PutItem,
+  TransactWriteItems,
+  UpdateItem,
+} from './requests/item-requests.ts';
 import type { Catalogue } from './tables/catalogue.ts';
 import { partitionBytes } from './tables/key-schema.ts';
 import { entryKeyOf, projected } from './tables/secondary-index.ts';

@@ -4,7 +4,7 @@ import type {
   BatchExecuteStatement,
   ExecuteStatement,
   ExecuteTransaction,
-} from './requests/statement-requests.ts';
+} from './requests/item-requests.ts';
 import { ITEM_BYTES_MAX } from './values/item-size.ts';
 
 const MB = 1024 * 1024;

@@ -31,12 +31,8 @@ import {
 import * as itemRequests from './requests/item-requests.ts';
 import { toExpressions } from './requests/older-parameters.ts';
 import { readRequest, type Shape } from './requests/shapes.ts';
-import * as statementRequests from './requests/statement-requests.ts';
-import * as streamRequests from './requests/stream-requests.ts';
 import * as tableRequests from './requests/table-requests.ts';
-import * as tagRequests from './requests/tag-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';
-import * as transactionRequests from './requests/transaction-requests.ts';
 import { Catalogue } from './tables/catalogue.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 import {
@@ -134,12 +130,12 @@ const operations: Readonly<Record<string, Operation>> = {
   UpdateTable: onTables(tableRequests.updateTable, tables.updateTable),
   DescribeTimeToLive: onTables(tableRequests.namedTable, tables.describeTimeToLive),
   UpdateTimeToLive: onTables(tableRequests.updateTimeToLive, tables.updateTimeToLive),
-  TagResource: onTables(tagRequests.tagResource, account.tagResource),
-  UntagResource: onTables(tagRequests.untagResource, account.untagResource),
-  ListTagsOfResource: onTables(tagRequests.taggedResource, account.listTags),
-  DescribeLimits: onTables(tagRequests.nothing, account.describeLimits),
+  TagResource: onTables(tableRequests.tagResource, account.tagResource),
+  UntagResource: onTables(tableRequests.untagResource, account.untagResource),
+  ListTagsOfResource: onTables(tableRequests.taggedResource, account.listTags),
+  DescribeLimits: onTables(tableRequests.nothing, account.describeLimits),
   DescribeEndpoints: async (_catalogue, given, _context, address) => {
-    readRequest(tagRequests.nothing, given);
+    readRequest(tableRequests.nothing, given);
     return account.describeEndpoints(address);
   },
   DescribeContinuousBackups: onTables(tableRequests.namedTable, tools.describeBackups),
@@ -186,10 +182,10 @@ const operations: Readonly<Record<string, Operation>> = {
     tools.describeStreamingDestination,
   ),
   DescribeTableReplicaAutoScaling: onTables(tableRequests.namedTable, tools.describeReplicaScaling),
-  ListStreams: onTables(streamRequests.listStreams, streams.listStreams),
-  DescribeStream: onTables(streamRequests.describeStream, streams.describeStream),
-  GetShardIterator: onTables(streamRequests.getShardIterator, streams.getShardIterator),
-  GetRecords: onTables(streamRequests.getRecords, streams.getRecords),
+  ListStreams: onTables(tableRequests.listStreams, streams.listStreams),
+  DescribeStream: onTables(tableRequests.describeStream, streams.describeStream),
+  GetShardIterator: onTables(tableRequests.getShardIterator, streams.getShardIterator),
+  GetRecords: onTables(tableRequests.getRecords, streams.getRecords),
   ListTables: onTables(tableRequests.listTables, tables.listTables),
   DeleteTable: onTables(tableRequests.namedTable, tables.deleteTable),
   GetItem: onItems('Read', itemRequests.getItem, items.prepareGet),
@@ -200,18 +196,11 @@ const operations: Readonly<Record<string, Operation>> = {
   Scan: onItems('Read', itemRequests.scan, prepareScan),
   BatchGetItem: onItems('Read', itemRequests.batchGetItem, batches.prepareBatchGet),
   BatchWriteItem: onItems('Write', itemRequests.batchWriteItem, batches.prepareBatchWrite),
-  ExecuteStatement: onStatements(statementRequests.executeStatement, executeStatement),
-  TransactGetItems: onItems('Read', transactionRequests.transactGetItems, prepareTransactGet),
-  TransactWriteItems: onItems(
-    'Write',
-    transactionRequests.transactWriteItems,
-    prepareTransactWrite,
-  ),
-  BatchExecuteStatement: onStatements(
-    statementRequests.batchExecuteStatement,
-    batchExecuteStatement,
-  ),
-  ExecuteTransaction: onStatements(statementRequests.executeTransaction, executeTransaction),
+  ExecuteStatement: onStatements(itemRequests.executeStatement, executeStatement),
+  TransactGetItems: onItems('Read', itemRequests.transactGetItems, prepareTransactGet),
+  TransactWriteItems: onItems('Write', itemRequests.transactWriteItems, prepareTransactWrite),
+  BatchExecuteStatement: onStatements(itemRequests.batchExecuteStatement, batchExecuteStatement),
+  ExecuteTransaction: onStatements(itemRequests.executeTransaction, executeTransaction),
 };
 
 export function isOperation(name: string): boolean {

@@ -6,7 +6,6 @@ import { isMet } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
 import * as itemRequests from '../../../lib/serve/dynamo/requests/item-requests.ts';
 import { toExpressions } from '../../../lib/serve/dynamo/requests/older-parameters.ts';
 import { readRequest } from '../../../lib/serve/dynamo/requests/shapes.ts';
-import * as statementRequests from '../../../lib/serve/dynamo/requests/statement-requests.ts';
 import * as tableRequests from '../../../lib/serve/dynamo/requests/table-requests.ts';
 import * as toolRequests from '../../../lib/serve/dynamo/requests/tool-requests.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
@@ -30,9 +29,9 @@ test('requests have the members that the SDK knows', (t) => {
     [itemRequests.scan, sdk.ScanInput$],
     [itemRequests.batchGetItem, sdk.BatchGetItemInput$],
     [itemRequests.batchWriteItem, sdk.BatchWriteItemInput$],
-    [statementRequests.executeStatement, sdk.ExecuteStatementInput$],
-    [statementRequests.batchExecuteStatement, sdk.BatchExecuteStatementInput$],
-    [statementRequests.executeTransaction, sdk.ExecuteTransactionInput$],
+    [itemRequests.executeStatement, sdk.ExecuteStatementInput$],
+    [itemRequests.batchExecuteStatement, sdk.BatchExecuteStatementInput$],
+    [itemRequests.executeTransaction, sdk.ExecuteTransactionInput$],
     [toolRequests.updateContinuousBackups, sdk.UpdateContinuousBackupsInput$],
     [toolRequests.describeContributorInsights, sdk.DescribeContributorInsightsInput$],
     [toolRequests.updateContributorInsights, sdk.UpdateContributorInsightsInput$],

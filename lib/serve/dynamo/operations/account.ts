@@ -1,7 +1,7 @@
 /** Tags of tables, and what programs and tools ask about an account. */
 import { DynamoError, invalidParameter } from '../errors.ts';
 import { NO_BODY } from '../json-text.ts';
-import type { TaggedResource, TagResource, UntagResource } from '../requests/tag-requests.ts';
+import type { TaggedResource, TagResource, UntagResource } from '../requests/table-requests.ts';
 import { checkAccount, isArn, readTableArn } from '../tables/arns.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import type { TableRecord } from '../tables/table-record.ts';

@@ -4,7 +4,7 @@ import { findItem } from '../partiql/find-keys.ts';
 import type { Select, Statement } from '../partiql/statement.ts';
 import { toWrite, type Write } from '../partiql/to-write.ts';
 import { type PreparedRequest, type RequestContext, withFaults } from '../request-faults.ts';
-import type { ExecuteTransaction } from '../requests/statement-requests.ts';
+import type { ExecuteTransaction } from '../requests/item-requests.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import type { Table } from '../tables/table.ts';
 import type { Item } from '../values/attribute-value.ts';

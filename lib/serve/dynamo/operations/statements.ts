@@ -11,7 +11,7 @@ import {
   withFaults,
 } from '../request-faults.ts';
 import type { NamedRequest } from '../request-names.ts';
-import type { BatchExecuteStatement, ExecuteStatement } from '../requests/statement-requests.ts';
+import type { BatchExecuteStatement, ExecuteStatement } from '../requests/item-requests.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import { type Item, readAttributeValue } from '../values/attribute-value.ts';
 import { addCapacities, isCounted } from './capacity.ts';

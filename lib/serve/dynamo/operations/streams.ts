@@ -9,7 +9,7 @@ import type {
   GetRecords,
   GetShardIterator,
   ListStreams,
-} from '../requests/stream-requests.ts';
+} from '../requests/table-requests.ts';
 import {
   checkAccount,
   readStreamArn,

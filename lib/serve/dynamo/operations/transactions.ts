@@ -6,7 +6,7 @@ import type {
   TransactAction,
   TransactGetItems,
   TransactWriteItems,
-} from '../requests/transaction-requests.ts';
+} from '../requests/item-requests.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import { readKey } from '../tables/key-schema.ts';
 import {

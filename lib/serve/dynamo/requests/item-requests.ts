@@ -1,4 +1,4 @@
-/** Requests that read and write items. */
+/** Requests that read and write items: alone, in batches, in transactions, and as PartiQL statements. */
 import type { Condition } from '../expressions/condition-nodes.ts';
 import type { Path } from '../expressions/paths.ts';
 import type { Action } from '../expressions/update.ts';
@@ -19,9 +19,13 @@ import {
 } from './shapes.ts';
 import { indexName, itemTableName, tableName, tableNames } from './table-requests.ts';
 
-export const names = record(text());
-export const item = record(attributeValue);
-export const capacity = oneOf('INDEXES', 'TOTAL', 'NONE');
+const names = record(text());
+const item = record(attributeValue);
+const Key = required(item);
+const capacity = oneOf('INDEXES', 'TOTAL', 'NONE');
+const collectionMetrics = oneOf('SIZE', 'NONE');
+const valuesOnFailure = oneOf('ALL_OLD', 'NONE');
+const clientToken = text({ min: 1, max: 36 });
 const SEGMENT_COUNT_MAX = 1_000_000;
 
 /** Programs send text. Older parameters and statements become what an expression says. */
@@ -32,22 +36,31 @@ const projection = {
   AttributesToGet: older('AttributesToGet'),
 };
 
-export const conditional = {
+/** The members of a write that it also has as a part of a transaction. */
+const action = {
   TableName: required(itemTableName),
   ConditionExpression: conditionExpression,
   ExpressionAttributeNames: names,
   ExpressionAttributeValues: item,
+  ReturnValuesOnConditionCheckFailure: valuesOnFailure,
+};
+
+/** Mistakes are named in the order of the members. */
+const { ReturnValuesOnConditionCheckFailure, ...leading } = action;
+
+const conditional = {
+  ...leading,
   Expected: older('Expected'),
   ConditionalOperator: older('ConditionalOperator'),
   ReturnConsumedCapacity: capacity,
-  ReturnItemCollectionMetrics: oneOf('SIZE', 'NONE'),
-  ReturnValuesOnConditionCheckFailure: oneOf('ALL_OLD', 'NONE'),
+  ReturnItemCollectionMetrics: collectionMetrics,
+  ReturnValuesOnConditionCheckFailure,
 };
 const returnValues = oneOf('ALL_NEW', 'UPDATED_OLD', 'ALL_OLD', 'NONE', 'UPDATED_NEW');
 
 export const getItem = structure({
   TableName: required(itemTableName),
-  Key: required(item),
+  Key,
   ConsistentRead: flag,
   ExpressionAttributeNames: names,
   ReturnConsumedCapacity: capacity,
@@ -69,7 +82,7 @@ export type PutItem = RequestOf<typeof putItem>;
 export const deleteItem = structure({
   ...conditional,
   TableName,
-  Key: required(item),
+  Key,
   ReturnValues: returnValues,
 });
 export type DeleteItem = RequestOf<typeof deleteItem>;
@@ -77,7 +90,7 @@ export type DeleteItem = RequestOf<typeof deleteItem>;
 export const updateItem = structure({
   ...conditional,
   TableName,
-  Key: required(item),
+  Key,
   UpdateExpression: text() as Shape<string | readonly Action[]>,
   AttributeUpdates: older('AttributeUpdates'),
   ReturnValues: returnValues,
@@ -141,7 +154,7 @@ export const batchWriteItem = structure({
         structure(
           {
             PutRequest: structure({ Item: required(item) }, 'PutRequest'),
-            DeleteRequest: structure({ Key: required(item) }, 'DeleteRequest'),
+            DeleteRequest: structure({ Key }, 'DeleteRequest'),
           },
           'WriteRequest',
         ),
@@ -151,6 +164,73 @@ export const batchWriteItem = structure({
     'The requestItems parameter is required for BatchWriteItem',
   ),
   ReturnConsumedCapacity: capacity,
-  ReturnItemCollectionMetrics: oneOf('SIZE', 'NONE'),
+  ReturnItemCollectionMetrics: collectionMetrics,
 });
 export type BatchWriteItem = RequestOf<typeof batchWriteItem>;
+
+export const transactWriteItems = structure({
+  TransactItems: required(
+    list(
+      structure({
+        ConditionCheck: structure({ ...action, Key, ConditionExpression: required(text()) }),
+        Put: structure({ ...action, Item: required(item) }),
+        Delete: structure({ ...action, Key }),
+        Update: structure({ ...action, Key, UpdateExpression: required(text()) }),
+      }),
+      { min: 1, max: 100 },
+    ),
+  ),
+  ClientRequestToken: clientToken,
+  ReturnConsumedCapacity: capacity,
+  ReturnItemCollectionMetrics: collectionMetrics,
+});
+export type TransactWriteItems = RequestOf<typeof transactWriteItems>;
+export type TransactAction = TransactWriteItems['TransactItems'][number];
+
+export const transactGetItems = structure({
+  TransactItems: required(
+    list(
+      structure({
+        Get: required(
+          structure({
+            TableName: action.TableName,
+            Key,
+            ExpressionAttributeNames: names,
+            ProjectionExpression: projection.ProjectionExpression,
+          }),
+        ),
+      }),
+      { min: 1, max: 100 },
+    ),
+  ),
+  ReturnConsumedCapacity: capacity,
+});
+export type TransactGetItems = RequestOf<typeof transactGetItems>;
+
+const transactStatement = {
+  Statement: required(text({ min: 1, max: 8192 })),
+  Parameters: list(attributeValue, { min: 1 }),
+  ReturnValuesOnConditionCheckFailure: valuesOnFailure,
+};
+const statement = { ...transactStatement, ConsistentRead: flag };
+
+export const executeStatement = structure({
+  ...statement,
+  ReturnConsumedCapacity: capacity,
+  Limit: whole({ min: 1 }),
+  NextToken: text({ min: 1, max: 32_768 }),
+});
+export type ExecuteStatement = RequestOf<typeof executeStatement>;
+
+export const batchExecuteStatement = structure({
+  ReturnConsumedCapacity: capacity,
+  Statements: required(list(structure(statement), { min: 1, max: 25 })),
+});
+export type BatchExecuteStatement = RequestOf<typeof batchExecuteStatement>;
+
+export const executeTransaction = structure({
+  ReturnConsumedCapacity: capacity,
+  TransactStatements: required(list(structure(transactStatement), { min: 1, max: 100 })),
+  ClientRequestToken: clientToken,
+});
+export type ExecuteTransaction = RequestOf<typeof executeTransaction>;

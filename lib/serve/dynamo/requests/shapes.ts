@@ -5,6 +5,7 @@
  * A request is checked in two passes, as the service does it. The first one ends at a wrong type. The
  * second one collects up to ten violated limits.
  */
+import { shorten } from '../../../base/check.ts';
 import { validationError } from '../errors.ts';
 import {
   checkValueTypes,
@@ -51,8 +52,8 @@ function reportConstraint(
 ): void {
   // A long list of problems would only be cut again.
   if (problems.length >= PROBLEM_COUNT_MAX) return;
-  const value = text === null ? ' null' : isHidden ? '' : ` '${shorten(text())}'`;
-  const place = shorten(isHidden ? asGiven(path) : path);
+  const value = text === null ? ' null' : isHidden ? '' : ` '${shorten(text(), SHOWN_LENGTH_MAX)}'`;
+  const place = shorten(isHidden ? asGiven(path) : path, SHOWN_LENGTH_MAX);
   problems.push(`Value${value} at '${place}' failed to satisfy constraint: ${constraint}`);
 }
 
@@ -82,10 +83,6 @@ function asGiven(path: string): string {
     parts[index] = `${parts[index]![0]?.toUpperCase() ?? ''}${parts[index]!.slice(1)}`;
   }
   return parts.join('.');
-}
-
-function shorten(text: string): string {
-  return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)}…`;
 }
 
 /** Lists as `[a, b]`, and maps as `{name=value}`. */
@@ -269,7 +266,14 @@ export function record<T>(
         reportLength(entries.length, bounds, place, problems);
       }
       if (names !== undefined) checkNames(values, names, place, problems);
-      if (lengths !== undefined) checkLengths(Object.values(values), lengths, place, problems);
+      // Lists of a wrong length are reported together.
+      if (lengths && entries.some(([, list]) => !isWithin((list as unknown[]).length, lengths))) {
+        reportConstraint(
+          problems,
+          place,
+          `Map value must satisfy constraint: [${rulesOf(lengths)}]`,
+        );
+      }
       for (const [name, value] of entries) member.check(value, `${path}.${name}.member`, problems);
     },
   };
@@ -277,32 +281,20 @@ export function record<T>(
 
 /** Names that break a rule are reported together. */
 function checkNames(values: object, rule: NameRule, place: Shown, problems: string[]): void {
-  const { min, max, pattern, isExempt } = rule;
   const found: string[] = [];
-  for (const name of Object.keys(values)) if (!isExempt(name)) text(rule).check(name, '', found);
+  for (const name of Object.keys(values))
+    if (!rule.isExempt(name)) text(rule).check(name, '', found);
   if (found.length === 0) return;
-  const rules = [
-    `have length less than or equal to ${max}`,
-    `have length greater than or equal to ${min}`,
-    `satisfy regular expression pattern: ${pattern}`,
-  ].map((rule) => `Member must ${rule}`);
-  reportConstraint(problems, place, `Map keys must satisfy constraint: [${rules.join(', ')}]`);
+  const pattern = `Member must satisfy regular expression pattern: ${rule.pattern}`;
+  reportConstraint(
+    problems,
+    place,
+    `Map keys must satisfy constraint: [${rulesOf(rule)}, ${pattern}]`,
+  );
 }
 
-/** So are lists in a map. */
-function checkLengths(
-  lists: readonly unknown[],
-  lengths: Lengths,
-  place: Shown,
-  problems: string[],
-): void {
-  if (lists.every((list) => isWithin((list as readonly unknown[]).length, lengths))) return;
-  const { min, max } = lengths;
-  const rules = [
-    `Member must have length less than or equal to ${max}`,
-    `Member must have length greater than or equal to ${min}`,
-  ];
-  reportConstraint(problems, place, `Map value must satisfy constraint: [${rules.join(', ')}]`);
+function rulesOf({ min, max }: Lengths): string {
+  return `Member must have length less than or equal to ${max}, Member must have length greater than or equal to ${min}`;
 }
 
 export interface Structure<M extends Members> extends Shape<StructureOf<M>> {

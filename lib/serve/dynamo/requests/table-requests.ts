@@ -1,5 +1,4 @@
-/** Requests that create, describe, list and delete tables. */
-
+/** Requests about tables, their tags and their streams. */
 import { isArn } from '../tables/arns.ts';
 import { wrongType } from '../values/attribute-value.ts';
 import {
@@ -16,7 +15,6 @@ import {
   text,
   whole,
 } from './shapes.ts';
-import { tags } from './tag-requests.ts';
 
 const NO_TABLE_NAME = "The parameter 'TableName' is required but was not present in the request";
 const NAME_PATTERN = '[a-zA-Z0-9_.-]+';
@@ -79,7 +77,7 @@ const keyElement = structure(
   'KeySchemaElement',
 );
 const keySchema = required(list(keyElement, { min: 1, max: 2 }));
-/** Global indexes have up to four attributes of each kind. Who has one more is told so in words of its own. */
+/** Global indexes have up to four attributes of each kind. One more is refused with a message of its own. */
 const longKeySchema = required(list(keyElement, { min: 1, max: 8 }));
 /** The rule for the names of indexes, and of backups. */
 export const indexName = text({ min: 3, max: 255, pattern: NAME_PATTERN });
@@ -107,6 +105,10 @@ const stream = structure({
   StreamViewType: oneOf('NEW_IMAGE', 'OLD_IMAGE', 'NEW_AND_OLD_IMAGES', 'KEYS_ONLY'),
 });
 export type StreamRequest = RequestOf<typeof stream>;
+
+/** Tags have their limits in `tables/tags.ts`, because the service tells of them in other words. */
+const tags = list(structure({ Key: text(), Value: text() }));
+export type Tags = RequestOf<typeof tags>;
 
 const settings = {
   BillingMode: oneOf('PROVISIONED', 'PAY_PER_REQUEST'),
@@ -173,3 +175,57 @@ export const listTables = structure({
   Limit: whole({ min: 1, max: 100 }),
 });
 export type ListTables = RequestOf<typeof listTables>;
+
+const ResourceArn = demanded(text({ min: 1, max: 1283 }), 'Invalid TableArn');
+
+export const taggedResource = structure({ ResourceArn, NextToken: text() });
+export type TaggedResource = RequestOf<typeof taggedResource>;
+
+export const tagResource = structure({
+  ResourceArn,
+  Tags: demanded(tags, 'Atleast one Tag needs to be provided as Input.'),
+});
+export type TagResource = RequestOf<typeof tagResource>;
+
+export const untagResource = structure({
+  ResourceArn,
+  TagKeys: demanded(list(text()), 'Atleast one Tag Key needs to be provided as Input.'),
+});
+export type UntagResource = RequestOf<typeof untagResource>;
+
+/** A request without anything to say. */
+export const nothing = structure({});
+
+const streamArn = text({ min: 37, max: 1024 });
+const shardId = text({ min: 28, max: 65 });
+
+export const listStreams = structure({
+  TableName: tableName,
+  Limit: whole({ min: 1, max: 100 }),
+  ExclusiveStartStreamArn: streamArn,
+});
+export type ListStreams = RequestOf<typeof listStreams>;
+
+export const describeStream = structure({
+  StreamArn: required(streamArn),
+  Limit: whole({ min: 1, max: 100 }),
+  ExclusiveStartShardId: shardId,
+  ShardFilter: structure({ Type: oneOf('CHILD_SHARDS'), ShardId: shardId }),
+});
+export type DescribeStream = RequestOf<typeof describeStream>;
+
+export const getShardIterator = structure({
+  StreamArn: required(streamArn),
+  ShardId: required(shardId),
+  ShardIteratorType: required(
+    oneOf('TRIM_HORIZON', 'LATEST', 'AT_SEQUENCE_NUMBER', 'AFTER_SEQUENCE_NUMBER'),
+  ),
+  SequenceNumber: text({ min: 21, max: 40 }),
+});
+export type GetShardIterator = RequestOf<typeof getShardIterator>;
+
+export const getRecords = structure({
+  ShardIterator: required(text({ min: 1, max: 2048 })),
+  Limit: whole({ min: 1, max: 1000 }),
+});
+export type GetRecords = RequestOf<typeof getRecords>;

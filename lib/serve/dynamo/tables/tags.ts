@@ -1,6 +1,6 @@
 /** The tags of a table, within the limits of the service. */
 import { type DynamoError, validationError } from '../errors.ts';
-import type { Tags as GivenTags } from '../requests/tag-requests.ts';
+import type { Tags as GivenTags } from '../requests/table-requests.ts';
 
 type Tags = Readonly<Record<string, string>>;
 
