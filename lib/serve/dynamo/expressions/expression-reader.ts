@@ -1,14 +1,14 @@
 /**
- * The common parts of all expressions: paths, values and the messages of the service. Each kind of
- * expression has a reader of its own, by recursive descent.
+ * The common parts of all expressions: paths, values and the messages of the service. Projections need no more. Each
+ * other kind of expression has a reader of its own, by recursive descent.
  *
  * A mistake in the grammar ends the reading. Other mistakes wait until the end, because the service
  * names the one of the lowest {@link Rank}, wherever in the text it is.
  */
 import { type DynamoError, validationError } from '../errors.ts';
-import type { AttributeValue } from '../values/attribute-value.ts';
-import { overlapOf, type Path } from './paths.ts';
-import type { Placeholders } from './placeholders.ts';
+import type { AttributeValue, Item } from '../values/attribute-value.ts';
+import { overlapOf, type Path, project } from './paths.ts';
+import { type PlaceholderParameters, Placeholders } from './placeholders.ts';
 import { isReservedWord } from './reserved-words.ts';
 import { splitTokens, type Token, TokenReader } from './token-reader.ts';
 
@@ -196,6 +196,30 @@ export function readProjection(
   reader.checkPaths(paths);
   reader.finish();
   return paths;
+}
+
+interface Projecting extends PlaceholderParameters {
+  readonly ProjectionExpression?: string | readonly Path[];
+}
+
+/**
+ * Reads a `ProjectionExpression` that is the only expression of its request.
+ *
+ * @returns what it shows of an item: all of it if there is none
+ * @throws {DynamoError} ValidationException
+ */
+export function readOwnProjection(request: Projecting): (item: Item) => Item {
+  const { ProjectionExpression: text, ExpressionAttributeNames: names } = request;
+  if (text === undefined && names === undefined) return wholeItem;
+  const placeholders = new Placeholders(request, { ProjectionExpression: text });
+  const paths = text === undefined ? null : readProjection(text, placeholders);
+  placeholders.checkUnused();
+  return paths === null ? wholeItem : (item) => project(item, paths);
+}
+
+/** The projection of a request that asks for all of an item. {@link readOwnProjection} returns it. */
+export function wholeItem(item: Item): Item {
+  return item;
 }
 
 /** `#`: a placeholder for a name. `:`: one for a value. */

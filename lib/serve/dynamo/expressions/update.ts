@@ -1,6 +1,5 @@
 /** Reads an `UpdateExpression`: what it sets, removes, adds and deletes. */
-import type { ValueType } from '../values/attribute-value.ts';
-import { typeOf } from '../values/attribute-value.ts';
+import { typeOf, type ValueType } from '../values/attribute-value.ts';
 import { describeCount, describeMisuse, describeNoPath, describeType } from './condition-checks.ts';
 import { isPredicateName } from './condition-nodes.ts';
 import {

@@ -4,7 +4,7 @@
  */
 import { isRingletError } from '../../../errors.ts';
 import { validationError } from '../errors.ts';
-import { readOwnProjection } from '../expressions/projection.ts';
+import { readOwnProjection } from '../expressions/expression-reader.ts';
 import {
   drawReading,
   drawUnprocessed,

@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { validationError } from '../errors.ts';
+import { readOwnProjection, wholeItem } from '../expressions/expression-reader.ts';
 import { type Path, project } from '../expressions/paths.ts';
-import { readOwnProjection, wholeItem } from '../expressions/projection.ts';
 import { JsonText } from '../json-text.ts';
 import { drawReading, type PreparedRequest } from '../request-faults.ts';
 import type { DeleteItem, GetItem, PutItem, UpdateItem } from '../requests/item-requests.ts';

@@ -1,6 +1,6 @@
 /** TransactWriteItems and TransactGetItems: all of their items, or none. */
 import { codeOf, DynamoError, MisfitError, toDynamoError, validationError } from '../errors.ts';
-import { readOwnProjection } from '../expressions/projection.ts';
+import { readOwnProjection } from '../expressions/expression-reader.ts';
 import type { PreparedRequest, RequestFaults } from '../request-faults.ts';
 import type {
   TransactAction,

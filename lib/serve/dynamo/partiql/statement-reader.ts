@@ -1,5 +1,5 @@
 /**
- * The common parts of PartiQL statements: names, paths, values and the messages of the
+ * The common parts of PartiQL statements: tokens, names, paths, values and the messages of the
  * service.
  *
  * A mistake in the grammar ends the reading. Others wait until the end, because the service names them
@@ -7,14 +7,16 @@
  */
 import { DynamoError, validationError } from '../errors.ts';
 import type { Path } from '../expressions/paths.ts';
-import { comparators, type Token, TokenReader } from '../expressions/token-reader.ts';
+import { comparators, splitTokens, type Token, TokenReader } from '../expressions/token-reader.ts';
 import { type AttributeValue, readAttributeValue } from '../values/attribute-value.ts';
-import { type Quoted, tokensOf } from './tokens.ts';
 
 export const arithmetic: readonly string[] = ['+', '-', '*', '/', '%', '||'];
 
 /** Stands for a value that cannot be read; its mistake has been noted. */
 const NO_VALUE: AttributeValue = { NULL: true };
+
+/** `quoted`: a name in double quotes. `text`: a string in single quotes. Tokens have the text without them. */
+export type Quoted = 'quoted' | 'text';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -265,4 +267,17 @@ function kindOfWord(word: string): WordKind {
   if (keywords.has(upper)) return 'keyword';
   if (operators.has(upper)) return 'operator';
   return others.has(upper) ? 'other' : 'name';
+}
+
+const TOKEN =
+  /--[^\n]*|\/\*.*?\*\/|([A-Za-z_$][A-Za-z0-9_$]*)|"((?:[^"]|"")*)"|'((?:[^']|'')*)'|((?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)|(<<|>>|<>|<=|>=|!=|\|\||\/(?!\*)|[=<>()[\]{}.,:;?*%+-])|(\S)/gs;
+
+const kinds = ['word', 'quoted', 'text', 'number', 'symbol', 'unknown'] as const;
+
+/** Comments are left out. */
+function tokensOf(statement: string): readonly Token<Quoted>[] {
+  return splitTokens<Quoted>(statement, TOKEN, kinds, '').map((token) => {
+    if (token.kind === 'quoted') return { ...token, text: token.text.replaceAll('""', '"') };
+    return token.kind === 'text' ? { ...token, text: token.text.replaceAll("''", "'") } : token;
+  });
 }

@@ -28,8 +28,7 @@ import {
   membersOf,
   type ValueType,
 } from '../values/attribute-value.ts';
-import { arithmetic, StatementReader } from './statement-reader.ts';
-import type { Quoted } from './tokens.ts';
+import { arithmetic, type Quoted, StatementReader } from './statement-reader.ts';
 
 interface Target {
   readonly table: string;
