@@ -7,16 +7,17 @@ import type { Sender } from '../tried/sender.ts';
 import { toDynamoError } from './errors.ts';
 import { type WriteRequest, withItemCollections } from './item-collections.ts';
 import { JsonText } from './json-text.ts';
-import * as account from './operations/account.ts';
 import * as backups from './operations/backups.ts';
 import * as batches from './operations/batches.ts';
 import { isCounted } from './operations/capacity.ts';
-import { executeTransaction } from './operations/execute-transaction.ts';
 import * as items from './operations/items.ts';
 import { prepareQuery, prepareScan } from './operations/listing.ts';
-import * as policies from './operations/resource-policies.ts';
-import * as restores from './operations/restores.ts';
-import { batchExecuteStatement, executeStatement } from './operations/statements.ts';
+import * as resources from './operations/resources.ts';
+import {
+  batchExecuteStatement,
+  executeStatement,
+  executeTransaction,
+} from './operations/statements.ts';
 import * as streams from './operations/streams.ts';
 import * as tables from './operations/tables.ts';
 import * as tools from './operations/tool-operations.ts';
@@ -130,13 +131,13 @@ const operations: Readonly<Record<string, Operation>> = {
   UpdateTable: onTables(tableRequests.updateTable, tables.updateTable),
   DescribeTimeToLive: onTables(tableRequests.namedTable, tables.describeTimeToLive),
   UpdateTimeToLive: onTables(tableRequests.updateTimeToLive, tables.updateTimeToLive),
-  TagResource: onTables(tableRequests.tagResource, account.tagResource),
-  UntagResource: onTables(tableRequests.untagResource, account.untagResource),
-  ListTagsOfResource: onTables(tableRequests.taggedResource, account.listTags),
-  DescribeLimits: onTables(tableRequests.nothing, account.describeLimits),
+  TagResource: onTables(tableRequests.tagResource, resources.tagResource),
+  UntagResource: onTables(tableRequests.untagResource, resources.untagResource),
+  ListTagsOfResource: onTables(tableRequests.taggedResource, resources.listTags),
+  DescribeLimits: onTables(tableRequests.nothing, tools.describeLimits),
   DescribeEndpoints: async (_catalogue, given, _context, address) => {
     readRequest(tableRequests.nothing, given);
-    return account.describeEndpoints(address);
+    return tools.describeEndpoints(address);
   },
   DescribeContinuousBackups: onTables(tableRequests.namedTable, tools.describeBackups),
   UpdateContinuousBackups: onTables(toolRequests.updateContinuousBackups, tools.updateBackups),
@@ -144,14 +145,14 @@ const operations: Readonly<Record<string, Operation>> = {
   DescribeBackup: onTables(toolRequests.namedBackup, backups.describeBackup),
   ListBackups: onTables(toolRequests.listBackups, backups.listBackups),
   DeleteBackup: onTables(toolRequests.namedBackup, backups.deleteBackup),
-  RestoreTableFromBackup: onTables(toolRequests.restoreTableFromBackup, restores.restoreFromBackup),
+  RestoreTableFromBackup: onTables(toolRequests.restoreTableFromBackup, backups.restoreFromBackup),
   RestoreTableToPointInTime: onTables(
     toolRequests.restoreTableToPointInTime,
-    restores.restoreToPointInTime,
+    backups.restoreToPointInTime,
   ),
-  PutResourcePolicy: onTables(toolRequests.putResourcePolicy, policies.putPolicy),
-  GetResourcePolicy: onTables(toolRequests.getResourcePolicy, policies.getPolicy),
-  DeleteResourcePolicy: onTables(toolRequests.deleteResourcePolicy, policies.deletePolicy),
+  PutResourcePolicy: onTables(toolRequests.putResourcePolicy, resources.putPolicy),
+  GetResourcePolicy: onTables(toolRequests.getResourcePolicy, resources.getPolicy),
+  DeleteResourcePolicy: onTables(toolRequests.deleteResourcePolicy, resources.deletePolicy),
   ListGlobalTables: onTables(toolRequests.listGlobalTables, tools.emptyList('GlobalTables')),
   ListExports: onTables(toolRequests.listExports, tools.emptyList('ExportSummaries')),
   ListImports: onTables(toolRequests.listImports, tools.emptyList('ImportSummaryList')),

@@ -3,10 +3,14 @@ import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
 import { Lag } from '../../../lib/serve/dynamo/changes/late-changes.ts';
-import { queryTable, scanTable } from '../../../lib/serve/dynamo/operations/old-items.ts';
 import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';
 import { updateTable } from '../../../lib/serve/dynamo/operations/tables.ts';
-import { queryIndex, scanIndex } from '../../../lib/serve/dynamo/operations/views.ts';
+import {
+  queryIndex,
+  queryTable,
+  scanIndex,
+  scanTable,
+} from '../../../lib/serve/dynamo/operations/views.ts';
 import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { keyOfItem, sortBytes } from '../../../lib/serve/dynamo/tables/key-schema.ts';

@@ -1,28 +1,42 @@
 /**
- * Backups of tables: each has a map of the cluster with copies of the items, and a record.
+ * Backups of tables, and new tables that are made of them or of a table as it is now. Each backup has a map of the
+ * cluster with copies of the items, and a record.
  *
  * Invariants:
  * 1. A backup is available only once it has all items. One that was begun when the process ended stays in the
  *    state CREATING, until somebody deletes it.
  * 2. It outlives its table.
+ * 3. When a request to restore is answered, its table has all items. If it fails, there is no table, or none once the
+ *    nodes are back.
  */
 
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { ClusterMap } from '../../../index.ts';
-import { attempt } from '../../background.ts';
-import { DynamoError } from '../errors.ts';
-import type { CreateBackup, ListBackups, NamedBackup } from '../requests/tool-requests.ts';
+import { attempt, repeat } from '../../background.ts';
+import { DynamoError, invalidParameter } from '../errors.ts';
+import type {
+  CreateBackup,
+  ListBackups,
+  NamedBackup,
+  RestoreTableFromBackup,
+  RestoreTableToPointInTime,
+} from '../requests/tool-requests.ts';
 import { arnOf, tableNameOf } from '../tables/arns.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import { itemCodec } from '../tables/item-codec.ts';
 import { itemKeyOf } from '../tables/item-places.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
-import { mapName } from '../tables/table.ts';
-import type { TableRecord } from '../tables/table-record.ts';
+import type { SecondaryIndex } from '../tables/secondary-index.ts';
+import { mapName, type Table } from '../tables/table.ts';
+import type { TableRecord, TableSettings } from '../tables/table-record.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { describeRecord } from './describe-table.ts';
+import { readShown, readUnits } from './table-settings.ts';
+import { findTable } from './tables.ts';
+
+const RETRY_MS = 200;
 
 interface Backup {
   /** Begins with its time, so that lists are in order. */
@@ -73,15 +87,19 @@ export async function copyItems(
   await flush();
 }
 
+/** Operations about backups have an error of their own for a missing table. @throws {DynamoError} TableNotFoundException */
+export async function findBackedUp(catalogue: Catalogue, name: string): Promise<Table> {
+  const table = await catalogue.find(name);
+  if (table !== undefined) return table;
+  throw new DynamoError('TableNotFoundException', `Table not found: ${name}`);
+}
+
 /** @throws {DynamoError} TableNotFoundException */
 export async function createBackup(
   catalogue: Catalogue,
   { TableName, BackupName: name }: CreateBackup,
 ): Promise<object> {
-  const source = await catalogue.find(TableName);
-  if (source === undefined) {
-    throw new DynamoError('TableNotFoundException', `Table not found: ${TableName}`);
-  }
+  const source = await findBackedUp(catalogue, TableName);
   const createdMs = hostTime.wallMs;
   const id = `${String(createdMs).padStart(TIME_DIGITS, '0')}-${randomBytes(4).toString('hex')}`;
   const table = source.record;
@@ -123,15 +141,6 @@ async function findBackup(catalogue: Catalogue, arn: string): Promise<Backup> {
 
 function notFound(arn: string): DynamoError {
   return new DynamoError('BackupNotFoundException', `Backup not found: ${arn}`);
-}
-
-/** The table as it was, and its items. @throws {DynamoError} BackupNotFoundException */
-export async function openBackup(catalogue: Catalogue, arn: string) {
-  const backup = await findBackup(catalogue, arn);
-  if (backup.status === 'AVAILABLE') {
-    return { table: backup.table, items: itemsOf(catalogue, backup).values() };
-  }
-  throw new DynamoError('BackupNotFoundException', `Backup is not complete: ${arn}`);
 }
 
 export async function describeBackup(
@@ -245,5 +254,132 @@ function describe(backup: Backup): object {
         TimeToLiveDescription: { TimeToLiveStatus: 'ENABLED', AttributeName },
       }),
     },
+  };
+}
+
+type RestoreRequest = Omit<RestoreTableFromBackup, 'BackupArn'>;
+
+/** @throws {DynamoError} BackupNotFoundException, TableAlreadyExistsException, ValidationException */
+export async function restoreFromBackup(
+  catalogue: Catalogue,
+  request: RestoreTableFromBackup,
+): Promise<object> {
+  const { BackupArn: arn } = request;
+  const backup = await findBackup(catalogue, arn);
+  if (backup.status !== 'AVAILABLE') {
+    throw new DynamoError('BackupNotFoundException', `Backup is not complete: ${arn}`);
+  }
+  const items = itemsOf(catalogue, backup).values();
+  return restore(catalogue, backup.table, items, request, { SourceBackupArn: arn });
+}
+
+/** Earlier states are not kept, so the only time is the latest. */
+export async function restoreToPointInTime(
+  catalogue: Catalogue,
+  request: RestoreTableToPointInTime,
+): Promise<object> {
+  const name = request.SourceTableName ?? request.SourceTableArn;
+  if (name === undefined) {
+    throw invalidParameter('One of SourceTableName or SourceTableArn must be provided');
+  }
+  const { record: table, items } = await findTable(catalogue, name);
+  if ((table.recoveryDays ?? null) === null) {
+    const problem = `Point in time recovery is not enabled for table '${table.name}'`;
+    throw new DynamoError('PointInTimeRecoveryUnavailableException', problem);
+  }
+  if (request.UseLatestRestorableTime !== true) {
+    const problem = 'Ringlet keeps no earlier states of tables: set UseLatestRestorableTime';
+    throw new DynamoError('InvalidRestoreTimeException', problem);
+  }
+  return restore(catalogue, table, items.all(), request);
+}
+
+async function restore(
+  catalogue: Catalogue,
+  table: TableRecord,
+  items: AsyncIterable<Item>,
+  request: RestoreRequest,
+  origin: object = {},
+): Promise<object> {
+  const { TargetTableName: name } = request;
+  if ((await catalogue.find(name)) !== undefined) {
+    throw new DynamoError('TableAlreadyExistsException', `Table already exists: ${name}`);
+  }
+  const settings = settingsOf(table, request);
+  const id = randomUUID();
+  let record: TableRecord;
+  try {
+    record = await catalogue.create(name, settings, id);
+    const target = await findTable(catalogue, name);
+    await copyItems(items, (item) => target.items.put(keyOfItem(record.keys, item), item));
+  } catch (error) {
+    // A client sends the request again, and finds no half of a table.
+    await abandon(catalogue, { id, name });
+    throw error;
+  }
+  return {
+    TableDescription: {
+      ...describeRecord(record, 'CREATING'),
+      RestoreSummary: {
+        ...origin,
+        SourceTableArn: arnOf(table.name),
+        RestoreDateTime: hostTime.wallMs / 1000,
+        RestoreInProgress: true,
+      },
+    },
+  };
+}
+
+/** Deletes a table if it is there. The nodes are often still away, and then it tries again in the background. */
+async function abandon(
+  catalogue: Catalogue,
+  table: Pick<TableRecord, 'id' | 'name'>,
+): Promise<void> {
+  const dropped = new AbortController();
+  const drop = async () => {
+    await catalogue.drop(table);
+    dropped.abort();
+  };
+  await attempt(drop);
+  void repeat(drop, RETRY_MS, 0, dropped.signal);
+}
+
+/** The settings of a restored table. Like the service, this leaves out stream, time to live, tags, policies and protection. */
+function settingsOf(table: TableRecord, request: RestoreRequest): TableSettings {
+  const { BillingModeOverride: billingMode = table.billingMode } = request;
+  const isSame = billingMode === table.billingMode;
+  const { ProvisionedThroughputOverride: units } = request;
+  const own = { readUnits: table.readUnits, writeUnits: table.writeUnits };
+  const global = new Map(request.GlobalSecondaryIndexOverride?.map((one) => [one.IndexName, one]));
+  const local = new Set(request.LocalSecondaryIndexOverride?.map((one) => one.IndexName));
+  const isKept = ({ kind, name }: SecondaryIndex) =>
+    kind === 'global'
+      ? request.GlobalSecondaryIndexOverride === undefined || global.has(name)
+      : request.LocalSecondaryIndexOverride === undefined || local.has(name);
+  const restoredIndex = (index: SecondaryIndex): SecondaryIndex => {
+    const given = global.get(index.name)?.ProvisionedThroughput;
+    const isOwn = isSame && given === undefined;
+    const isUnlimited = isOwn || index.kind === 'local';
+    return { ...index, isFilling: false, ...(!isUnlimited && readUnits(billingMode, given)) };
+  };
+  return {
+    keys: table.keys,
+    billingMode,
+    ...(isSame && units === undefined ? own : readUnits(billingMode, units)),
+    indexes: table.indexes.filter(isKept).map(restoredIndex),
+    isProtected: false,
+    stream: null,
+    expiryAttribute: null,
+    tags: {},
+    ...(table.tableClass && { tableClass: table.tableClass }),
+    ...(table.encryptionKey && { encryptionKey: table.encryptionKey }),
+    ...readShown({
+      ...(request.SSESpecificationOverride && {
+        SSESpecification: request.SSESpecificationOverride,
+      }),
+      ...(request.OnDemandThroughputOverride && {
+        OnDemandThroughput: request.OnDemandThroughputOverride,
+      }),
+    }),
   };
 }

@@ -1,11 +1,12 @@
 /** A table as `DescribeTable` shows it. */
+
 import { arnOf, keyArnOf, streamArnOf } from '../tables/arns.ts';
 import type { Counts } from '../tables/item-counts.ts';
 import { type KeySchema, keyAttributes, partitionAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { streamsOf } from '../tables/table-streams.ts';
-import { warmUnitsOf } from '../tables/unit-limits.ts';
+import { type Throughput, warmUnitsOf } from '../tables/unit-limits.ts';
 
 export type TableStatus = 'CREATING' | 'ACTIVE' | 'UPDATING' | 'DELETING';
 
@@ -88,8 +89,6 @@ export function describeKeys(keys: KeySchema): object[] {
     KeyType: index < partitionCount ? 'HASH' : 'RANGE',
   }));
 }
-
-type Throughput = Pick<SecondaryIndex, 'readUnits' | 'writeUnits' | 'onDemand' | 'warm'>;
 
 function describeThroughput(throughput: Throughput, isOnDemand: boolean): object {
   const { readUnits, writeUnits, onDemand = {} } = throughput;

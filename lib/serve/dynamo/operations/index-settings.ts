@@ -1,9 +1,11 @@
 /** Reads what `CreateTable` and `UpdateTable` say about keys and indexes. */
+
 import { randomUUID } from 'node:crypto';
 import { invalidParameter, validationError } from '../errors.ts';
 import type { CreateTable, IndexRequest } from '../requests/table-requests.ts';
 import { type KeyAttribute, type KeySchema, keyAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
+import { unitsOf } from '../tables/unit-limits.ts';
 
 const LOCAL_COUNT_MAX = 5;
 export const GLOBAL_COUNT_MAX = 20;
@@ -57,8 +59,7 @@ export function readIndex(
     included,
     id: randomUUID().slice(0, 8),
     keys: (isGlobal ? readFurtherKeys : readKeys)(KeySchema, definitions),
-    readUnits: units?.ReadCapacityUnits ?? 0,
-    writeUnits: units?.WriteCapacityUnits ?? 0,
+    ...unitsOf(units),
     ...(OnDemandThroughput && { onDemand: OnDemandThroughput }),
     ...(WarmThroughput && { warm: WarmThroughput }),
   };

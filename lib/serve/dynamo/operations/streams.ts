@@ -33,7 +33,6 @@ const RECORD_BYTES_MAX = 1024 * 1024;
 const SHARD_ID = 'shardId-00000000000000000001-00000000';
 
 interface Stream {
-  readonly arn: string;
   readonly table: Table;
   readonly view: StreamView;
   readonly startMs: number;
@@ -56,7 +55,7 @@ async function findStream(catalogue: Catalogue, arn: string): Promise<Stream> {
   const stream = table && streamsOf(table.record).find((one) => one.label === label);
   if (table && stream) {
     const lastNumber = 'lastNumber' in stream ? stream.lastNumber : Number.POSITIVE_INFINITY;
-    return { arn, table, view: stream.view, startMs: Date.parse(`${label}Z`), lastNumber };
+    return { table, view: stream.view, startMs: Date.parse(`${label}Z`), lastNumber };
   }
   const problem = `Requested resource not found: Stream: ${arn} not found`;
   throw new DynamoError('ResourceNotFoundException', problem);

@@ -2,12 +2,14 @@
  * Carries out `UpdateTable`. A change is checked against the whole table, and one that changes
  * nothing is refused, as the service does it.
  */
+
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import type { IndexUpdate, ThroughputRequest, UpdateTable } from '../requests/table-requests.ts';
 import { isArn, keyArnOf } from '../tables/arns.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { endStream } from '../tables/table-streams.ts';
+import { type Throughput, unitsOf } from '../tables/unit-limits.ts';
 import {
   checkIndexes,
   definitionsFor,
@@ -15,17 +17,19 @@ import {
   readDefinitions,
   readIndex,
 } from './index-settings.ts';
-import { readShown, readStream, readUnits } from './table-settings.ts';
 import {
   checkNewIndex,
   checkOnDemand,
   checkThroughput,
   checkWarm,
   NO_LIMIT,
-} from './throughput-checks.ts';
+  readShown,
+  readStream,
+  readUnits,
+} from './table-settings.ts';
 
 /**
- * @param lastNumber Of the last change that a stream has if it ends.
+ * @param lastNumber The number of the last change that a stream has if it ends.
  * @throws {DynamoError} ValidationException, ResourceNotFoundException, LimitExceededException
  */
 export function changed(
@@ -76,22 +80,24 @@ function changedShown(record: TableRecord, request: UpdateTable): Partial<TableR
 
 /** The limits after a request. Those that it does not name stay as they are. */
 function mergedLimits(
-  { onDemand, warm }: Pick<SecondaryIndex, 'onDemand' | 'warm'>,
+  { onDemand, warm }: Throughput,
   {
     OnDemandThroughput,
     WarmThroughput,
   }: Pick<UpdateTable, 'OnDemandThroughput' | 'WarmThroughput'>,
-): Pick<SecondaryIndex, 'onDemand' | 'warm'> {
+): Partial<Throughput> {
   return {
     ...(OnDemandThroughput && { onDemand: { ...onDemand, ...OnDemandThroughput } }),
     ...(WarmThroughput && { warm: { ...warm, ...WarmThroughput } }),
   };
 }
 
-type Units = Pick<SecondaryIndex, 'readUnits' | 'writeUnits'>;
-
 /** @param what `table`, or `index` with its name. */
-function checkDifference(what: string, { readUnits, writeUnits }: Units, next: ThroughputRequest) {
+function checkDifference(
+  what: string,
+  { readUnits, writeUnits }: Throughput,
+  next: ThroughputRequest,
+) {
   const { ReadCapacityUnits: read, WriteCapacityUnits: write } = next;
   if (read !== readUnits || write !== writeUnits) return;
   const [kind] = what.split(' ');
@@ -209,7 +215,7 @@ function changedIndex(
   checkWarm(billingMode, WarmThroughput, name, index);
   return {
     ...index,
-    ...(units && { readUnits: units.ReadCapacityUnits, writeUnits: units.WriteCapacityUnits }),
+    ...(units && unitsOf(units)),
     ...mergedLimits(index, update),
   };
 }

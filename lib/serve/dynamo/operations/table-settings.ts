@@ -1,15 +1,19 @@
-/** Reads what `CreateTable` says, and what `UpdateTable` says in the same words. */
+/** Reads what `CreateTable` says, and what `UpdateTable` says in the same words: also the throughput of a table or an index. */
+
 import { dateAt, hostTime } from '../../../../workers/system/host-time.ts';
 import { invalidParameter, validationError } from '../errors.ts';
 import type {
   CreateTable,
   EncryptionRequest,
+  IndexRequest,
+  OnDemandRequest,
   StreamRequest,
   ThroughputRequest,
 } from '../requests/table-requests.ts';
 import { arnOf } from '../tables/arns.ts';
 import type { TableSettings } from '../tables/table-record.ts';
 import { withTags } from '../tables/tags.ts';
+import { type Throughput, unitsOf, type WarmUnits, warmUnitsOf } from '../tables/unit-limits.ts';
 import {
   checkAllUsed,
   checkIndexes,
@@ -17,8 +21,16 @@ import {
   readIndex,
   readKeys,
 } from './index-settings.ts';
-import { newPolicy } from './resource-policies.ts';
-import { checkNewIndex, checkOnDemand, checkThroughput, checkWarm } from './throughput-checks.ts';
+import { newPolicy } from './resources.ts';
+
+/** More than any account has. */
+const UNITS_MAX = 2 ** 31 - 1;
+
+/** In an update it takes a limit away. */
+export const NO_LIMIT = -1;
+
+const INITIAL =
+  'initial throughput for OnDemand. See: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/on-demand-capacity-mode.html#on-demand-capacity-mode-initial';
 
 type BillingMode = TableSettings['billingMode'];
 
@@ -125,10 +137,7 @@ export function readUnits(billingMode: BillingMode, units: ThroughputRequest | u
     );
   }
   checkThroughput(units);
-  return {
-    readUnits: units?.ReadCapacityUnits ?? 0,
-    writeUnits: units?.WriteCapacityUnits ?? 0,
-  };
+  return unitsOf(units);
 }
 
 /** Messages about a stream without a view, and about a view without a stream. */
@@ -148,4 +157,79 @@ export function readStream(
   return view === undefined
     ? null
     : { view, label: dateAt(hostTime.wallMs).toISOString().slice(0, -1) };
+}
+
+/** @throws {DynamoError} ValidationException */
+export function checkThroughput(units: ThroughputRequest | undefined): void {
+  for (const [name, value] of Object.entries(units ?? {})) {
+    if (value > UNITS_MAX)
+      throw validationError(`Given value ${value} for ${name} is out of bounds`);
+  }
+}
+
+/**
+ * @param index Its name; `null` for the table.
+ * @param others Numbers that are no limits and yet may be given.
+ * @throws {DynamoError} ValidationException
+ */
+export function checkOnDemand(
+  billingMode: BillingMode,
+  given: OnDemandRequest | undefined,
+  index: string | null,
+  ...others: readonly number[]
+): void {
+  for (const [name, limit] of Object.entries(given ?? {})) {
+    if (billingMode === 'PROVISIONED') {
+      throw invalidParameter(
+        `${name} for OnDemandThroughput cannot be specified when table BillingMode is PROVISIONED`,
+      );
+    }
+    if (limit >= 1 || others.includes(limit)) continue;
+    const what = index === null ? 'table' : `index : ${index}`;
+    throw invalidParameter(
+      `Requested ${name} for OnDemandThroughput for ${what} is outside of valid range`,
+    );
+  }
+}
+
+const warmNames = [
+  ['ReadUnitsPerSecond', 'ReadCapacityUnits'],
+  ['WriteUnitsPerSecond', 'WriteCapacityUnits'],
+] as const;
+
+/**
+ * Warm throughput can only grow.
+ *
+ * @param index Its name; `null` for the table.
+ * @param present The throughput of the table or index.
+ * @throws {DynamoError} ValidationException
+ */
+export function checkWarm(
+  billingMode: BillingMode,
+  given: WarmUnits | undefined,
+  index: string | null,
+  present: Throughput & { readonly isNew?: boolean },
+): void {
+  if (given === undefined) return;
+  const isOnDemand = billingMode === 'PAY_PER_REQUEST';
+  const least = warmUnitsOf(present, isOnDemand);
+  for (const [name, unitsName] of warmNames) {
+    if ((given[name] ?? least[name]) >= least[name]) continue;
+    const ofNew = isOnDemand ? INITIAL : `${unitsName} of ProvisionedThroughput`;
+    const lower = present.isNew
+      ? ofNew
+      : 'current WarmThroughput, decreasing WarmThroughput is not supported';
+    const what = index === null ? 'table' : `index ${index}`;
+    throw invalidParameter(
+      `Requested ${name} for WarmThroughput for ${what} is lower than ${lower}`,
+    );
+  }
+}
+
+/** Checks the throughput of an index that is being created. @throws {DynamoError} ValidationException */
+export function checkNewIndex(billingMode: BillingMode, request: IndexRequest): void {
+  const { IndexName: name, ProvisionedThroughput: units } = request;
+  checkThroughput(units);
+  checkOnDemand(billingMode, request.OnDemandThroughput, name);
+  checkWarm(billingMode, request.WarmThroughput, name, { ...unitsOf(units), isNew: true });
 }

@@ -1,9 +1,10 @@
 /**
- * Questions of deployment tools and consoles about a table, besides its description.
+ * Questions of deployment tools and consoles about an account, and about a table besides its description.
  *
  * Invariant: nothing is said to exist that does not. So lists of exports are empty, and whoever wants to make one is
  * refused: see `answers.ts`.
  */
+
 import { DynamoError, type DynamoErrorType, validationError } from '../errors.ts';
 import type { NamedTable } from '../requests/table-requests.ts';
 import type {
@@ -14,18 +15,22 @@ import type {
 } from '../requests/tool-requests.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import type { TableRecord } from '../tables/table-record.ts';
+import { findBackedUp } from './backups.ts';
 import { findTable } from './tables.ts';
 
 const RECOVERY_DAYS = 35;
+
+/** The service gives its own address for a day. */
+const CACHE_MINUTES = 1440;
 
 export async function describeBackups(
   catalogue: Catalogue,
   { TableName: name }: NamedTable,
 ): Promise<object> {
-  return describeRecovery(await findBackedUp(catalogue, name));
+  return describeRecovery((await findBackedUp(catalogue, name)).record);
 }
 
-/** Only the setting is kept, for tools that compare it. No moment of the past can be restored: see `restores.ts`. */
+/** Only the setting is kept, for tools that compare it. No moment of the past can be restored: see `backups.ts`. */
 export async function updateBackups(
   catalogue: Catalogue,
   { TableName: name, PointInTimeRecoverySpecification: given }: UpdateContinuousBackups,
@@ -36,18 +41,12 @@ export async function updateBackups(
       'Invalid Request: Cannot specify RecoveryPeriodInDays when disabling point-in-time recovery.',
     );
   }
-  const old = await findBackedUp(catalogue, name);
-  const { record } = await catalogue.update(old.name, (record) => ({
+  await findBackedUp(catalogue, name);
+  const { record } = await catalogue.update(name, (record) => ({
     ...record,
     recoveryDays: isEnabled ? (days ?? record.recoveryDays ?? RECOVERY_DAYS) : null,
   }));
   return describeRecovery(record);
-}
-
-async function findBackedUp(catalogue: Catalogue, name: string): Promise<TableRecord> {
-  const table = await catalogue.find(name);
-  if (table !== undefined) return table.record;
-  throw new DynamoError('TableNotFoundException', `Table not found: ${name}`);
 }
 
 function describeRecovery({ recoveryDays: days = null }: TableRecord): object {
@@ -152,3 +151,18 @@ export const neverFound =
 
 /** Answers a request for a list that is always empty. */
 export const emptyList = (member: string) => async (): Promise<object> => ({ [member]: [] });
+
+/** The service's own limits. Nothing here enforces them. */
+export async function describeLimits(): Promise<object> {
+  return {
+    AccountMaxReadCapacityUnits: 80_000,
+    AccountMaxWriteCapacityUnits: 80_000,
+    TableMaxReadCapacityUnits: 40_000,
+    TableMaxWriteCapacityUnits: 40_000,
+  };
+}
+
+/** Tells programs which address to use: the one that they have. */
+export function describeEndpoints(address: string): object {
+  return { Endpoints: [{ Address: address, CachePeriodInMinutes: CACHE_MINUTES }] };
+}

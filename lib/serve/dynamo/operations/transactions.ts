@@ -1,7 +1,8 @@
 /** TransactWriteItems and TransactGetItems: all of their items, or none. */
+import { conflict } from '../changes/transaction-holds.ts';
 import { codeOf, DynamoError, MisfitError, toDynamoError, validationError } from '../errors.ts';
 import { readOwnProjection } from '../expressions/expression-reader.ts';
-import type { PreparedRequest, RequestFaults } from '../request-faults.ts';
+import type { PreparedRequest } from '../request-faults.ts';
 import type {
   TransactAction,
   TransactGetItems,
@@ -98,67 +99,37 @@ export function prepareTransaction(
     if (!isAlone && faults.draw('conflicts')) {
       throw conflictOf(places.map((_, index) => index === 0));
     }
-    const write = new TransactionWrite(planned);
-    await catalogue.tokens.run({ token, digest, tables }, (others) =>
-      catalogue.transacting.run(places, conflictOf, () =>
-        changeItems(write.changesBy(faults.sender), { others, check: () => write.check() }),
-      ),
-    );
-    // Without a token a transaction that comes again is another one.
-    faults.noteRepeat?.(token === undefined);
-    return consumedBy(planned, mode, (index) => 2 * writeUnits(write.sizes[index] ?? 0));
-  };
-}
-
-/** Decides about all items, and only then says which of them are in the way. */
-class TransactionWrite {
-  /** For each item the size before or after the write, whichever is larger. */
-  readonly sizes: number[] = [];
-  private readonly planned: readonly PlannedWrite[];
-  private readonly errors: (DynamoError | null)[] = [];
-
-  constructor(planned: readonly PlannedWrite[]) {
-    this.planned = planned;
-  }
-
-  changesBy(sender: RequestFaults['sender']) {
-    return this.planned.map(({ table: { items }, key, decide }, index) => ({
-      items,
-      key,
-      sender,
+    // All items are decided before the answer says which of them are in the way.
+    const errors: (DynamoError | null)[] = [];
+    /** For each item the size before or after the write, whichever is larger. */
+    const sizes: number[] = [];
+    const changes = places.map((place, index) => ({
+      ...place,
+      sender: faults.sender,
       decide: (old: Item | undefined) => {
-        this.errors[index] = null;
+        errors[index] = null;
         try {
-          const next = decide(old);
-          this.sizes[index] = Math.max(itemSize(old ?? NO_ITEM), itemSize(next ?? NO_ITEM));
+          const next = planned[index]!.decide(old);
+          sizes[index] = Math.max(itemSize(old ?? NO_ITEM), itemSize(next ?? NO_ITEM));
           return next;
         } catch (error) {
-          this.errors[index] = toDynamoError(error);
+          errors[index] = toDynamoError(error);
           return old;
         }
       },
     }));
-  }
-
-  /** @throws {DynamoError} TransactionCanceledException, ValidationException */
-  check(): void {
-    checkAll(this.errors);
-    if (this.sizes.reduce((sum, size) => sum + size, 0) <= BYTES_MAX) return;
-    throw validationError('Collection size cannot exceed 4 MB in a transaction');
-  }
-}
-
-interface Reason {
-  readonly Code: string;
-  readonly Message?: string;
-  readonly Item?: unknown;
-}
-
-const INNOCENT: Reason = { Code: 'None' };
-
-function reasonOf(error: DynamoError | null): Reason {
-  if (error === null) return INNOCENT;
-  return { Code: codeOf(error), Message: error.message, ...error.members };
+    const check = () => {
+      checkAll(errors);
+      if (sizes.reduce((sum, size) => sum + size, 0) <= BYTES_MAX) return;
+      throw validationError('Collection size cannot exceed 4 MB in a transaction');
+    };
+    await catalogue.tokens.run({ token, digest, tables }, (others) =>
+      catalogue.transacting.run(places, conflictOf, () => changeItems(changes, { others, check })),
+    );
+    // Without a token a transaction that comes again is another one.
+    faults.noteRepeat?.(token === undefined);
+    return consumedBy(planned, mode, (index) => 2 * writeUnits(sizes[index] ?? 0));
+  };
 }
 
 /**
@@ -166,15 +137,19 @@ function reasonOf(error: DynamoError | null): Reason {
  * @throws {DynamoError} TransactionCanceledException if there is an error
  */
 export function checkAll(errors: readonly (DynamoError | null)[]): void {
-  if (errors.some((error) => error !== null)) throw canceled(errors.map(reasonOf));
+  if (errors.some((error) => error !== null)) throw canceled(errors);
 }
 
 function conflictOf(isHeld: readonly boolean[]): DynamoError {
-  const reason = { Code: 'TransactionConflict', Message: 'Transaction is ongoing for the item' };
-  return canceled(isHeld.map((isConflict) => (isConflict ? reason : INNOCENT)));
+  return canceled(isHeld.map((isConflict) => (isConflict ? conflict() : null)));
 }
 
-function canceled(reasons: readonly Reason[]): DynamoError {
+function canceled(errors: readonly (DynamoError | null)[]): DynamoError {
+  const reasons = errors.map((error) =>
+    error === null
+      ? { Code: 'None' }
+      : { Code: codeOf(error), Message: error.message, ...error.members },
+  );
   const codes = reasons.map(({ Code }) => Code).join(', ');
   return new DynamoError(
     'TransactionCanceledException',

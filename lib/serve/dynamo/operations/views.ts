@@ -1,13 +1,22 @@
-/** The sources of Query and Scan: a table, or one of its indexes. */
-
+/**
+ * The sources of Query and Scan: a table, or one of its indexes. They list items as they are, or as they were before the
+ * changes that a read misses.
+ */
 import type { IndexQuery } from '../../../index.ts';
 import type { Lag } from '../changes/late-changes.ts';
 import { validationError } from '../errors.ts';
 import type { RequestFaults } from '../request-faults.ts';
-import { type Segment, type SortRange, segmentRange, withHash } from '../tables/item-places.ts';
+import {
+  type Segment,
+  type SortRange,
+  segmentOf,
+  segmentRange,
+  withHash,
+} from '../tables/item-places.ts';
 import {
   type KeySchema,
   keyOfItem,
+  nameOfKey,
   namesOf,
   type PrimaryKey,
   readKey,
@@ -22,7 +31,6 @@ import {
 import type { Table } from '../tables/table.ts';
 import type { Reading } from '../tables/table-items.ts';
 import type { Item } from '../values/attribute-value.ts';
-import { isInSegment, isWithin, listOld, queryTable, scanTable } from './old-items.ts';
 
 interface ScanOptions {
   readonly limit: number | undefined;
@@ -87,7 +95,7 @@ function tableView(table: Table): View {
     query(partition, range, start, options) {
       const { reading } = options;
       // An item without a sort key is alone in its partition, and in no group of the map.
-      if (keys.sort === null) return start === null ? single(table, partition, reading) : none();
+      if (keys.sort === null) return single(table, partition, start, reading);
       const wanted = afterStart(range, start, options.reverse);
       return queryTable(table, partition, wanted, options, reading);
     },
@@ -99,13 +107,13 @@ function tableView(table: Table): View {
 async function* single(
   { items }: Table,
   partition: Uint8Array,
+  start: Start | null,
   reading: Reading,
 ): AsyncGenerator<Item> {
+  if (start !== null) return;
   const item = await items.get({ partition, sort: null }, reading);
   if (item !== undefined) yield item;
 }
-
-async function* none(): AsyncGenerator<Item> {}
 
 /** The start is within the range, so it replaces the bound on its side. */
 function afterStart(range: SortRange, start: Start | null, reverse: boolean): SortRange {
@@ -131,9 +139,9 @@ function indexView(table: Table, index: SecondaryIndex): View {
     },
     query(partition, range, start, options) {
       const wanted = afterStart(entryRange(range), start, options.reverse);
-      const { limit, reverse, reading } = options;
-      const { lag } = reading;
-      if (isGlobal) return queryIndex(table, index, partition, wanted, { limit, reverse, lag });
+      const { reading } = options;
+      if (isGlobal)
+        return queryIndex(table, index, partition, wanted, { ...options, lag: reading.lag });
       const items = queryTable(table, partition, {}, {}, reading);
       return sortedBy(index, keys, items, wanted, options);
     },
@@ -191,8 +199,6 @@ function invalidStart() {
   return validationError('The provided starting key is invalid');
 }
 
-// Lists the items of a table by a global index, as they are or, if indexes are late, as they were.
-
 interface Listing extends Pick<IndexQuery, 'limit' | 'reverse'> {
   /** Without it the index is as current as its table. */
   readonly lag?: Lag | null;
@@ -207,8 +213,7 @@ export function queryIndex(
   listing: Listing,
 ): AsyncIterable<Item> {
   const group = withHash(partition);
-  const isWanted = (place: PrimaryKey) =>
-    Buffer.compare(place.partition, partition) === 0 && isWithin(place.sort!, range);
+  const isWanted = (place: PrimaryKey) => isInPartition(place, partition, range);
   const queries = [{ equals: group, ...(range as IndexBounds) }];
   return listed(table, index, queries, listing, isWanted);
 }
@@ -244,17 +249,133 @@ async function* listed(
 ): AsyncGenerator<Item, void, void> {
   const { record, items } = table;
   const placeOf = (item: Item) => entryKeyOf(index, record.keys, item);
-  const found = listOld(table, lag, { placeOf, isWanted, isReverse: reverse }, (furtherCount) =>
-    inTurn(queries, (query) =>
-      items.byIndex({ index: index.id, ...query, limit: limit && limit + furtherCount, reverse }),
-    ),
-  );
+  const list = async function* (furtherCount: number) {
+    const options = { index: index.id, limit: limit && limit + furtherCount, reverse };
+    for (const query of queries) yield* items.byIndex({ ...options, ...query });
+  };
+  const found = listOld(table, lag, { placeOf, isWanted, isReverse: reverse }, list);
   for await (const item of found) yield projected(index, record.keys, item);
 }
 
-async function* inTurn<T>(
-  queries: readonly T[],
-  list: (query: T) => AsyncIterable<Item>,
+/** The order of a list, and what belongs to it. */
+interface ListedPlaces {
+  /** `null` if the list has no place for an item. */
+  readonly placeOf: (item: Item) => PrimaryKey | null;
+  readonly isWanted: (place: PrimaryKey) => boolean;
+  readonly isReverse: boolean;
+}
+
+/**
+ * Changed items are left out where they are now, and shown where they were.
+ *
+ * @param list Lists the present items, and this many more than are asked for.
+ */
+async function* listOld(
+  { record: { keys }, items }: Table,
+  lag: Lag | null,
+  { placeOf, isWanted, isReverse }: ListedPlaces,
+  list: (furtherCount: number) => AsyncIterable<Item>,
 ): AsyncGenerator<Item, void, void> {
-  for (const query of queries) yield* list(query);
+  const late = lag === null ? new Map() : items.late.read(lag);
+  if (late.size === 0) {
+    yield* list(0);
+    return;
+  }
+  const old = [...late.values()]
+    .flatMap((change) => {
+      const place = change.before === undefined ? null : placeOf(change.before);
+      return place !== null && isWanted(place) ? [{ place, change }] : [];
+    })
+    .sort((a, b) => comparePlaces(a.place, b.place));
+  if (isReverse) old.reverse();
+  let next = old.shift();
+  for await (const item of list(late.size)) {
+    const change = late.get(nameOfKey(keyOfItem(keys, item)));
+    if (change !== undefined) {
+      lag!.missed.add(change);
+      continue;
+    }
+    while (next !== undefined && isBefore(next.place, placeOf(item)!, isReverse)) {
+      lag!.missed.add(next.change);
+      yield next.change.before!;
+      next = old.shift();
+    }
+    yield item;
+  }
+  for (; next !== undefined; next = old.shift()) {
+    lag!.missed.add(next.change);
+    yield next.change.before!;
+  }
+}
+
+/** The items of a partition key, in the order of their sort keys. */
+export function queryTable(
+  table: Table,
+  partition: Uint8Array,
+  range: SortRange,
+  { limit, reverse = false }: Listing,
+  { copy, lag }: Reading,
+): AsyncIterable<Item> {
+  const places = {
+    placeOf: (item: Item) => keyOfItem(table.record.keys, item),
+    isWanted: (place: PrimaryKey) => isInPartition(place, partition, range),
+    isReverse: reverse,
+  };
+  return listOld(table, lag, places, (furtherCount) =>
+    table.items.query(partition, range, { limit: limit && limit + furtherCount, reverse, copy }),
+  );
+}
+
+/** The items of a segment, after one of them or from the beginning. */
+export function scanTable(
+  table: Table,
+  segment: Segment,
+  after: PrimaryKey | null,
+  limit: number | undefined,
+  { copy, lag }: Reading,
+): AsyncIterable<Item> {
+  const places = {
+    placeOf: (item: Item) => keyOfItem(table.record.keys, item),
+    isWanted: (place: PrimaryKey) => isInSegment(place, segment, after),
+    isReverse: false,
+  };
+  return listOld(table, lag, places, (furtherCount) =>
+    table.items.scan(segment, after, limit && limit + furtherCount, copy),
+  );
+}
+
+function isInPartition(place: PrimaryKey, partition: Uint8Array, range: SortRange): boolean {
+  return Buffer.compare(place.partition, partition) === 0 && isWithin(place.sort!, range);
+}
+
+function isInSegment(
+  place: PrimaryKey,
+  { index, count }: Segment,
+  after: PrimaryKey | null,
+): boolean {
+  const isWithin = segmentOf(place.partition, count) === index;
+  return isWithin && (after === null || comparePlaces(place, after) > 0);
+}
+
+function isBefore(a: PrimaryKey, b: PrimaryKey, isReverse: boolean): boolean {
+  return comparePlaces(a, b) < 0 !== isReverse;
+}
+
+/** The order of a table or an index. */
+function comparePlaces(a: PrimaryKey, b: PrimaryKey): number {
+  const order = Buffer.compare(withHash(a.partition), withHash(b.partition));
+  return order === 0 && a.sort !== null ? Buffer.compare(a.sort, b.sort!) : order;
+}
+
+/** Whether a sort key is in a range. */
+function isWithin(bytes: Uint8Array, { gt, gte, lt, lte, prefix }: SortRange): boolean {
+  const compare = (bound: SortRange['gt']) => Buffer.compare(bytes, bound as Uint8Array);
+  return (
+    (gt === undefined || compare(gt) > 0) &&
+    (gte === undefined || compare(gte) >= 0) &&
+    (lt === undefined || compare(lt) < 0) &&
+    (lte === undefined || compare(lte) <= 0) &&
+    (prefix === undefined ||
+      Buffer.compare(bytes.subarray(0, prefix.length), prefix as Uint8Array) === 0)
+  );
 }

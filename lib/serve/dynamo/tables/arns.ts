@@ -55,7 +55,7 @@ const tableArn = new RegExp(
   `^arn:aws[a-z-]*:dynamodb:[a-z0-9-]+:(?<account>\\d{12}):table/(?<table>${TABLE_NAME})$`,
 );
 
-interface TableName {
+export interface TableName {
   readonly account: string;
   readonly table: string;
 }

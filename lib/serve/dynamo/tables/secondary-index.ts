@@ -30,9 +30,9 @@ import {
   sortAttributes,
   sortBytes,
 } from './key-schema.ts';
-import type { OnDemandLimits, WarmUnits } from './unit-limits.ts';
+import type { Throughput } from './unit-limits.ts';
 
-export interface SecondaryIndex {
+export interface SecondaryIndex extends Throughput {
   readonly name: string;
   /** The name of the map's index that a global one is. */
   readonly id: string;
@@ -44,10 +44,6 @@ export interface SecondaryIndex {
   readonly included: readonly string[];
   /** Entries for the items that were there before are still being made. */
   readonly isFilling: boolean;
-  readonly readUnits: number;
-  readonly writeUnits: number;
-  readonly onDemand?: OnDemandLimits;
-  readonly warm?: WarmUnits;
 }
 
 type IndexKeys = Pick<SecondaryIndex, 'keys'>;

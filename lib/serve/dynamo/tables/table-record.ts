@@ -2,14 +2,12 @@
 import type { KeySchema } from './key-schema.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
 import type { EndedStream, TableStream } from './table-streams.ts';
-import type { OnDemandLimits, WarmUnits } from './unit-limits.ts';
+import type { Throughput } from './unit-limits.ts';
 
 /** The settings of a table that programs choose. */
-export interface TableSettings {
+export interface TableSettings extends Throughput {
   readonly keys: KeySchema;
   readonly billingMode: 'PROVISIONED' | 'PAY_PER_REQUEST';
-  readonly readUnits: number;
-  readonly writeUnits: number;
   readonly isProtected: boolean;
   readonly indexes: readonly SecondaryIndex[];
   readonly stream: TableStream | null;
@@ -19,8 +17,6 @@ export interface TableSettings {
   readonly tableClass?: 'STANDARD' | 'STANDARD_INFREQUENT_ACCESS';
   /** The key that a program has chosen for the encryption; `null` after it has taken that back. */
   readonly encryptionKey?: string | null;
-  readonly onDemand?: OnDemandLimits;
-  readonly warm?: WarmUnits;
   /** For recovery to a point in time; `null` after a program has switched that off. */
   readonly recoveryDays?: number | null;
   /** The mode of Contributor Insights for each index, by its name, and for the table, as ''. */

@@ -1,7 +1,7 @@
 /** Limits and throughput of a table or an index, in the units that the service bills. */
 
 /** Limits of a table or an index that is billed by request, in the words of the service. */
-export interface OnDemandLimits {
+interface OnDemandLimits {
   readonly MaxReadRequestUnits?: number;
   readonly MaxWriteRequestUnits?: number;
 }
@@ -15,11 +15,17 @@ export interface WarmUnits {
 /** That of a new table on demand. */
 const ON_DEMAND_WARM = { ReadUnitsPerSecond: 12_000, WriteUnitsPerSecond: 4000 };
 
-/** The provisioned throughput of a table or of an index. */
+/** The throughput of a table or of an index. The units are those that are provisioned. */
 export interface Throughput {
   readonly readUnits: number;
   readonly writeUnits: number;
+  readonly onDemand?: OnDemandLimits;
   readonly warm?: WarmUnits;
+}
+
+/** The provisioned units of a request; 0 if it has none. */
+export function unitsOf(given?: { ReadCapacityUnits: number; WriteCapacityUnits: number }) {
+  return { readUnits: given?.ReadCapacityUnits ?? 0, writeUnits: given?.WriteCapacityUnits ?? 0 };
 }
 
 /** What a table or an index can take at once, whether or not a program has asked for more. */

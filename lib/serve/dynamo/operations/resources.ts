@@ -1,14 +1,29 @@
-/** Policies that say who may use a table or a stream. They are kept for tools that compare them, and bar nobody. */
+/**
+ * Tags and policies, which requests attach to a table or a stream by its ARN. Policies are kept for tools that compare them,
+ * and bar nobody.
+ */
+
 import { createHash } from 'node:crypto';
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
+import { NO_BODY } from '../json-text.ts';
+import type { TaggedResource, TagResource, UntagResource } from '../requests/table-requests.ts';
 import type {
   DeleteResourcePolicy,
   GetResourcePolicy,
   PutResourcePolicy,
 } from '../requests/tool-requests.ts';
-import { arnOf, checkAccount, readStreamArn, readTableArn, streamArnOf } from '../tables/arns.ts';
+import {
+  arnOf,
+  checkAccount,
+  isArn,
+  readStreamArn,
+  readTableArn,
+  streamArnOf,
+  type TableName,
+} from '../tables/arns.ts';
 import type { Catalogue } from '../tables/catalogue.ts';
 import type { ResourcePolicy, TableRecord } from '../tables/table-record.ts';
+import { withoutTags, withTags } from '../tables/tags.ts';
 
 /** The same text has the same revision, as at the service. @throws {DynamoError} ValidationException */
 export function newPolicy(text: string): ResourcePolicy {
@@ -27,13 +42,17 @@ async function findResource(catalogue: Catalogue, given: string): Promise<Resour
   const stream = readStreamArn(given);
   const found = stream ?? readTableArn(given);
   if (found === null) throw invalidParameter(`Invalid resource arn provided: ${given}`);
-  checkAccount(found.account);
-  const record = (await catalogue.find(found.table))?.record;
-  if (record !== undefined) {
-    const { name } = record;
-    return { record, arn: stream === null ? arnOf(name) : streamArnOf(name, stream.label) };
-  }
-  const problem = `Requested resource not found: ResourcArn: ${given} not found`;
+  const record = await findByArn(catalogue, found, given);
+  const { name } = record;
+  return { record, arn: stream === null ? arnOf(name) : streamArnOf(name, stream.label) };
+}
+
+/** @throws {DynamoError} AccessDeniedException, ResourceNotFoundException */
+async function findByArn(catalogue: Catalogue, name: TableName, arn: string): Promise<TableRecord> {
+  checkAccount(name.account);
+  const table = await catalogue.find(name.table);
+  if (table !== undefined) return table.record;
+  const problem = `Requested resource not found: ResourcArn: ${arn} not found`;
   throw new DynamoError('ResourceNotFoundException', problem);
 }
 
@@ -101,4 +120,45 @@ export async function deletePolicy(
     return { ...present, policies };
   });
   return old === undefined ? {} : { RevisionId: old.revision };
+}
+
+/** @throws {DynamoError} ValidationException, AccessDeniedException, ResourceNotFoundException */
+async function findTagged(catalogue: Catalogue, arn: string): Promise<TableRecord> {
+  if (!isArn(arn)) throw invalidParameter(`ARNs must start with 'arn:': ${arn}`);
+  const found = readTableArn(arn);
+  if (found === null) {
+    // Indexes have ARNs of their own, but no tags.
+    throw invalidParameter(
+      arn.includes(':table/')
+        ? `Invalid resource arn provided, only table or stream is accepted. Provided resource arn: ${arn}`
+        : `Provided Arn is not a DynamoDB resource arn: ${arn}`,
+    );
+  }
+  return findByArn(catalogue, found, arn);
+}
+
+export async function tagResource(catalogue: Catalogue, request: TagResource): Promise<object> {
+  const { name } = await findTagged(catalogue, request.ResourceArn);
+  await catalogue.update(name, (record) => ({
+    ...record,
+    tags: withTags(record.tags, request.Tags),
+  }));
+  return NO_BODY;
+}
+
+export async function untagResource(
+  catalogue: Catalogue,
+  { ResourceArn: arn, TagKeys: keys }: UntagResource,
+): Promise<object> {
+  const { name } = await findTagged(catalogue, arn);
+  await catalogue.update(name, (record) => ({ ...record, tags: withoutTags(record.tags, keys) }));
+  return NO_BODY;
+}
+
+export async function listTags(
+  catalogue: Catalogue,
+  { ResourceArn: arn }: TaggedResource,
+): Promise<object> {
+  const { tags } = await findTagged(catalogue, arn);
+  return { Tags: Object.entries(tags).map(([Key, Value]) => ({ Key, Value })) };
 }
