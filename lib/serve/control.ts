@@ -14,7 +14,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../errors.ts';
-import { RequestBodies } from './dynamo/request-bodies.ts';
+import { RequestBodies } from './dynamo/request-memory.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 
 /** The served cluster, as far as requests can change it. */

@@ -4,30 +4,25 @@
  * Checks come in the order of the service: the body is JSON, the operation is known, the request is
  * signed; then those of the operation.
  */
+
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { MemoryBudget } from '../memory-budget.ts';
-import {
-  type ADDRESS_HEADER,
-  type CALLER_HEADER,
-  type INVOCATION_HEADER,
-  readSender,
-} from '../tried/sender.ts';
+import { readSender, type SenderHeaders } from '../tried/sender.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { JsonText } from './json-text.ts';
-import { parseBody } from './request-bodies.ts';
 import type { WaitingClient } from './request-faults.ts';
-import { isRead, readBytesMaxOf, tooMany } from './request-memory.ts';
-import { type DynamoService, isOperation } from './service.ts';
+import { isRead, parseBody, readBytesMaxOf, tooMany } from './request-memory.ts';
+import { isOperation } from './service.ts';
 import type { TableSpaces } from './table-spaces.ts';
 
-export interface RequestHeaders extends SignedHeaders {
+export interface RequestHeaders extends SenderHeaders {
   readonly 'content-type'?: string | undefined;
   readonly 'x-amz-target'?: string | readonly string[] | undefined;
+  readonly 'x-amz-date'?: string | readonly string[] | undefined;
+  readonly authorization?: string | undefined;
+  readonly date?: string | undefined;
   readonly host?: string | undefined;
-  readonly [INVOCATION_HEADER]?: string | readonly string[] | undefined;
-  readonly [CALLER_HEADER]?: string | readonly string[] | undefined;
-  readonly [ADDRESS_HEADER]?: string | readonly string[] | undefined;
 }
 
 export interface ApiRequest {
@@ -67,7 +62,11 @@ export async function answerTo(
   const type = acceptedType(headers)!;
   const service = spaces.of(headers);
   try {
-    const { name, given } = readCall(service, headers, body);
+    const given = parseBody(body);
+    const [, name = ''] = TARGET.exec(String(headers['x-amz-target'])) ?? [];
+    service.check(name, given);
+    if (!isOperation(name)) throw unsupported(name);
+    checkSignature(headers);
     const room = memory.reserve(1, readBytesMaxOf(name, given));
     // Nearly all requests have room at once, and need not wait for it.
     const reservedBytes = typeof room === 'number' ? room : await room;
@@ -106,22 +105,6 @@ export function answerOf(error: unknown, type: string): Answer {
   return { status, type, text: JSON.stringify(body) };
 }
 
-/** An operation that a request calls. */
-interface Call {
-  readonly name: string;
-  readonly given: unknown;
-}
-
-/** @throws {DynamoError} */
-function readCall(service: DynamoService, headers: RequestHeaders, body: Buffer): Call {
-  const given = parseBody(body);
-  const [, name = ''] = TARGET.exec(String(headers['x-amz-target'])) ?? [];
-  service.check(name, given);
-  if (!isOperation(name)) throw unsupported(name);
-  checkSignature(headers);
-  return { name, given };
-}
-
 export function headersOf({ type, text }: Answer): Record<string, string | number> {
   return {
     'content-type': type,
@@ -144,19 +127,14 @@ function createRequestId(): string {
   return processDigits + counter.toUpperCase();
 }
 
-// Checks that a request is signed, as all SDKs sign theirs. Any credentials will do: the signature
-// itself is not verified.
-
-interface SignedHeaders {
-  readonly authorization?: string | undefined;
-  readonly 'x-amz-date'?: string | readonly string[] | undefined;
-  readonly date?: string | undefined;
-}
-
 const parts = ['Credential', 'Signature', 'SignedHeaders'] as const;
 
-/** @throws {DynamoError} MissingAuthenticationTokenException, IncompleteSignatureException */
-function checkSignature(headers: SignedHeaders): void {
+/**
+ * Checks that a request is signed, as all SDKs sign theirs. Any credentials will do: the signature itself is not verified.
+ *
+ * @throws {DynamoError} MissingAuthenticationTokenException, IncompleteSignatureException
+ */
+function checkSignature(headers: RequestHeaders): void {
   const { authorization } = headers;
   if (authorization === undefined || !authorization.startsWith('AWS4-')) {
     const problem = 'Request is missing Authentication Token';

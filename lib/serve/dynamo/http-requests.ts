@@ -17,8 +17,7 @@ import {
   type RequestClient,
 } from './answers.ts';
 import { DynamoError } from './errors.ts';
-import { RequestBodies } from './request-bodies.ts';
-import { tooMany } from './request-memory.ts';
+import { RequestBodies, tooMany } from './request-memory.ts';
 import type { TableSpaces } from './table-spaces.ts';
 
 export class HttpRequests {

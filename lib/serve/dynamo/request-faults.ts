@@ -10,10 +10,10 @@ import type { Sender } from '../tried/sender.ts';
 import { Lag } from './changes/late-changes.ts';
 import { conflict } from './changes/transaction-holds.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
-import { type NamedRequest, nameOfRequest } from './request-names.ts';
-import { arnOf } from './tables/arns.ts';
+import { canonicalText } from './operations/digests.ts';
+import { arnOf, tableNameOf } from './tables/arns.ts';
 import { type Catalogue, notFound } from './tables/catalogue.ts';
-import { keyOfItem, nameOfKey, type PrimaryKey } from './tables/key-schema.ts';
+import { keyOfItem, nameOfKey, namesOf, type PrimaryKey } from './tables/key-schema.ts';
 import type { Table } from './tables/table.ts';
 import { areNew, CURRENT, type Reading } from './tables/table-items.ts';
 import { type Consumed, type RequestKind, Spending, type ThrottlingReason } from './throughput.ts';
@@ -100,11 +100,18 @@ async function carryOut(
   await refuseSome(catalogue, target, request);
   let isAnswerLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
   const spending = Spending.begin(kind, options);
-  const decisions = new Decisions(request);
+  // The decisions are noted, so that a read can be carried out once more to see whether its items were old.
+  const decisions: boolean[] = [];
+  const note = (decision: boolean) => {
+    decisions.push(decision);
+    return decision;
+  };
   const lags: Lag[] = [];
   let isRepeatNoticed = false;
   const given: RequestFaults = {
-    ...decisions.first,
+    draw: (fault, part) => note(request.draw(fault, part)),
+    meet: (fault) => note(request.meet(fault)),
+    mayMeet: (fault) => note(request.mayMeet(fault)),
     ...(request.isTried && {
       noteRepeat: (isNoticed: boolean) => {
         isRepeatNoticed = isNoticed;
@@ -120,14 +127,15 @@ async function carryOut(
       return lag;
     },
   };
-  const answer = await (spending === null
-    ? perform(given)
-    : withinThroughput(spending, catalogue, perform, target, request, given));
+  if (spending !== null && !target.isBatch) await spendFirst(spending, catalogue, target, request);
+  const answer = await perform(spending === null ? given : { ...given, spending });
+  spending?.settle((answer as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
   isAnswerLost ||= isRepeatNoticed && request.draw('lostAnswers');
   if (isAnswerLost) throw new DynamoError('InternalServerError', 'Internal server error');
   const missed = lags.flatMap((lag) => [...lag.missed]);
   if (missed.length === 0) return answer;
-  const repeated = { ...given, ...decisions.repeated(), openLag: unfailing.openLag };
+  const next = () => decisions.shift() ?? false;
+  const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: unfailing.openLag };
   // While too few nodes are up nobody can tell.
   const current = await perform(repeated).catch(() => answer);
   if (isDeepStrictEqual(current, answer)) return answer;
@@ -170,30 +178,6 @@ async function isNew({ record, items }: Table, request: NamedRequest): Promise<b
   return areNew([{ items, key }]);
 }
 
-/** What was decided for a request. So it can be carried out once more, to see whether what it found was old. */
-class Decisions {
-  readonly first: Pick<DrawnRequest, 'draw' | 'meet' | 'mayMeet'>;
-  private readonly made: boolean[] = [];
-
-  constructor({ draw, meet, mayMeet }: DrawnRequest) {
-    const note = (decision: boolean) => {
-      this.made.push(decision);
-      return decision;
-    };
-    this.first = {
-      draw: (kind, part) => note(draw(kind, part)),
-      meet: (fault) => note(meet(fault)),
-      mayMeet: (fault) => note(mayMeet(fault)),
-    };
-  }
-
-  repeated(): Pick<DrawnRequest, 'draw' | 'meet' | 'mayMeet'> {
-    const made = this.made.values();
-    const next = () => made.next().value ?? false;
-    return { draw: next, meet: next, mayMeet: next };
-  }
-}
-
 /**
  * Decides what a read finds.
  *
@@ -215,23 +199,19 @@ export function drawReading(
 
 const ANY_COPY: Reading = { copy: 'any', lag: null };
 
-async function withinThroughput(
+/** Takes from each table what the smallest request costs. @throws {DynamoError} what {@link throttled} returns */
+async function spendFirst(
   spending: Spending,
   catalogue: Catalogue,
-  perform: PreparedRequest,
-  { tables, index, isBatch = false }: RequestTarget,
+  { tables, index }: RequestTarget,
   request: DrawnRequest,
-  faults: RequestFaults,
-): Promise<object> {
-  for (const name of isBatch ? [] : tables) {
+): Promise<void> {
+  for (const name of tables) {
     const reason = spending.take(await catalogue.table(name), index);
     if (reason === null) continue;
     request.meet('burstSeconds');
     throw throttled([reason]);
   }
-  const answer = await perform({ ...faults, spending });
-  spending.settle((answer as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
-  return answer;
 }
 
 /**
@@ -280,4 +260,82 @@ export function drawUnprocessed(
   }
   if (!isLeft.includes(false)) throw throttled([...reasons.values()]);
   return isLeft;
+}
+
+/** A request about the items of a table, or a part of one. */
+interface ItemPart {
+  readonly TableName?: string;
+  readonly IndexName?: string | undefined;
+  readonly Key?: unknown;
+  readonly Item?: unknown;
+  readonly Keys?: readonly unknown[];
+  readonly KeyConditionExpression?: unknown;
+  readonly ExpressionAttributeNames?: unknown;
+  readonly ExpressionAttributeValues?: unknown;
+  readonly FilterExpression?: unknown;
+  readonly ExclusiveStartKey?: unknown;
+}
+
+export type NamedRequest =
+  | ItemPart
+  | { readonly RequestItems: object }
+  | { readonly TransactItems: readonly object[] }
+  | { readonly Statement: string; readonly Parameters?: unknown }
+  | { readonly TransactStatements: readonly object[] };
+
+/**
+ * Names what a request is about, such as `carts {"user":{"S":"ann"}}`. Equal names share their draws, and people read them.
+ * An item is named by its key, because its other attributes may differ from run to run of a test.
+ */
+async function nameOfRequest(catalogue: Catalogue, request: NamedRequest): Promise<string> {
+  if ('Statement' in request) {
+    const { Statement: statement, Parameters: parameters } = request;
+    return parameters === undefined ? statement : `${statement} ${canonicalText(parameters)}`;
+  }
+  if ('TransactStatements' in request) return canonicalText(request.TransactStatements);
+  const parts = partsOf(request);
+  const names = await Promise.all(parts.map((part) => nameOfPart(catalogue, part)));
+  return names.join(', ');
+}
+
+function partsOf(request: Exclude<NamedRequest, { readonly Statement: string }>): ItemPart[] {
+  if ('RequestItems' in request) {
+    return Object.entries(request.RequestItems).flatMap(([TableName, part]) =>
+      (Array.isArray(part) ? part.flatMap((one: object) => Object.values(one)) : [part]).map(
+        (one) => ({
+          ...(one as ItemPart),
+          TableName,
+        }),
+      ),
+    );
+  }
+  if ('TransactItems' in request) {
+    return request.TransactItems.flatMap((part) => Object.values(part) as ItemPart[]);
+  }
+  return [request as ItemPart];
+}
+
+async function nameOfPart(catalogue: Catalogue, part: ItemPart): Promise<string> {
+  const { TableName: table = '', IndexName: index, Key: key, Item: item, Keys: keys } = part;
+  const name = tableNameOf(table);
+  if (key !== undefined) return `${name} ${canonicalText(key)}`;
+  if (keys !== undefined) return `${name} ${canonicalText(keys)}`;
+  if (item !== undefined) {
+    const { record } = await catalogue.table(table);
+    const found = namesOf(record.keys).map((one) => [one, (item as Record<string, unknown>)[one]]);
+    return `${name} ${canonicalText(Object.fromEntries(found))}`;
+  }
+  const source = index === undefined ? name : `${name}/${index}`;
+  const { KeyConditionExpression, FilterExpression, ExclusiveStartKey } = part;
+  const { ExpressionAttributeNames, ExpressionAttributeValues } = part;
+  const asked = [
+    KeyConditionExpression,
+    FilterExpression,
+    ExpressionAttributeNames,
+    ExpressionAttributeValues,
+    ExclusiveStartKey,
+  ].filter((one) => one !== undefined);
+  return [source, ...asked.map((one) => (typeof one === 'string' ? one : canonicalText(one)))].join(
+    ' ',
+  );
 }

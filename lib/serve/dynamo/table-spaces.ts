@@ -2,13 +2,9 @@
  * Keeps the tables of different servers apart, for a program that is being tried: each of its tests may have an emulator of
  * its own, with tables of the same names.
  */
-import { ADDRESS_HEADER } from '../tried/sender.ts';
+import { ADDRESS_HEADER, type SenderHeaders } from '../tried/sender.ts';
 import type { DynamoService } from './service.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
-
-interface AddressedHeaders {
-  readonly [ADDRESS_HEADER]?: string | readonly string[] | undefined;
-}
 
 /** Further servers share the tables of the first one. */
 const SPACE_COUNT_MAX = 100;
@@ -32,7 +28,7 @@ export class TableSpaces {
   }
 
   /** The service that answers a request. */
-  of({ [ADDRESS_HEADER]: address }: AddressedHeaders): DynamoService {
+  of({ [ADDRESS_HEADER]: address }: SenderHeaders): DynamoService {
     const name = address === undefined ? '' : this.nameOf(String(address));
     const known = this.services.get(name);
     if (known !== undefined) return known;

@@ -10,8 +10,7 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { FaultOptions } from '../fault-options.ts';
-import type { CapacityMode } from './operations/capacity.ts';
-import { isCounted } from './operations/capacity.ts';
+import { type CapacityMode, isCounted } from './operations/capacity.ts';
 import { arnOf, isArn, tableNameOf } from './tables/arns.ts';
 import type { SecondaryIndex } from './tables/secondary-index.ts';
 import type { Table } from './tables/table.ts';
@@ -38,7 +37,7 @@ interface Bucket {
   timeMs: number;
 }
 
-/** By what they belong to. */
+/** By their table, and by their kind and index. */
 type Buckets = WeakMap<Table, Map<string, Bucket>>;
 
 /** Whenever faults are set all buckets are full. */

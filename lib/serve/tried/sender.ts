@@ -1,5 +1,5 @@
 /**
- * Who has sent a request. SDKs name each request in a header, the same for all attempts. `ringlet try` also lets the
+ * The sender of a request. SDKs name each request in a header, the same for all attempts. `ringlet try` also lets the
  * programs that it runs say which lines a request comes from: see `preload.ts`.
  */
 
@@ -28,7 +28,8 @@ export const CALLER_HEADER = 'x-ringlet-caller';
 export const ADDRESS_HEADER = 'x-ringlet-address';
 export const INVOCATION_HEADER = 'amz-sdk-invocation-id';
 
-interface SenderHeaders {
+export interface SenderHeaders {
+  readonly [ADDRESS_HEADER]?: string | readonly string[] | undefined;
   readonly [CALLER_HEADER]?: string | readonly string[] | undefined;
   readonly [INVOCATION_HEADER]?: string | readonly string[] | undefined;
 }

@@ -6,10 +6,9 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/errors.ts';
 import { pause, repeat } from '../../../lib/serve/background.ts';
-import { ChangeLog } from '../../../lib/serve/dynamo/changes/change-log.ts';
+import { ChangeLog, Sequence } from '../../../lib/serve/dynamo/changes/change-log.ts';
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
 import { LateChanges } from '../../../lib/serve/dynamo/changes/late-changes.ts';
-import { Sequence } from '../../../lib/serve/dynamo/changes/sequence.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { TableSpaces } from '../../../lib/serve/dynamo/table-spaces.ts';
 import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';

@@ -3,8 +3,7 @@ import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
 import { answerTo } from '../../../lib/serve/dynamo/answers.ts';
-import { RequestBodies } from '../../../lib/serve/dynamo/request-bodies.ts';
-import { readBytesMaxOf } from '../../../lib/serve/dynamo/request-memory.ts';
+import { RequestBodies, readBytesMaxOf } from '../../../lib/serve/dynamo/request-memory.ts';
 import { MemoryBudget } from '../../../lib/serve/memory-budget.ts';
 
 const KB = 1024;

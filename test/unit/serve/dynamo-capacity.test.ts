@@ -16,8 +16,7 @@ import {
 import type { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
-import { itemSize } from '../../../lib/serve/dynamo/values/item-size.ts';
-import { PageSize } from '../../../lib/serve/dynamo/values/page-size.ts';
+import { itemSize, PageSize } from '../../../lib/serve/dynamo/values/item-size.ts';
 
 const KB = 1024;
 

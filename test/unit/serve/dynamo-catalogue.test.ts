@@ -2,12 +2,12 @@
 import test from 'ava';
 import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
-import type { TableRecord } from '../../../lib/serve/dynamo/tables/table-record.ts';
 import {
   type EndedStream,
   endStream,
   streamsOf,
-} from '../../../lib/serve/dynamo/tables/table-streams.ts';
+  type TableRecord,
+} from '../../../lib/serve/dynamo/tables/table-record.ts';
 
 test('a table that is deleted while it is looked for does not stay known', async (t) => {
   const record = {

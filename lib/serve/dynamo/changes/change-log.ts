@@ -2,14 +2,14 @@
  * The changes of a table, in the order in which each item went through them. Streams show them to
  * programs, and global indexes are made from them. A change is written in one step with its item.
  *
- * Invariant: who has read up to some change has missed none before it. A change that is under way, or of
+ * Invariant: a reader that has got to some change has missed none before it. A change that is under way, or of
  * which nobody knows whether it took place, holds readers up.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type ClusterMap, type ItemKey, isRingletError } from '../../../index.ts';
+import type { DynamoCluster } from '../tables/dynamo-cluster.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
-import type { Sequence } from './sequence.ts';
 
 /** An item before and after a change. `null`: it did not exist. */
 export interface Change {
@@ -29,6 +29,9 @@ export const CHANGE_TTL_MS = 24 * 3_600_000;
 
 /** All changes of a table are together, in the order of their numbers. */
 const GROUP = 'changes';
+
+/** Numbers of a process. With more of them it begins a further range. */
+const RANGE = 2 ** 30;
 
 /** A change that is being written. */
 export interface PendingChange {
@@ -82,11 +85,6 @@ export class ChangeLog {
     return this.sequence.limit - 1;
   }
 
-  /** Tells whether the log still has a change. Then it has all later ones too. */
-  has(number: number): Promise<boolean> {
-    return this.map.has(keyOf(number));
-  }
-
   /**
    * The changes after a number, in order, up to the first that may still come.
    *
@@ -127,4 +125,45 @@ function keyOf(number: number): readonly [string, string] {
 
 function numberOf(key: string | Uint8Array): number {
   return Number(typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
+}
+
+/**
+ * Numbers for changes. Each is greater than those before it, also after a restart, whatever the clocks
+ * say: each process begins with a number that it takes from the cluster.
+ */
+export class Sequence {
+  private readonly starts: ClusterMap<number>;
+  private last = 0;
+  private end = 0;
+  private beginning: Promise<void> | null = null;
+
+  constructor(cluster: DynamoCluster) {
+    this.starts = cluster.map('dynamodb sequence');
+  }
+
+  /** Must have ended before {@link next}, without anything else in between. */
+  async ready(): Promise<void> {
+    while (this.last >= this.end) {
+      this.beginning ??= this.begin().finally(() => {
+        this.beginning = null;
+      });
+      await this.beginning;
+    }
+  }
+
+  /** The next number, which then is taken. */
+  next(): number {
+    return ++this.last;
+  }
+
+  /** Greater than all numbers that were taken. */
+  get limit(): number {
+    return this.last + 1;
+  }
+
+  private async begin(): Promise<void> {
+    const range = await this.starts.update('ranges', (count = 0) => count + 1);
+    this.last = range * RANGE;
+    this.end = this.last + RANGE - 1;
+  }
 }

@@ -4,8 +4,7 @@ import { arnOf, keyArnOf, streamArnOf } from '../tables/arns.ts';
 import type { Counts } from '../tables/item-counts.ts';
 import { type KeySchema, keyAttributes, partitionAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
-import type { TableRecord } from '../tables/table-record.ts';
-import { streamsOf } from '../tables/table-streams.ts';
+import { streamsOf, type TableRecord } from '../tables/table-record.ts';
 import { type Throughput, warmUnitsOf } from '../tables/unit-limits.ts';
 
 export type TableStatus = 'CREATING' | 'ACTIVE' | 'UPDATING' | 'DELETING';

@@ -20,7 +20,7 @@ import {
 import type { Catalogue } from '../tables/catalogue.ts';
 import { keyOf } from '../tables/key-schema.ts';
 import type { Table } from '../tables/table.ts';
-import { type StreamView, streamsOf } from '../tables/table-streams.ts';
+import { type StreamView, streamsOf } from '../tables/table-record.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { describeKeys } from './describe-table.ts';

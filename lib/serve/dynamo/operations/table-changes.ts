@@ -7,8 +7,7 @@ import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import type { IndexUpdate, ThroughputRequest, UpdateTable } from '../requests/table-requests.ts';
 import { isArn, keyArnOf } from '../tables/arns.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
-import type { TableRecord } from '../tables/table-record.ts';
-import { endStream } from '../tables/table-streams.ts';
+import { endStream, type TableRecord } from '../tables/table-record.ts';
 import { type Throughput, unitsOf } from '../tables/unit-limits.ts';
 import {
   checkIndexes,

@@ -1,15 +1,13 @@
 /** A table that is in use: its items and its changes, each in a map of the cluster. */
 
 import { attempt, pause } from '../../background.ts';
-import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
+import { CHANGE_TTL_MS, type Change, ChangeLog, type Sequence } from '../changes/change-log.ts';
 import { sweepExpired } from '../changes/expiry-sweep.ts';
-import type { Sequence } from '../changes/sequence.ts';
 import { mapIndexesOf } from './item-codec.ts';
 import { ItemCounts } from './item-counts.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
 import { type TableEnvironment, TableItems } from './table-items.ts';
-import type { TableRecord } from './table-record.ts';
-import { streamsOf } from './table-streams.ts';
+import { streamsOf, type TableRecord } from './table-record.ts';
 
 export interface TablesEnvironment extends TableEnvironment {
   /** Milliseconds that items stay after they have expired. */

@@ -242,9 +242,7 @@ export function checkValueTypes(given: unknown, depth = 0): void {
 
 /** @throws {DynamoError} SerializationException */
 export function expectObject(given: unknown): Record<string, unknown> {
-  if (Array.isArray(given)) {
-    throw serializationError('Unrecognized collection type class java.util.ArrayList');
-  }
+  if (Array.isArray(given)) throw wrongType(given, 'Object');
   if (typeof given !== 'object' || given === null)
     throw serializationError('Unexpected field type');
   return given as Record<string, unknown>;

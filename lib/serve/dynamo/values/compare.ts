@@ -1,5 +1,11 @@
 /** Equality and order of attribute values, as expressions see them. */
-import { type AttributeValue, attributeOf, membersOf, typeOf } from './attribute-value.ts';
+import {
+  type AttributeValue,
+  attributeOf,
+  contentOf,
+  membersOf,
+  typeOf,
+} from './attribute-value.ts';
 import { compareDecimals, parseDecimal } from './decimal.ts';
 
 /** Values of different types are never equal. The members of a set have no order. */
@@ -17,17 +23,10 @@ export function equalValues(a: AttributeValue, b: AttributeValue): boolean {
     });
   }
   const members = membersOf(a);
-  if (members === undefined) return plainContent(a) === plainContent(b);
+  // Numbers are in their only form, so equal texts are equal numbers.
+  if (members === undefined) return contentOf(a) === contentOf(b);
   const others = new Set(membersOf(b));
   return members.length === others.size && members.every((member) => others.has(member));
-}
-
-/** Numbers are in their only form, so equal texts are equal numbers. */
-function plainContent(value: AttributeValue): string | boolean | null {
-  if ('S' in value) return value.S;
-  if ('N' in value) return value.N;
-  if ('B' in value) return value.B;
-  return 'BOOL' in value ? value.BOOL : null;
 }
 
 /**
