@@ -5,11 +5,10 @@
  * Invariant: the same seed and the same requests for an item in the same order give the same draws, whatever
  * other requests there are, as long as few of them wait for their second attempt. Each kind has draws of its own, so switching one on does not change another.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { hostTime } from '../../workers/system/host-time.ts';
 import { checkBoolean, checkNumber, invalidOption, readOptions, shorten } from '../base/check.ts';
 import { Prng } from '../base/prng.ts';
-import type { Cluster, ReadOptions } from '../index.ts';
+import type { Cluster } from '../index.ts';
 import type { Lags } from './dynamo/tables/catalogue.ts';
 import {
   type DrawnFault,
@@ -22,8 +21,6 @@ import {
 } from './fault-options.ts';
 import type { Sender } from './tried/sender.ts';
 import type { Trial } from './tried/trial.ts';
-
-type Copy = ReadOptions['copy'];
 
 /** Decides what requests meet. */
 export interface FaultDraws {
@@ -85,30 +82,6 @@ export const noFaults: FaultDraws = {
   begin: () => undisturbed,
   mayMeet: () => false,
 };
-
-/**
- * Decides which copy a read gets; `undefined` for the last write, which several copies know.
- *
- * @param isConsistent The read asks for the last write.
- */
-export function drawCopy(
-  { options, draw }: Pick<DrawnRequest, 'draw'> & Pick<FaultDraws, 'options'>,
-  isConsistent: boolean | undefined,
-): Copy {
-  if (isConsistent) return undefined;
-  if (draw('staleReads')) return 'oldest';
-  // Copies are late on command, and only the reads that were drawn may notice.
-  return options.staleReads ? undefined : 'any';
-}
-
-/** Whether a read found something else than the last value. While too few nodes are up nobody can tell. */
-export async function isOld<T>(found: T, readLast: () => Promise<T>): Promise<boolean> {
-  try {
-    return !isDeepStrictEqual(await readLast(), found);
-  } catch {
-    return false;
-  }
-}
 
 /** The part of a cluster that faults use. */
 export type FaultyCluster = Pick<Cluster, 'network' | 'node' | 'nodeIds'>;

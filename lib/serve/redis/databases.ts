@@ -3,6 +3,7 @@
  * of the others are in a second map, after the character of their database. So it takes two listings
  * to find all keys, however many databases there are.
  */
+
 import {
   bytes,
   type Cluster,
@@ -13,7 +14,7 @@ import {
   type Key,
   type ReadOptions,
 } from '../../index.ts';
-import { DATABASE_COUNT, databaseOf, keyName, OWNER } from './key-names.ts';
+import { DATABASE_COUNT, databaseOf, keyIn, keyName, OWNER } from './key-names.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
 
 /** The parts of a cluster that commands use. */
@@ -48,7 +49,7 @@ export class Databases {
   private readonly first: ClusterMap<Uint8Array>;
   private readonly others: ClusterMap<Uint8Array>;
 
-  /** @param name Of the map that has database 0. */
+  /** @param name The name of the map that has database 0. */
   constructor(cluster: MapSource, name: string) {
     this.first = cluster.map(name, { codec: bytes });
     this.others = cluster.map(otherMapOf(name), { codec: bytes });
@@ -95,19 +96,19 @@ export class Databases {
     );
   }
 
-  /** Lists the names of keys, in the order of their items. @param database All but 0 without it. */
-  async *names(database: number | undefined, bounds: KeyBounds = {}): AsyncGenerator<string> {
+  /** Lists keys, in the order of their items. */
+  async *keys(database: number, bounds: KeyBounds): AsyncGenerator<Buffer> {
     const map = database === 0 ? this.first : this.others;
     const { limit = Number.POSITIVE_INFINITY } = bounds;
     let count = 0;
     for await (const key of map.keys(listOptionsOf(database, bounds))) {
       if (!isWithin(key, bounds)) continue;
       if (count++ === limit) return;
-      yield nameOf(key, database);
+      yield keyIn(nameOf(key, database));
     }
   }
 
-  /** Lists names and values: see {@link names}. */
+  /** Lists names and values in the same way. @param database All but 0 without it. */
   async *entries(
     database: number | undefined,
     bounds: KeyBounds = {},

@@ -2,11 +2,11 @@
  * The keys of a Redis, in maps of the cluster. Each change is one step, whatever else happens to its
  * keys at the same time.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { inParallel } from '../../base/parallel.ts';
 import { Prng } from '../../base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../index.ts';
-import { isOld } from '../faults.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { Databases, type KeyBounds, type MapSource } from './databases.ts';
 import { noteOwners, StaleParts } from './hash-fields.ts';
@@ -35,7 +35,7 @@ export class TooManyItems extends ReplyError {}
 export interface KeyWrite {
   /** May be called again, so it does nothing but decide. */
   readonly decide: (snapshot: Snapshot) => Reply;
-  /** What it writes whatever the key holds; `null` if it has to look first. */
+  /** The value that it writes whatever the key holds; `null` if it has to look first. */
   readonly value: StoredValue | null;
 }
 
@@ -45,7 +45,7 @@ interface JoinedWrite {
   readonly reject: (error: unknown) => void;
 }
 
-/** Writes of one key that are decided together, in their order. */
+/** Writes of one key that have one place in the line of its map, and are decided together in their order. */
 interface WriteGroup {
   readonly writes: JoinedWrite[];
   /** No further write may join. */
@@ -89,7 +89,7 @@ export class Keyspace {
   /** The last writes of each key that is being written. */
   private readonly writing = new Map<string, WriteGroup>();
 
-  /** @param name Of the map that has database 0. */
+  /** @param name The name of the map that has database 0. */
   constructor(cluster: MapSource, name: string, options: KeyspaceOptions = {}) {
     const { keyBytesMax, valueBytesMax } = cluster.config.limits;
     this.cluster = cluster;
@@ -131,9 +131,10 @@ export class Keyspace {
     }
   }
 
+  /** Whether a read found something else than the last values. While too few nodes are up nobody can tell. */
   private async areOld(values: Values): Promise<boolean> {
     for (const [name, value] of values) {
-      if (await isOld(value, () => this.readOne(name, nobody, undefined))) return true;
+      if (!isDeepStrictEqual(await this.readOne(name).catch(() => value), value)) return true;
     }
     return false;
   }
@@ -148,7 +149,7 @@ export class Keyspace {
     const [part, ...others] = needed.filter((name) => !values.has(name));
     if (others.length > 0) return this.change(needed, decide);
     // One part of a hash was the same, or was not there, at some time since the key was read.
-    values.set(part!, await this.readOne(part!, nobody, undefined));
+    values.set(part!, await this.readOne(part!));
     try {
       return decide(this.snapshot(values));
     } catch (error) {
@@ -157,7 +158,7 @@ export class Keyspace {
     }
   }
 
-  private async readOne(name: string, caller: Caller, options: ReadOptions | undefined) {
+  private async readOne(name: string, caller: Caller = nobody, options?: ReadOptions) {
     const reservedBytes = await this.memory.reserve(1);
     try {
       caller.stopIfGone();
@@ -241,7 +242,7 @@ export class Keyspace {
     if (names.length === 0) {
       const snapshot = this.snapshot(new Map());
       const result = decide(snapshot);
-      this.publish(snapshot);
+      for (const message of snapshot.messages) this.pubSub.publish(message);
       return result;
     }
     const ids: string[] = [];
@@ -269,7 +270,7 @@ export class Keyspace {
     let bytes = 0;
     await forEach(names, async (name) => {
       if (bytes > bytesMax) return;
-      bytes += (await this.readOne(name, nobody, undefined))?.bytes.length ?? 0;
+      bytes += (await this.readOne(name))?.bytes.length ?? 0;
     });
     if (bytes > bytesMax) {
       throw new TooManyItems(`ERR one step needs more than ${bytesMax} bytes of memory`);
@@ -310,12 +311,8 @@ export class Keyspace {
       { withEntries: true },
     );
     this.sweep.drop(dropped);
-    this.publish(snapshot);
+    for (const message of snapshot.messages) this.pubSub.publish(message);
     return result;
-  }
-
-  private publish({ messages }: Snapshot): void {
-    for (const message of messages) this.pubSub.publish(message);
   }
 
   /** How many copies, beside a first one, have the last writes of these keys. */
@@ -336,9 +333,8 @@ export class Keyspace {
   }
 
   /** Lists the keys of a database, as long as somebody waits for them. */
-  async *keys(database: number, bounds: KeyBounds, caller?: Caller): AsyncGenerator<Buffer> {
-    const names = this.databases.names(database, bounds);
-    for await (const name of this.list(names, caller)) yield keyIn(name);
+  keys(database: number, bounds: KeyBounds, caller?: Caller): AsyncGenerator<Buffer> {
+    return this.list(this.databases.keys(database, bounds), caller);
   }
 
   async *entries(

@@ -59,18 +59,14 @@ export class PubSub {
   publish({ kind, channel, content }: Message): void {
     const name = bytesOf(channel);
     const direct = new ReplyPush([[Buffer.from(`${kind}message`), name, content]]);
-    const found = [...(this.subscribers[kind].get(channel) ?? [])].map((one) => ({
-      one,
-      push: direct,
-    }));
+    for (const one of this.subscribers[kind].get(channel) ?? []) one.receive(direct);
     for (const [pattern, subscribers] of this.patternsFor(kind, channel)) {
       const push = new ReplyPush([[Buffer.from('pmessage'), bytesOf(pattern), name, content]]);
-      for (const one of subscribers) found.push({ one, push });
+      for (const one of subscribers) one.receive(push);
     }
-    for (const { one, push } of found) one.receive(push);
   }
 
-  /** How many get what is published now. Who has subscribed in several ways counts as often. */
+  /** How many get what is published now. A client that has subscribed in several ways counts as often. */
   audienceOf({ kind, channel }: Message): number {
     const others = this.patternsFor(kind, channel).map(([, subscribers]) => subscribers.size);
     return others.reduce((sum, size) => sum + size, this.countOf(kind, channel));

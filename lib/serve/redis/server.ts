@@ -2,15 +2,16 @@
  * A server that speaks Redis's protocol over a map of a cluster. By default only programs on the same
  * machine can connect.
  */
+
 import { createServer, type Server, type Socket } from 'node:net';
-import { drawCopy, type FaultDraws, noFaults, undisturbed } from '../faults.ts';
+import { type FaultDraws, noFaults, undisturbed } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { REDIS_PORT } from '../ports.ts';
 import type { ClientState } from './commands/command.ts';
 import { Connection, type ServerState } from './connection.ts';
 import { keyIn } from './key-names.ts';
-import { type ChosenCopy, Keyspace, type MapSource } from './keyspace.ts';
+import { type ChosenCopy, Keyspace, lastValue, type MapSource } from './keyspace.ts';
 import { PubSub } from './pub-sub.ts';
 import { Cursors } from './scan-cursors.ts';
 
@@ -127,8 +128,9 @@ export class RedisServer {
 }
 
 function chooseCopy(faults: FaultDraws, names: readonly string[]): ChosenCopy {
-  const { options, isOn } = faults;
   const keys = () => names.map((name) => keyIn(name).toString()).join(' ');
-  const { draw, meet } = isOn ? faults.begin('read', keys()) : undisturbed;
-  return { copy: drawCopy({ options, draw }, false), onOld: () => meet('staleReads') };
+  const { draw, meet } = faults.isOn ? faults.begin('read', keys()) : undisturbed;
+  if (draw('staleReads')) return { copy: 'oldest', onOld: () => meet('staleReads') };
+  // Copies are late on command, and only the reads that were drawn may notice.
+  return faults.options.staleReads ? lastValue : { ...lastValue, copy: 'any' };
 }

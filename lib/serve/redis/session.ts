@@ -56,7 +56,7 @@ export class Session {
   }
 
   /**
-   * @param name Of the command, as {@link nameOf} returns it.
+   * @param name The name of the command, as {@link nameOf} returns it.
    * @returns the reply, or what has to be done for it
    */
   handle(name: string, request: Request): Answer {

@@ -9,7 +9,6 @@
 import { type Reply, ReplyError, ReplyMap, ReplySet } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { bitCommands } from './bit-commands.ts';
-import { bitfieldCommands } from './bitfield-commands.ts';
 import {
   type Command,
   type CommandFamily,
@@ -25,7 +24,6 @@ import { databaseCommands } from './database-commands.ts';
 import { hashCommands } from './hash-commands.ts';
 import { info } from './info.ts';
 import { keyCommands } from './key-commands.ts';
-import { objectCommands } from './object-commands.ts';
 import { pubSubCommands } from './pub-sub-commands.ts';
 import { scriptCommands } from './script-commands.ts';
 import { sortedSetCommands } from './sorted-set-commands.ts';
@@ -78,12 +76,10 @@ const tables: readonly CommandTable[] = [
   { command, info },
   stringCommands,
   bitCommands,
-  bitfieldCommands,
   pubSubCommands,
   hashCommands,
   sortedSetCommands,
   keyCommands,
-  objectCommands,
   databaseCommands,
 ];
 

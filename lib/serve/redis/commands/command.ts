@@ -254,10 +254,14 @@ export function readInteger(argument: Uint8Array): bigint {
 /** Longest string that a command may make. The limit of the cluster is usually lower. */
 const STRING_BYTES_MAX = 16 * 1024 * 1024;
 
-/** @throws {ReplyError} if a string would be too long */
-export function checkLength(bytes: number | bigint): void {
-  if (bytes <= STRING_BYTES_MAX) return;
-  throw new ReplyError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
+/** A copy of a string, with zeros after it up to this length. @throws {ReplyError} if that is too long */
+export function grown(present: Uint8Array, length: number): Buffer {
+  if (length > STRING_BYTES_MAX) {
+    throw new ReplyError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
+  }
+  const bytes = Buffer.alloc(Math.max(present.length, length));
+  bytes.set(present);
+  return bytes;
 }
 
 /** How a command says when a value ends: the unit, and whether it counts from now. */

@@ -6,7 +6,7 @@ import type { Request } from '../request-parser.ts';
 import { type EndMs, LASTING, type StoredValue } from '../stored-value.ts';
 import {
   type CommandTable,
-  checkLength,
+  grown,
   invalidEnd,
   isInteger,
   type KeyCommand,
@@ -134,10 +134,7 @@ function runSetrange(request: Request, items: Items): Reply {
   const old = items.getString(key);
   const present = old?.bytes ?? Buffer.alloc(0);
   if (bytes.length === 0) return present.length;
-  checkLength(offset + BigInt(bytes.length));
-  const end = Number(offset) + bytes.length;
-  const changed = Buffer.alloc(Math.max(present.length, end));
-  changed.set(present);
+  const changed = grown(present, Number(offset) + bytes.length);
   changed.set(bytes, Number(offset));
   items.set(key, { bytes: changed, endMs: old?.endMs ?? LASTING });
   return changed.length;
