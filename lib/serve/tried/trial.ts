@@ -2,9 +2,9 @@
  * The requests of a program whose tests run under `ringlet try`: which of them may meet a fault, and where each came from.
  *
  * Invariants:
- * 1. What a test asks for itself meets no fault, since production has no tests: it reads the last writes, and the
+ * 1. A test's own requests meet no fault, since production has no tests: it reads the last writes, and the
  *    program knows at once what a test has written.
- * 2. What a read has missed once is known from then on. So a test that waits for it comes to an end.
+ * 2. A change that a read has missed once is known from then on. So a test that waits for it comes to an end.
  */
 import path from 'node:path';
 import type { FaultName } from '../fault-options.ts';
@@ -40,7 +40,7 @@ export interface TrialOptions {
   readonly ports: readonly number[];
   /** The faults that requests may meet. */
   readonly faults: readonly FaultName[];
-  /** Lines through which a program sends different requests. Those who call them are the place of a request. */
+  /** Lines through which a program sends different requests. Their callers are the place of a request. */
   readonly wrappers: readonly string[];
   /**
    * A read may also miss what an earlier call of the program has written. In production there is some time between two calls,
@@ -88,6 +88,25 @@ export interface TrialReport {
   readonly asked: readonly Asked[];
   readonly events: readonly TriedEvent[];
 }
+
+/** Decides which faults a request meets, and notes them. */
+interface TriedRequest {
+  mayMeet(fault: FaultName): boolean;
+  /** @returns false if the fault does not take place, because this is a rehearsal */
+  meet(fault: FaultName): boolean;
+  /** Whether a read may miss the writes of this sender. */
+  mayMiss(writer: Sender | null): boolean;
+  end(outcome: string): void;
+}
+
+/**
+ * Faults that a program would not notice if the answer to the same request got lost: the second attempt goes through. These
+ * requests may come twice, so the loss alone does no harm.
+ */
+const hiddenByLoss: Readonly<Record<string, FaultName>> = {
+  BatchWriteItem: 'partialBatches',
+  TransactWriteItems: 'conflicts',
+};
 
 const EVENT_COUNT_MAX = 1000;
 
@@ -145,7 +164,7 @@ export class Trial {
   };
 
   /** Whether {@link TrialOptions.only} has a request with this fault. */
-  isWanted(fault: FaultName, { request, place, test }: Asked): boolean {
+  private isWanted(fault: FaultName, { request, place, test }: Asked): boolean {
     const isThere = (from: string) => {
       const key = keyOf({ fault, request, place: from });
       return ['', test].some((name) => this.wanted.has(JSON.stringify([key, name])));
@@ -154,18 +173,11 @@ export class Trial {
     return isThere(place) || (place === '' && isThere(ANY_PLACE));
   }
 
-  /** What was asked for since the last report. */
+  /** The requests since the last report. */
   report(): TrialReport {
     const asked = [...this.asked.values()];
     this.asked.clear();
     return { asked, events: this.events.splice(0) };
-  }
-
-  /** Notes a request that has ended. */
-  note(event: TriedEvent): void {
-    const { only } = this.options;
-    const isTold = only !== null && only.length > 0 && this.events.length < EVENT_COUNT_MAX;
-    if (isTold) this.events.push(event);
   }
 
   begin(operation: string, about: string, given: Sender | null, timeMs: number): TriedRequest {
@@ -197,7 +209,42 @@ export class Trial {
     const invocation = sender?.invocation ?? '';
     const isAgain = this.sent.has(invocation);
     if (invocation !== '' && this.sent.size < ASKED_COUNT_MAX) this.sent.add(invocation);
-    return new TriedRequest(this, asked, about, timeMs, isAgain, this.callOf(sender));
+    return this.follow(asked, { about, timeMs, isAgain }, this.callOf(sender));
+  }
+
+  /** @param call The call of the program that the request belongs to: see {@link callOf}. */
+  private follow(
+    asked: Asked,
+    { about, timeMs, isAgain }: Pick<Asked, 'about' | 'timeMs'> & Pick<TriedEvent, 'isAgain'>,
+    call: string | null,
+  ): TriedRequest {
+    const { faults: possible, only, isRehearsal, missesEarlierCalls } = this.options;
+    const { request, place, test, isByTest } = asked;
+    const faults: FaultName[] = [];
+    return {
+      mayMeet: (fault) => {
+        if (isByTest || !possible.includes(fault)) return false;
+        const hidden = hiddenByLoss[request.split(' ', 1)[0]!];
+        if (fault === 'lostAnswers' && hidden !== undefined && possible.includes(hidden))
+          return false;
+        return only === null || this.isWanted(fault, asked);
+      },
+      meet: (fault) => {
+        faults.push(fault);
+        asked.met[fault] = (asked.met[fault] ?? 0) + 1;
+        asked.about = about;
+        asked.timeMs = timeMs;
+        return !isRehearsal;
+      },
+      mayMiss: (writer) => {
+        if (this.isByTest(writer)) return false;
+        return missesEarlierCalls || (call !== null && call === this.callOf(writer));
+      },
+      end: (outcome) => {
+        if (only === null || only.length === 0 || this.events.length >= EVENT_COUNT_MAX) return;
+        this.events.push({ request, about, place, test, isByTest, isAgain, faults, outcome });
+      },
+    };
   }
 
   /** Clients that send a request again do it by themselves, and no line of the program leads there. */
@@ -219,7 +266,7 @@ export class Trial {
    * Names the call of the program that a request belongs to: that of a test, or a request to the program's server. `null`:
    * it is not known.
    */
-  callOf(sender: Sender | null): string | null {
+  private callOf(sender: Sender | null): string | null {
     const { call = '', places = [], calledCount = 0, test = '' } = sender?.caller ?? {};
     if (call !== '') return call;
     // A call has another column while it runs than while somebody waits for it.
@@ -248,7 +295,7 @@ export class Trial {
 }
 
 /** The line that a request is said to come from; '' if none is known. @param places All that led to it, the innermost first. */
-export function placeOf(
+function placeOf(
   places: readonly string[],
   { wrappers, meetsTests }: Pick<TrialOptions, 'wrappers' | 'meetsTests'>,
 ): string {
@@ -260,73 +307,4 @@ export function placeOf(
 /** A place without its column. */
 export function lineOf(place: string): string {
   return place.replace(/^(.*:\d+):\d+$/, '$1');
-}
-
-/**
- * Faults that a program would not notice if the answer to the same request got lost: the second attempt goes through. These
- * requests may come twice, so the loss alone does no harm.
- */
-const hiddenByLoss: Readonly<Record<string, FaultName>> = {
-  BatchWriteItem: 'partialBatches',
-  TransactWriteItems: 'conflicts',
-};
-
-export class TriedRequest {
-  private readonly trial: Trial;
-  private readonly asked: Asked;
-  private readonly about: string;
-  private readonly timeMs: number;
-  private readonly isAgain: boolean;
-  private readonly faults: FaultName[] = [];
-
-  private readonly call: string | null;
-
-  constructor(
-    trial: Trial,
-    asked: Asked,
-    about: string,
-    timeMs: number,
-    isAgain: boolean,
-    call: string | null,
-  ) {
-    this.call = call;
-    this.isAgain = isAgain;
-    this.trial = trial;
-    this.asked = asked;
-    this.about = about;
-    this.timeMs = timeMs;
-  }
-
-  mayMeet(fault: FaultName): boolean {
-    const { faults, only } = this.trial.options;
-    const { isByTest, request } = this.asked;
-    if (isByTest || !faults.includes(fault)) return false;
-    const hidden = hiddenByLoss[request.split(' ', 1)[0]!];
-    if (fault === 'lostAnswers' && hidden !== undefined && faults.includes(hidden)) return false;
-    if (only === null) return true;
-    return this.trial.isWanted(fault, this.asked);
-  }
-
-  /** @returns false if it does not take place, because this is a rehearsal */
-  meet(fault: FaultName): boolean {
-    const { asked } = this;
-    this.faults.push(fault);
-    asked.met[fault] = (asked.met[fault] ?? 0) + 1;
-    asked.about = this.about;
-    asked.timeMs = this.timeMs;
-    return !this.trial.options.isRehearsal;
-  }
-
-  end(outcome: string): void {
-    const { about, isAgain, faults } = this;
-    const { request, place, test, isByTest } = this.asked;
-    this.trial.note({ request, about, place, test, isByTest, isAgain, faults, outcome });
-  }
-
-  /** Whether a read may miss what somebody has written. */
-  mayMiss(writer: Sender | null): boolean {
-    if (this.trial.isByTest(writer)) return false;
-    if (this.trial.options.missesEarlierCalls) return true;
-    return this.call !== null && this.call === this.trial.callOf(writer);
-  }
 }
