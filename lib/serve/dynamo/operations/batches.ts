@@ -16,7 +16,6 @@ import type { Catalogue } from '../tables/catalogue.ts';
 import { keyOf, nameOfKey, type PrimaryKey, readKey } from '../tables/key-schema.ts';
 import { checkIndexKeys } from '../tables/secondary-index.ts';
 import type { Table } from '../tables/table.ts';
-import type { Reading } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { checkItemSize, ITEM_BYTES_MAX, itemSize } from '../values/item-size.ts';
 import {
@@ -52,56 +51,39 @@ export async function prepareBatchGet(
       return { name, part, show, table, keys };
     }),
   );
-  return (faults) => {
+  const places = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
+  return async (faults) => {
     const readings = plans.map(({ part }) => drawReading(faults, part.ConsistentRead));
-    const places = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
-    return readBatch(request, plans, readings, drawUnprocessed(faults, places));
-  };
-}
-
-/** The keys that a batch reads from a table. */
-interface Read {
-  readonly name: string;
-  readonly part: BatchGetItem['RequestItems'][string];
-  readonly show: (item: Item) => Item;
-  readonly table: Table;
-  readonly keys: readonly PrimaryKey[];
-}
-
-async function readBatch(
-  request: BatchGetItem,
-  plans: readonly Read[],
-  readings: readonly Reading[],
-  isLeft: boolean[],
-): Promise<object> {
-  const answer = new BatchAnswer();
-  const responses: Record<string, Item[]> = Object.create(null);
-  const unprocessed: Record<string, unknown> = Object.create(null);
-  const capacities: object[] = [];
-  for (const [index, { name, part, show, table, keys }] of plans.entries()) {
-    const reads = keys.map((key) =>
-      isLeft.shift() ? null : () => table.items.get(key, readings[index]!),
-    );
-    const found: Item[] = [];
-    const left: unknown[] = [];
-    let units = 0;
-    for (const [index, result] of (await answer.read(reads)).entries()) {
-      if (result === null) {
-        left.push(part.Keys[index]);
-        continue;
+    const isLeft = drawUnprocessed(faults, places);
+    const answer = new BatchAnswer();
+    const responses: Record<string, Item[]> = Object.create(null);
+    const unprocessed: Record<string, unknown> = Object.create(null);
+    const capacities: object[] = [];
+    for (const [index, { name, part, show, table, keys }] of plans.entries()) {
+      const reads = keys.map((key) =>
+        isLeft.shift() ? null : () => table.items.get(key, readings[index]!),
+      );
+      const found: Item[] = [];
+      const left: unknown[] = [];
+      let units = 0;
+      for (const [index, result] of (await answer.read(reads)).entries()) {
+        if (result === null) {
+          left.push(part.Keys[index]);
+          continue;
+        }
+        const { value: item } = result;
+        units += readUnits(item === undefined ? 0 : itemSize(item), part.ConsistentRead);
+        if (item !== undefined) found.push(show(item));
       }
-      const { value: item } = result;
-      units += readUnits(item === undefined ? 0 : itemSize(item), part.ConsistentRead);
-      if (item !== undefined) found.push(show(item));
+      responses[name] = found;
+      if (left.length > 0) unprocessed[name] = { ...part, Keys: left };
+      capacities.push(capacityOf(request.ReturnConsumedCapacity, name, units));
     }
-    responses[name] = found;
-    if (left.length > 0) unprocessed[name] = { ...part, Keys: left };
-    capacities.push(capacityOf(request.ReturnConsumedCapacity, name, units));
-  }
-  return {
-    Responses: responses,
-    UnprocessedKeys: unprocessed,
-    ...(isCounted(request.ReturnConsumedCapacity) ? { ConsumedCapacity: capacities } : {}),
+    return {
+      Responses: responses,
+      UnprocessedKeys: unprocessed,
+      ...(isCounted(request.ReturnConsumedCapacity) ? { ConsumedCapacity: capacities } : {}),
+    };
   };
 }
 
@@ -164,40 +146,27 @@ export async function prepareBatchWrite(
     }),
   );
   const places = plans.flatMap(({ table, writes }) => writes.map(({ key }) => ({ table, key })));
-  return (faults) => writeBatch(request, plans, drawUnprocessed(faults, places), faults.sender);
-}
-
-interface TableWrites {
-  readonly name: string;
-  readonly parts: readonly WriteRequest[];
-  readonly table: Table;
-  readonly writes: readonly Write[];
-}
-
-async function writeBatch(
-  request: BatchWriteItem,
-  plans: readonly TableWrites[],
-  isLeft: boolean[],
-  sender: RequestFaults['sender'],
-): Promise<object> {
-  const { ReturnConsumedCapacity: mode } = request;
-  const unprocessed: Record<string, unknown> = Object.create(null);
-  const capacities = await Promise.all(
-    plans.map(async ({ name, parts, table, writes }) => {
-      const results = await Promise.all(
-        writes.map((write) =>
-          isLeft.shift() ? null : attempt(() => writeOne(table, write, mode, sender)),
-        ),
-      );
-      const left = parts.filter((_, index) => results[index] === null);
-      if (left.length > 0) unprocessed[name] = left;
-      const answers = results.flatMap((result) => result?.value ?? []);
-      return addCapacities(answers) ?? capacityOf(mode, name, 0);
-    }),
-  );
-  return {
-    UnprocessedItems: unprocessed,
-    ...(isCounted(mode) ? { ConsumedCapacity: capacities } : {}),
+  return async (faults) => {
+    const isLeft = drawUnprocessed(faults, places);
+    const { ReturnConsumedCapacity: mode } = request;
+    const unprocessed: Record<string, unknown> = Object.create(null);
+    const capacities = await Promise.all(
+      plans.map(async ({ name, parts, table, writes }) => {
+        const results = await Promise.all(
+          writes.map((write) =>
+            isLeft.shift() ? null : attempt(() => writeOne(table, write, mode, faults.sender)),
+          ),
+        );
+        const left = parts.filter((_, index) => results[index] === null);
+        if (left.length > 0) unprocessed[name] = left;
+        const answers = results.flatMap((result) => result?.value ?? []);
+        return addCapacities(answers) ?? capacityOf(mode, name, 0);
+      }),
+    );
+    return {
+      UnprocessedItems: unprocessed,
+      ...(isCounted(mode) ? { ConsumedCapacity: capacities } : {}),
+    };
   };
 }
 

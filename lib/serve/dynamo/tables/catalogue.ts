@@ -17,9 +17,9 @@ import { TransactionHolds } from '../changes/transaction-holds.ts';
 import { DynamoError } from '../errors.ts';
 import { tableNameOf } from './arns.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
+import { itemCodec } from './item-codec.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
 import { LOG, mapName, partsOf, Table, type TablesEnvironment } from './table.ts';
-import { TableItems } from './table-items.ts';
 import type { TableRecord, TableSettings } from './table-record.ts';
 
 /** Everything in the catalogue is in one group, so that a list of it asks few nodes. */
@@ -301,7 +301,7 @@ export class Catalogue {
     this.tokens.forgetUnderWay();
   }
 
-  /** @param nextId Of the empty table that takes the place of the old one; `null`: there is none. */
+  /** @param nextId The id of the empty table that takes the place of the old one; `null`: there is none. */
   private async replace(
     { id, name }: Pick<TableRecord, 'id' | 'name'>,
     nextId: string | null,
@@ -358,13 +358,13 @@ export class Catalogue {
     parts: readonly string[],
     signal: AbortSignal,
   ): Promise<void> {
-    const itemsOf = (part: string) => new TableItems(this.environment, mapName(id, part), true);
+    const itemsOf = (part: string) => this.cluster.map(mapName(id, part), { codec: itemCodec });
     // Without its indexes a table is cleared sooner.
     const indexes = parts.filter((part) => part !== '' && part !== LOG);
-    for (const index of indexes) await itemsOf('').map.removeIndex(index, { signal });
+    for (const index of indexes) await itemsOf('').removeIndex(index, { signal });
     // In earlier releases an index was a map too.
     const maps = this.areOldMapsGone ? parts.filter((part) => !indexes.includes(part)) : parts;
-    for (const part of maps) await itemsOf(part).clear(signal);
+    for (const part of maps) await itemsOf(part).clear({ signal });
   }
 
   /** Earlier releases kept the entries of global indexes in maps, and noted in another one how far they were. */

@@ -207,10 +207,6 @@ export class TableItems {
   all(): AsyncIterable<Item> {
     return this.map.values();
   }
-
-  async clear(signal: AbortSignal): Promise<void> {
-    await this.map.clear({ signal });
-  }
 }
 
 /** A change that is under way. */
