@@ -4,24 +4,36 @@
  * | | the way of a request |
  * | --- | --- |
  * | `quick-connection.ts` | reads it, if it is as SDKs send them; nearly all are |
- * | `http-requests.ts` | answers all others, which `node:http` has read, and the rest of their connection |
+ * | this file | answers all others, which `node:http` has read, and the rest of their connection |
  * | `answers.ts` | gets it from either: it reads the JSON, and turns what comes back into an answer |
  * | `service.ts` | finds the operation, and checks the request |
  * | `operations/` | carries it out |
  * | `tables/table-items.ts` | reads and writes the items, in maps of the cluster |
  */
-import type { RequestListener, Server } from 'node:http';
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type FaultDraws, noFaults } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
-import { answerTo } from './answers.ts';
-import { HttpRequests } from './http-requests.ts';
+import {
+  type Answer,
+  acceptedType,
+  answerOf,
+  answerTo,
+  CONTENT_TYPE,
+  headersOf,
+  type RequestClient,
+} from './answers.ts';
+import { DynamoError } from './errors.ts';
 import { QuickConnection } from './quick-connection.ts';
+import { RequestBodies, tooMany } from './request-memory.ts';
 import { DynamoService, type RequestCheck } from './service.ts';
 import { TableSpaces } from './table-spaces.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
+
+/** Reasons are read by people, who need no more of a header than this. */
+const SHOWN_LENGTH_MAX = 100;
 
 /** An `import` would also load what `node:http` has for clients, which takes longer than all else here. */
 const { createServer } = process.getBuiltinModule('node:http');
@@ -87,13 +99,13 @@ export class DynamoServer {
     const open = (space: DynamoCluster) => new DynamoService(space, faults, check);
     const spaces = new TableSpaces(cluster, open, spaceOf);
     const memory = new MemoryBudget(memoryBytesMax);
-    const requests = new HttpRequests(spaces, memory);
+    const respond = createResponder(spaces, memory);
     const sockets = new Set<Socket>();
     const create = () => {
       const server = createServer({ keepAliveTimeout: keepAliveMs }, (request, response) => {
         const isControl = control !== undefined && request.url!.startsWith('/ringlet/');
         if (isControl) control(request, response);
-        else void requests.respond(request, response);
+        else void respond(request, response);
       });
       server.timeout = keepAliveMs;
       // A client may end its side before it has the answer. Without this it gets none, although a write
@@ -143,4 +155,107 @@ export class DynamoServer {
     this.spaces.close();
     await Promise.all(closed);
   }
+}
+
+/**
+ * Returns what answers the requests that `node:http` has read.
+ *
+ * Invariant: the requests of a connection take place one after the other, also if they came in one packet.
+ * So the second write to an item is the one that stays.
+ */
+function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
+  const bodies = new RequestBodies(memory);
+  /** For each connection the end of its last request. */
+  const ends = new WeakMap<Socket, Promise<unknown>>();
+  return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const { headers, socket } = request;
+    const other = answerToOther(request);
+    if (other !== null) {
+      request.resume();
+      // Some do not read the answer, and their process would go on as long as the connection.
+      if (isHealthCheck(request)) response.setHeader('connection', 'close');
+      send(response, other);
+      return;
+    }
+    // Without a listener Node.js would also end connections whose request takes long.
+    response.on('timeout', () => {
+      if (socket.writableLength > 0) socket.destroy();
+    });
+    const earlier = ends.get(socket);
+    ends.set(socket, new Promise((resolve) => response.on('close', resolve)));
+    const body = await bodies.read(request, response, Number(headers['content-length']));
+    await earlier;
+    if (socket.destroyed || body === 'cut off') return;
+    if (body === 'too large') send(response, textAnswer(413, ''));
+    else if (body === 'too many') send(response, answerOf(tooMany(), acceptedType(headers)!));
+    else {
+      const client = clientOf(response, socket, memory);
+      send(response, await answerTo(spaces, memory, { headers, body }, client));
+    }
+  };
+}
+
+function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget): RequestClient {
+  return {
+    get isGone() {
+      return socket.destroyed;
+    },
+    freeOnceTaken(bytes) {
+      // The response of a client that has gone tells nobody any more that it is closed.
+      if (socket.destroyed) memory.change(-bytes);
+      else response.once('close', () => memory.change(-bytes));
+    },
+  };
+}
+
+/** With a text Node.js writes head and body at once, which costs a third less than one after the other. */
+function send(response: ServerResponse, answer: Answer): void {
+  response.writeHead(answer.status, headersOf(answer));
+  response.end(answer.text);
+}
+
+/**
+ * Answers a request that asks whether the server is there, or that is refused.
+ *
+ * @returns `null` if the request calls an operation
+ */
+function answerToOther(request: IncomingMessage): Answer | null {
+  if (isHealthCheck(request)) return answerToHealthCheck(request);
+  const reason = reasonAgainst(request);
+  if (reason === null) return null;
+  return textAnswer(404, `<UnknownOperationException/>\n${reason}\n`);
+}
+
+function isHealthCheck({ method, url }: IncomingMessage): boolean {
+  return (method === 'GET' || method === 'HEAD') && url === '/';
+}
+
+/**
+ * The service answers 200, which health checks of containers and load balancers expect. DynamoDB Local answers
+ * 400, and @shelf/jest-dynamodb waits until it does. Unlike health checks, it does not say who it is.
+ */
+function answerToHealthCheck({ headers }: IncomingMessage): Answer {
+  if (headers['user-agent'] !== undefined) return textAnswer(200, 'healthy: Ringlet\n');
+  const problem = 'Request must contain a valid AWS access key ID';
+  const error = new DynamoError('MissingAuthenticationTokenException', problem);
+  return answerOf(error, CONTENT_TYPE);
+}
+
+function reasonAgainst({ method, url, headers }: IncomingMessage): string | null {
+  if (method !== 'POST') {
+    return `Operations of DynamoDB are called with POST, not with ${method} ${url!.slice(0, SHOWN_LENGTH_MAX)}.`;
+  }
+  // Web pages must not reach the tables of whoever looks at them. Browsers always send an `Origin`
+  // with such requests, also if the page's own name leads to this server.
+  if (headers.origin !== undefined) {
+    return 'Requests of web pages are refused. They have the header Origin.';
+  }
+  if (acceptedType(headers) !== null) return null;
+  const given = headers['content-type'];
+  const found = given === undefined ? 'has none' : `has ${given.slice(0, SHOWN_LENGTH_MAX)}`;
+  return `A request needs the header Content-Type: ${CONTENT_TYPE}, and this one ${found}.`;
+}
+
+function textAnswer(status: number, text: string): Answer {
+  return { status, type: 'text/plain', text };
 }
