@@ -1,6 +1,5 @@
 /**
- * Lets callers have a key one after the other. A caller that has the key works on it alone, or with
- * others that do the same: see {@link Caller.share}.
+ * Lets callers have a key one after the other.
  *
  * Invariants:
  * 1. A key goes to its callers in the order in which they asked.
@@ -26,8 +25,6 @@ export interface Caller {
   readonly signal?: AbortSignal | null;
   /** Memory that the request holds. @default 0 */
   readonly bytes?: number;
-  /** Callers with the same word may have a key at the same time. @default null, which shares with nobody */
-  readonly share?: string | null;
 }
 
 interface QueueOptions {
@@ -38,10 +35,8 @@ interface QueueOptions {
   readonly bytesMax?: number;
 }
 
-/** The requests that have a key, and those that wait for it. */
+/** The requests that wait for a key which another one has. */
 interface Line {
-  holderCount: number;
-  share: string | null;
   first: LineEntry | null;
   last: LineEntry | null;
   /** When one of its requests succeeded while others waited; 0 if never. */
@@ -54,7 +49,6 @@ interface Line {
  */
 interface LineEntry {
   readonly waiting: Waiting;
-  readonly key: string;
   readonly line: Line;
   before: LineEntry | null;
   after: LineEntry | null;
@@ -74,10 +68,10 @@ interface Waiting {
 }
 
 /**
- * The line of every key that one caller has alone and nobody waits for. So taking a free key costs no
+ * The line of every key that nobody has had to wait for. So taking a free key costs no
  * memory.
  */
-const ALONE: Line = Object.freeze(lineOf(null));
+const ALONE: Line = Object.freeze({ first: null, last: null, succeededMs: 0 });
 
 const WAITING_COUNT_MAX = 100_000;
 
@@ -117,15 +111,11 @@ export class KeyQueue {
   /**
    * Takes keys if all of them are free. {@link free} must follow then.
    *
-   * @param share See {@link Caller}.
-   * @returns false if somebody has one of them or waits for it
+   * @returns false if somebody has one of them
    */
-  takeFree(keys: readonly string[], share: string | null = null): boolean {
-    for (const key of keys) if (!isFree(this.lines.get(key), share)) return false;
-    for (const key of keys) {
-      if (share === null) this.lines.set(key, ALONE);
-      else this.share(key, share);
-    }
+  takeFree(keys: readonly string[]): boolean {
+    for (const key of keys) if (this.lines.has(key)) return false;
+    for (const key of keys) this.lines.set(key, ALONE);
     return true;
   }
 
@@ -143,7 +133,7 @@ export class KeyQueue {
     begin: () => void,
     refuse: (error: unknown) => void,
   ): void {
-    if (this.takeFree(keys, caller.share)) begin();
+    if (this.takeFree(keys)) begin();
     else this.wait(keys, caller, begin, refuse);
   }
 
@@ -156,14 +146,9 @@ export class KeyQueue {
   free(keys: readonly string[], hasFailed = false): void {
     for (const key of keys) {
       const line = this.lines.get(key)!;
-      if (line === ALONE) {
-        this.lines.delete(key);
-        continue;
-      }
       if (hasFailed) this.refuseImpatient(line);
-      else line.succeededMs = this.options.time.nowMs;
-      line.holderCount--;
-      this.advance(key, line);
+      else if (line !== ALONE) line.succeededMs = this.options.time.nowMs;
+      this.passOn(key, line);
     }
     if (this.beginning.length > 0) this.beginNext();
   }
@@ -185,7 +170,7 @@ export class KeyQueue {
     if (!this.hasRoom(bytes)) throw withCaller(this.overload(caller));
     this.heldBytes += bytes;
     try {
-      if (!this.takeFree(each, caller.share)) await this.waited(each, caller);
+      if (!this.takeFree(each)) await this.waited(each, caller);
       let hasFailed = false;
       try {
         return await work();
@@ -216,7 +201,7 @@ export class KeyQueue {
     begin: () => void,
     refuse: (error: unknown) => void,
   ): void {
-    const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0, share = null } = caller;
+    const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0 } = caller;
     if (signal?.aborted === true) {
       refuse(abortError(operation, signal, true));
       return;
@@ -238,7 +223,7 @@ export class KeyQueue {
       isOver: false,
     };
     for (const key of keys) {
-      if (this.takeFree([key], share)) waiting.held.push(key);
+      if (this.takeFree([key])) waiting.held.push(key);
       else waiting.entries.add(this.standInLine(key, waiting));
     }
     this.waitingCount++;
@@ -254,20 +239,13 @@ export class KeyQueue {
     this.alarm.set(endMs);
   }
 
-  /** Adds a caller to those that have a key. */
-  private share(key: string, share: string): void {
-    const line = this.lines.get(key);
-    if (line !== undefined) line.holderCount++;
-    else this.lines.set(key, lineOf(share));
-  }
-
   private standInLine(key: string, waiting: Waiting): LineEntry {
     let line = this.lines.get(key)!;
     if (line === ALONE) {
-      line = lineOf(null);
+      line = { ...ALONE };
       this.lines.set(key, line);
     }
-    const entry: LineEntry = { waiting, key, line, before: line.last, after: null };
+    const entry: LineEntry = { waiting, line, before: line.last, after: null };
     if (line.last === null) line.first = entry;
     else line.last.after = entry;
     line.last = entry;
@@ -283,21 +261,18 @@ export class KeyQueue {
     waiting.entries.delete(entry);
   }
 
-  /** Gives a key to those who are next, unless others have it that they cannot share it with. */
-  private advance(key: string, line: Line): void {
-    while (line.first !== null) {
-      const { waiting } = line.first;
-      const { share = null } = waiting.caller;
-      if (line.holderCount > 0 && (share === null || share !== line.share)) return;
-      this.leaveLine(line.first);
-      line.holderCount++;
-      line.share = share;
-      waiting.held.push(key);
-      if (waiting.entries.size > 0) continue;
-      this.endWait(waiting);
-      this.beginning.push(waiting);
+  /** Gives a key to the caller that is next, if there is one. */
+  private passOn(key: string, { first }: Line): void {
+    if (first === null) {
+      this.lines.delete(key);
+      return;
     }
-    if (line.holderCount === 0) this.lines.delete(key);
+    const { waiting } = first;
+    this.leaveLine(first);
+    waiting.held.push(key);
+    if (waiting.entries.size > 0) return;
+    this.endWait(waiting);
+    this.beginning.push(waiting);
   }
 
   private beginNext(): void {
@@ -322,18 +297,8 @@ export class KeyQueue {
   private refuse(waiting: Waiting, error: unknown): void {
     if (waiting.isOver) return;
     this.endWait(waiting);
-    for (const entry of waiting.entries) {
-      this.leaveLine(entry);
-      this.advance(entry.key, entry.line);
-    }
-    for (const key of waiting.held) {
-      const line = this.lines.get(key)!;
-      if (line === ALONE) this.lines.delete(key);
-      else {
-        line.holderCount--;
-        this.advance(key, line);
-      }
-    }
+    for (const entry of waiting.entries) this.leaveLine(entry);
+    for (const key of waiting.held) this.passOn(key, this.lines.get(key)!);
     waiting.refuse(error);
   }
 
@@ -377,14 +342,4 @@ export class KeyQueue {
       : `the values of earlier requests have ${this.heldBytes} bytes`;
     return new RingletError('RINGLET_OVERLOADED', `${operation}: ${cause}, and no more can wait`);
   }
-}
-
-function lineOf(share: string | null): Line {
-  return { holderCount: 1, share, first: null, last: null, succeededMs: 0 };
-}
-
-/** Nobody has a key, or all who do share it with this caller, and nobody waits. */
-function isFree(line: Line | undefined, share: string | null): boolean {
-  if (line === undefined) return true;
-  return share !== null && line.share === share && line.first === null;
 }

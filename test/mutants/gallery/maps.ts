@@ -131,14 +131,13 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: queue,
-        replace: 'if (line === undefined) return true;',
-        by: 'if (line === undefined || (line !== ALONE && line.first === null)) return true;',
+        replace: 'if (this.lines.has(key)) return false;',
+        by: 'if (this.lines.get(key) === ALONE || this.lines.get(key)?.first) return false;',
       },
       {
         file: queue,
-        replace:
-          '      const line = this.lines.get(key)!;\n      if (line === ALONE) {\n        this.lines',
-        by: '      const line = this.lines.get(key) ?? ALONE;\n      if (line === ALONE) {\n        this.lines',
+        replace: 'const line = this.lines.get(key)!;\n      if (hasFailed)',
+        by: 'const line = this.lines.get(key) ?? ALONE;\n      if (hasFailed)',
       },
     ],
     plan: items,

@@ -1,4 +1,4 @@
-/** Lines of keys: their order, their limits, who shares a key, and when a wait ends. */
+/** Lines of keys: their order, their limits, and when a wait ends. */
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import { type Caller, KeyQueue } from '../../../lib/base/key-queue.ts';
@@ -128,29 +128,6 @@ test('who wants several keys gets them together, and gives back those it has if 
   t.true(queue.isIdle);
 });
 
-test('callers with the same word share a key, and do not pass one that waits', (t) => {
-  const { queue, log, take } = openQueue();
-  for (const name of ['r1', 'r2']) take(name, ['k'], { share: 'read' });
-  take('w1', ['k'], { share: 'write' });
-  take('r3', ['k'], { share: 'read' });
-  take('w2', ['k'], { share: 'write' });
-  take('alone');
-  for (const name of ['w3', 'w4']) take(name, ['k'], { share: 'write' });
-  const began = () => log.splice(0);
-  t.deepEqual(began(), ['r1', 'r2']);
-  queue.free(['k']);
-  t.deepEqual(began(), []);
-  queue.free(['k']);
-  t.deepEqual(began(), ['w1']);
-  for (const expected of [['r3'], ['w2'], ['alone'], ['w3', 'w4']]) {
-    queue.free(['k']);
-    t.deepEqual(began(), expected);
-  }
-  queue.free(['k']);
-  queue.free(['k']);
-  t.true(queue.isIdle);
-});
-
 test('what waits has a limit of bytes, but one value may always wait', (t) => {
   const { queue, log, take } = openQueue({ bytesMax: 10 });
   take(0);
@@ -186,27 +163,22 @@ test('a failure ends the wait of those who have seen no success for too long', (
   t.deepEqual(log, ['RINGLET_TIMEOUT', 5]);
 });
 
-test(`seed ${seed}: whatever callers do, each ends, and none is with another that it cannot share with`, (t) => {
+test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the same time`, (t) => {
   const random = new Prng(seed);
   const { time, queue } = openQueue();
-  const holders = new Map<string, { share: string | null; count: number }>();
+  const holders = new Set<string>();
   const under: { readonly keys: string[] }[] = [];
   let openCount = 0;
-  const begin = (keys: string[], share: string | null) => {
+  const begin = (keys: string[]) => {
     for (const key of keys) {
-      const present = holders.get(key);
-      if (present !== undefined && (share === null || present.share !== share))
-        t.fail(`two have ${key}`);
-      holders.set(key, { share, count: (present?.count ?? 0) + 1 });
+      if (holders.has(key)) t.fail(`two have ${key}`);
+      holders.add(key);
     }
     under.push({ keys });
   };
   const end = () => {
     const [{ keys }] = under.splice(random.int(under.length), 1) as [{ keys: string[] }];
-    for (const key of keys) {
-      const present = holders.get(key)!;
-      if (--present.count === 0) holders.delete(key);
-    }
+    for (const key of keys) holders.delete(key);
     openCount--;
     queue.free(keys, random.chance(0.2));
   };
@@ -214,11 +186,9 @@ test(`seed ${seed}: whatever callers do, each ends, and none is with another tha
     if (random.chance(0.5)) {
       const keys = ['a', 'b', 'c', 'd'].filter(() => random.chance(0.4));
       if (keys.length === 0) continue;
-      const share = random.pick([null, null, 'read', 'write']);
       const aborter = new AbortController();
       const caller = {
         operation: 'set',
-        share,
         endMs: random.chance(0.3) ? time.nowMs + 20 * random.float() : Number.POSITIVE_INFINITY,
         patienceMs: random.chance(0.2) ? 5 : Number.POSITIVE_INFINITY,
         signal: aborter.signal,
@@ -227,7 +197,7 @@ test(`seed ${seed}: whatever callers do, each ends, and none is with another tha
       queue.take(
         keys,
         caller,
-        () => begin(keys, share),
+        () => begin(keys),
         () => openCount--,
       );
       if (random.chance(0.1)) aborter.abort();
