@@ -5,23 +5,25 @@
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import config from './ava.config.js';
 import { reportWantingAtExit } from './test/helpers/runner/wanting.ts';
-import { bundle } from './test/together/bundled-thread.js';
+import { bundle } from './test/together/quick-modules.js';
 
 /** For each of these folders, a file in `test/together/` loads the test files into one process. */
-const folders = ['test/unit', 'test/property', 'test/sim', 'test/paper'];
+const folders = 'unit property sim paper scenario cli stores contract threads'
+  .split(' ')
+  .map((name) => `test/${name}`);
 
 /**
- * Matches test files that cannot share a process. Changed environment variables and hooks would
- * affect the tests of other files. A time limit would count the time that other files take, and
- * who counts the timers of a process would count those of others. `SyncedFiles` watches all files of
- * a process.
+ * Matches test files that cannot share a process. Changed environment variables and hooks for each test would
+ * affect the tests of other files, whose timers and threads would be counted too. `SyncedFiles` watches all
+ * files of a process.
  */
 const needsOwnProcess =
-  /\bprocess\.env\.\w+ = |\btest\.(before|after)|\bt\.timeout\(|\bgetActiveResourcesInfo\(|\bSyncedFiles\b/;
+  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses)\.ts/;
 
 const together = folders.flatMap((folder) =>
   fs
@@ -48,15 +50,17 @@ function bundleThread() {
 
 bundleThread();
 
-const loader = path.join(import.meta.dirname, 'test/together/bundled-thread.js');
+const loader = path.join(import.meta.dirname, 'test/together/quick-modules.js');
 
-const isTogether = (file) => file.includes('together');
+/** These files take longest, so they begin first. */
+const isLong = (file) => /together|\btry\.test/.test(file);
 
 export default {
   ...config,
   files: ['test/**/*.test.ts', '!test/bench.test.ts', ...together.map((file) => `!${file}`)],
-  // The files that load many others take longest, so they begin first.
-  sortTestFiles: (a, b) => isTogether(b) - isTogether(a) || (a < b ? -1 : 1),
+  // A process runs one test at a time, and about half of that time it waits for timers or other processes.
+  concurrency: 2 * os.availableParallelism(),
+  sortTestFiles: (a, b) => isLong(b) - isLong(a) || (a < b ? -1 : 1),
   environmentVariables: {
     ...config.environmentVariables,
     ...reportWantingAtExit(),

@@ -5,8 +5,9 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { runCommand } from '../helpers/command/command.ts';
+import test from '../helpers/runner/serial.ts';
 
 const shopTests = fileURLToPath(new URL('../../examples/shop/shop.test.ts', import.meta.url));
 const testing = new URL('../../lib/serve/testing.ts', import.meta.url).href;
@@ -91,10 +92,22 @@ test('the five bugs of the shop are found in their lines, also where tests have 
 
 test('the mended shop bears all faults at a time', async (t) => {
   const options = ['--only', 'stale-reads,lost-answers,conflicts,mixed', '--mixed', '2'];
-  process.env.SHOP = './mended.ts';
-  const { status, stdout } = await runCommand([
-    ...['try', '--json', ...options, '--logs', openFolder(t), '--', execPath, '--test', shopTests],
-  ]);
+  const { status, stdout } = await runCommand(
+    [
+      ...[
+        'try',
+        '--json',
+        ...options,
+        '--logs',
+        openFolder(t),
+        '--',
+        execPath,
+        '--test',
+        shopTests,
+      ],
+    ],
+    { env: { SHOP: './mended.ts' } },
+  );
   t.is(status, 0, stdout);
   const { runs } = JSON.parse(stdout) as Report;
   t.deepEqual(
@@ -125,8 +138,7 @@ test('the bugs of a limit and a lock in Redis are found, and mended', async (t) 
   ] as const) {
     t.true(stdout.includes(`${lineOf(limits, text)}  ${request}  lost-answers: `), stdout);
   }
-  process.env.LIMITS = './mended.ts';
-  const mended = await runCommand(command);
+  const mended = await runCommand(command, { env: { LIMITS: './mended.ts' } });
   t.is(mended.status, 0, mended.stdout);
 });
 
@@ -276,7 +288,7 @@ test('a server that the tests leave behind is ended before the next run', async 
 });
 
 // Alone: beside the other tests of this file even a sound run may take longer than the limit.
-test.serial('a run that hangs or ends the process under a fault names the request', async (t) => {
+test('a run that hangs or ends the process under a fault names the request', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/fragile-program.ts', import.meta.url));
   const run = (end: string) => {
     process.env.FRAGILE_END = end;

@@ -1,5 +1,4 @@
-/** The tests in `test/paper/` that need no process of their own. */
-import 'ava';
+/** The tests in `test/paper/` and `test/scenario/` that need no process of their own. */
 import { loadTests } from './load.ts';
 
-loadTests('test/paper');
+await loadTests('test/paper', 'test/scenario');

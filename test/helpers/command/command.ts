@@ -16,6 +16,8 @@ interface CommandOptions {
   readonly input?: string | Uint8Array;
   /** Options of Node.js itself. */
   readonly nodeOptions?: readonly string[];
+  /** Further environment variables. */
+  readonly env?: Readonly<Record<string, string>>;
   /** A signal to send once stdout holds the text. */
   readonly signalAfter?: { readonly text: string; readonly signal: NodeJS.Signals };
 }
@@ -28,10 +30,11 @@ export function commandLine(args: readonly string[]): string[] {
 /** Runs `ringlet` with arguments until it ends. */
 export function runCommand(
   args: readonly string[],
-  { input = '', nodeOptions = [], signalAfter }: CommandOptions = {},
+  { input = '', nodeOptions = [], env, signalAfter }: CommandOptions = {},
 ): Promise<CommandResult> {
   const child = spawn(process.execPath, [...nodeOptions, main, ...args], {
     stdio: ['pipe', 'pipe', 'pipe'],
+    env: { ...process.env, ...env },
   });
   let [stdout, stderr] = ['', ''];
   let isSignalled = signalAfter === undefined;

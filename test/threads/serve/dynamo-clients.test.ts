@@ -71,7 +71,7 @@ test.after.always(async () => {
 });
 
 const runProgram = test.macro(async (t, open: (table: string) => Promise<Orders>) => {
-  const orders = await open(t.title.replaceAll(' ', '-'));
+  const orders = await open(t.title.replace(/\W+/g, '-'));
   const first = { customer: 'ann', placedAt: '2026-02-01', total: 10 };
   await orders.add(first);
   const again = await t.throwsAsync(orders.add({ ...first, total: 20 }));

@@ -85,7 +85,7 @@ const errands: readonly Errand[] = Array.from({ length: 20 }, (_, index) => ({
 }));
 
 const runProgram = test.macro(async (t, open: (table: string) => Promise<Errands>) => {
-  const program = await open(t.title.replaceAll(' ', '-'));
+  const program = await open(t.title.replace(/\W+/g, '-'));
   await program.addAll(errands);
   const idsOf = async (owner: string) => {
     const ids: string[] = [];
