@@ -293,14 +293,16 @@ export class ByteWriter {
   }
 }
 
+/** Each message and record gets one. Without `declare` its fields would be set twice, first to `undefined`. */
 export class ByteReader {
   /** Made when first needed: most small inputs contain no number of a fixed size. */
-  private dataView: DataView | null = null;
-  readonly bytes: Uint8Array;
-  offset: number;
-  readonly end: number;
+  declare private dataView: DataView | null;
+  declare readonly bytes: Uint8Array;
+  declare offset: number;
+  declare readonly end: number;
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
+    this.dataView = null;
     this.bytes = bytes;
     this.offset = start;
     this.end = end;

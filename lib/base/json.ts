@@ -182,8 +182,13 @@ class JsonCheck {
       if (isBuffer(value)) this.buffer(value);
       if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;
       else this.member('toJSON()', value.toJSON(this.name));
+    } else if (hidesContent(value)) {
+      if (typeName(value) === 'Promise') throw this.refuse('a promise has no JSON: `await` it');
+      throw this.refuse(`an instance of ${classOf(value)} would lose its content: ${CURE}`);
     } else {
-      this.members(value);
+      for (const [name, item] of Object.entries(value)) {
+        if (item !== undefined) this.member(name, item);
+      }
     }
   }
 
@@ -193,16 +198,6 @@ class JsonCheck {
     if (this.bufferBytes <= this.bytesMax) return;
     const problem = `value: got at least ${this.bufferBytes} bytes, as base64, max ${this.bytesMax}`;
     throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem);
-  }
-
-  private members(value: object): void {
-    if (hidesContent(value)) {
-      if (typeName(value) === 'Promise') throw this.refuse('a promise has no JSON: `await` it');
-      throw this.refuse(`an instance of ${classOf(value)} would lose its content: ${CURE}`);
-    }
-    for (const [name, item] of Object.entries(value)) {
-      if (item !== undefined) this.member(name, item);
-    }
   }
 
   private member(name: string | number, item: unknown): void {

@@ -146,8 +146,12 @@ export class KeyQueue {
   free(keys: readonly string[], hasFailed = false): void {
     for (const key of keys) {
       const line = this.lines.get(key)!;
+      if (line === ALONE) {
+        this.lines.delete(key);
+        continue;
+      }
       if (hasFailed) this.refuseImpatient(line);
-      else if (line !== ALONE) line.succeededMs = this.options.time.nowMs;
+      else line.succeededMs = this.options.time.nowMs;
       this.passOn(key, line);
     }
     if (this.beginning.length > 0) this.beginNext();

@@ -145,7 +145,7 @@ export class Client {
 
   /** Requests that have not ended. */
   get pendingCount(): number {
-    return this.requests.count;
+    return this.requests.table.count;
   }
 
   /**

@@ -19,8 +19,8 @@ import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../base/add
 import type { Prng } from '../base/prng.ts';
 import type { Replication } from '../config.ts';
 import { RingDisks } from '../ring/disks.ts';
-import { PreferenceLists } from '../ring/preference-list.ts';
 import type { Ring } from '../ring/ring.ts';
+import { PreferenceLists } from '../ring/ring.ts';
 import { LoadEstimates } from '../runtime/load.ts';
 import type { ClientLink } from './client-link.ts';
 

@@ -377,25 +377,25 @@ export interface ClientPutResult {
 }
 
 export class PutRequest extends Request implements ClientPut {
-  readonly kind = MessageKind.ClientPut;
-  readonly partition: PartitionId;
-  readonly key: RecordKey;
-  head: Uint8Array;
+  declare readonly kind: typeof MessageKind.ClientPut;
+  declare readonly partition: PartitionId;
+  declare readonly key: RecordKey;
+  declare head: Uint8Array;
   /** `null` for a tombstone, and once there is {@link made}. */
-  value: Uint8Array | null;
-  readonly context: VersionVector;
-  readonly replicationFactor: number;
-  writeQuorum: number;
-  primaryQuorum: number;
-  durableQuorum: number;
-  readonly isStrict: boolean;
-  readonly lastWriterWins: boolean;
-  readonly isReplacing: boolean;
-  readonly expiresMs: number;
-  made: MadeWrite | null = null;
-  private readonly preferred: ClientWrite['preferred'];
-  private readonly replication: Replication;
-  private readonly onDone: OnDone<ClientPutResult>;
+  declare value: Uint8Array | null;
+  declare readonly context: VersionVector;
+  declare readonly replicationFactor: number;
+  declare writeQuorum: number;
+  declare primaryQuorum: number;
+  declare durableQuorum: number;
+  declare readonly isStrict: boolean;
+  declare readonly lastWriterWins: boolean;
+  declare readonly isReplacing: boolean;
+  declare readonly expiresMs: number;
+  declare made: MadeWrite | null;
+  declare private readonly preferred: ClientWrite['preferred'];
+  declare private readonly replication: Replication;
+  declare private readonly onDone: OnDone<ClientPutResult>;
 
   constructor(
     partition: PartitionId,
@@ -409,6 +409,8 @@ export class PutRequest extends Request implements ClientPut {
     super('put', settings, value === null ? 0 : head.length + value.length, onFailed);
     const { expiresMs = NO_EXPIRY, isReplacing = false } = write;
     const { replication } = settings;
+    this.kind = MessageKind.ClientPut;
+    this.made = null;
     this.partition = partition;
     this.key = key;
     this.head = head;

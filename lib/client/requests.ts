@@ -92,7 +92,7 @@ export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
   /** All requests that have not ended. Each is also in one of the lists. */
-  private readonly table = new RequestTable<ClientRequest>(TABLE_PLACE_COUNT_MIN);
+  readonly table = new RequestTable<ClientRequest>(TABLE_PLACE_COUNT_MIN);
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
   private readonly sent = new RequestList<ClientRequest>();
@@ -124,11 +124,6 @@ export class ClientRequests {
     return this.sent.count;
   }
 
-  /** Requests that have not ended. */
-  get count(): number {
-    return this.sent.count + this.held.count + this.awaiting.count;
-  }
-
   /**
    * Sends a request, or keeps it until the nodes have room.
    *
@@ -158,8 +153,8 @@ export class ClientRequests {
     const isSent = coordinator !== null && mayBegin && this.sendFirst(request, coordinator, nowMs);
     const list = coordinator === null ? this.awaiting : this.held;
     if (!isSent && !this.hold(request, list)) {
-      const problem = `${request.caller}: ${this.count} requests have not ended, and no more can wait`;
       this.table.remove(request);
+      const problem = `${request.caller}: ${this.table.count} requests have not ended, and no more can wait`;
       return this.refuse(request, new RingletError('RINGLET_OVERLOADED', problem));
     }
     if (settings.signal !== null) this.listen(request, settings.signal);
@@ -194,8 +189,8 @@ export class ClientRequests {
       return new RingletError('RINGLET_CLOSED', `${request.caller}: the cluster is closed`);
     }
     if (signal?.aborted === true) return abortError(request.caller, signal, true);
-    if (this.count >= this.options.limits.clientCountMax) {
-      const problem = `${request.caller}: ${this.count} requests are under way`;
+    if (this.table.count >= this.options.limits.clientCountMax) {
+      const problem = `${request.caller}: ${this.table.count} requests are under way`;
       return new RingletError('RINGLET_OVERLOADED', problem);
     }
     return null;

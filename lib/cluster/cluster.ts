@@ -22,7 +22,7 @@ import type { ItemAccess, OwnItems } from '../map/item-access.ts';
 import { MapAccess } from '../map/map-access.ts';
 import type { MapEnvironment } from '../map/map-environment.ts';
 import { openItems } from '../map/open-items.ts';
-import { PreferenceLists, preferenceList } from '../ring/preference-list.ts';
+import { PreferenceLists, preferenceList } from '../ring/ring.ts';
 import type { ClusterHost, HostEvent, HostNode } from '../runtime/host.ts';
 import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';

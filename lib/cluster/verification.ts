@@ -7,7 +7,7 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { checkAborted, isRingletError } from '../errors.ts';
-import type { PreferenceLists } from '../ring/preference-list.ts';
+import type { PreferenceLists } from '../ring/ring.ts';
 import type { ClusterHost, CopyContent, ListedSpace, StoredCopy } from '../runtime/host.ts';
 import { isEqualDigest } from '../store/digest.ts';
 

@@ -121,7 +121,8 @@ export class ClusterMap<T> {
       items: map.environment.items,
       location: map.format.locate(key),
       settingsOf: (options) => map.reads.settingsOf(options),
-      complete: (settings) => (map.wantsIndexes ? map.indexes.complete(settings) : null),
+      complete: (settings) =>
+        map.ownIndexes?.isMissing ? map.ownIndexes.complete(settings) : null,
       entryOf: (item) => map.entryOf(key, item),
       decode: ({ value }) => (value === null ? undefined : map.valueFormat.decode(value, key)),
       encode: (value, expiry) => (value === undefined ? map.removal : map.newValue(value, expiry)),
@@ -213,7 +214,7 @@ export class ClusterMap<T> {
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
-    if (this.wantsIndexes) await this.indexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
       checkVersion(ifVersion, item!);
@@ -239,7 +240,7 @@ export class ClusterMap<T> {
   ): Promise<void> {
     const given = readOptions('setMany option', options, changeOptionNames);
     const settings = this.reads.settingsOf(given);
-    if (this.wantsIndexes) await this.indexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
     await this.environment.items.setMany(this.plannedWrites(entries, given), settings);
   }
 
@@ -279,7 +280,7 @@ export class ClusterMap<T> {
       return [isAdded ? next : null];
     };
     const settings = this.reads.settingsOf(given);
-    if (this.wantsIndexes) await this.indexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
     await this.environment.items.change('add', [this.format.locate(key)], decide, settings);
     return isAdded;
   }
@@ -331,7 +332,7 @@ export class ClusterMap<T> {
       return [this.newValue(value, expiry)];
     };
     const settings = this.reads.settingsOf(given);
-    if (this.wantsIndexes) await this.indexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
     await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
     return changed;
   }
@@ -579,11 +580,6 @@ export class ClusterMap<T> {
     } catch (error) {
       throw withCaller(error);
     }
-  }
-
-  /** The map may still lack an index that it was opened with. */
-  private get wantsIndexes(): boolean {
-    return this.ownIndexes?.isMissing === true;
   }
 
   private get indexes(): MapIndexes {

@@ -31,16 +31,16 @@ const MANY_COUNT_MAX = 1024;
 export function openItems(environment: AccessEnvironment): OwnItems {
   const { client, time, ring, limits, traceScope } = environment;
   const keeper = new ItemKeeper(environment);
-  const promised = <Result>(steps: Steps<Result>): Promise<Result> =>
-    new Promise((resolve) => {
-      const fail = (error: unknown) => resolve(rejected(error));
-      run(steps, resolve, fail, resumeIn(traceScope));
-    });
+  const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
+    const { promise, resolve } = Promise.withResolvers<Result>();
+    run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
+    return promise;
+  };
   const items: ItemAccess = {
     read: (...request) => promised(keeper.read(...request)),
     set: (...request) => promised(keeper.set(...request)),
     setMany: (writes, settings, firstIndex = 0) => {
-      const resume = resumeIn(traceScope);
+      const resume = traceScope && resumeIn(traceScope);
       const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
         run(keeper.set('setMany', location, next, settings, false), onStored, onFailed, resume);
       return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
@@ -84,8 +84,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
  * All requests of a change belong to the trace of its caller, or to none. A change goes on when a
  * message arrives, or when somebody else's change of the same key has ended.
  */
-function resumeIn(scope: Scope<unknown> | undefined): Resume | null {
-  if (scope === undefined) return null;
+function resumeIn(scope: Scope<unknown>): Resume {
   const store = scope.getStore();
   return (work) => (scope.getStore() === store ? work() : scope.run(store, work));
 }

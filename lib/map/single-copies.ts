@@ -9,7 +9,7 @@ import type { Prng } from '../base/prng.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../client/client.ts';
 import { type Replication, resolveReplication } from '../config.ts';
 import type { PageRequest } from '../protocol/messages.ts';
-import { PreferenceLists } from '../ring/preference-list.ts';
+import { PreferenceLists } from '../ring/ring.ts';
 import { findItem } from './item.ts';
 
 /** `any` asks a random copy, `oldest` all of them, and takes the one that is furthest behind. */

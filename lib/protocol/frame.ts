@@ -60,16 +60,13 @@ export class FrameBuilder {
   private readonly writer: ByteWriter;
   /** Messages collected so far. */
   count = 0;
+  /** Bytes that the frame would have now. */
+  size = HEADER_SIZE;
 
   /** @param capacity Bytes to make room for at first. */
   constructor(capacity = 64 * 1024) {
     this.writer = new ByteWriter(capacity);
     this.writer.skip(HEADER_SIZE);
-  }
-
-  /** Bytes that the frame would have now. */
-  get size(): number {
-    return this.writer.length;
   }
 
   add(source: ActorAddress, target: ActorAddress, message: Message): void {
@@ -79,6 +76,7 @@ export class FrameBuilder {
     writer.patchUint32(start, writer.length - start - MESSAGE_HEADER_SIZE);
     writer.patchUint32(start + 4, (target << 16) | source);
     this.count++;
+    this.size = writer.length;
   }
 
   /** The frame, whose buffer may be transferred. */
@@ -103,6 +101,7 @@ export class FrameBuilder {
     writer.patchUint32(8, acknowledgedBytes);
     writer.patchFloat64(12, firstMs);
     this.count = 0;
+    this.size = HEADER_SIZE;
     return writer;
   }
 }
@@ -130,13 +129,13 @@ const SHARED_BYTES_MAX = 1 << 20;
 
 /** A frame that has arrived. */
 export class FrameReader {
-  private readonly reader: ByteReader;
+  declare private readonly reader: ByteReader;
   /** The number of messages in the frame. */
-  readonly count: number;
+  declare readonly count: number;
   /** Bytes that the frame's sender has received since its last frame. */
-  readonly acknowledgedBytes: number;
+  declare readonly acknowledgedBytes: number;
   /** When the first message was added, by the clock of the sender; 0 if there is none. */
-  readonly firstMs: number;
+  declare readonly firstMs: number;
 
   /** @throws {MalformedError} if the header cannot be read */
   constructor(frame: Uint8Array) {
@@ -166,23 +165,18 @@ export class FrameReader {
       reader.offset = start;
       const isCopied = frameSize > SHARED_BYTES_MAX && length < frameSize / 2;
       const body = isCopied ? new ByteReader(copyBytes(reader.bytes.subarray(start, end))) : reader;
-      const message = tryReadMessage(body, length);
+      const bodyEnd = body.offset + length;
+      let message: Message | null = null;
+      try {
+        message = readMessage(body);
+      } catch (error) {
+        if (!(error instanceof MalformedError)) throw error;
+      }
+      const isWhole = body.offset === bodyEnd;
       reader.offset = end;
-      if (message === null) sink.malformed(source, target);
+      if (message === null || !isWhole) sink.malformed(source, target);
       else sink.deliver(source, target, message, length + MESSAGE_HEADER_SIZE);
     }
     if (!reader.isAtEnd) throw new MalformedError('bytes after the last message');
-  }
-}
-
-/** `null` unless the next `length` bytes are a message. */
-function tryReadMessage(reader: ByteReader, length: number): Message | null {
-  const end = reader.offset + length;
-  try {
-    const message = readMessage(reader);
-    return reader.offset === end ? message : null;
-  } catch (error) {
-    if (error instanceof MalformedError) return null;
-    throw error;
   }
 }

@@ -18,7 +18,7 @@ interface Identified {
 export class RequestTable<Entry extends Identified> {
   private readonly placeCountMin: number;
   private places: (Entry | null)[];
-  private count = 0;
+  count = 0;
 
   /** @param placeCountMin A power of two. Twice as many entries as usual fit best. */
   constructor(placeCountMin: number) {

@@ -28,9 +28,14 @@ export {
 export { isHeartbeat } from '../protocol/heartbeat.ts';
 export { clientGet, kindName, MessageKind, type ProposedChange } from '../protocol/messages.ts';
 export { PARTITION_COUNT_MAX, placePartitions } from '../ring/placement.ts';
-export { PreferenceLists } from '../ring/preference-list.ts';
 export { roundShares } from '../ring/quota.ts';
-export { createMembers, createRing, partitionOf, type Ring } from '../ring/ring.ts';
+export {
+  createMembers,
+  createRing,
+  PreferenceLists,
+  partitionOf,
+  type Ring,
+} from '../ring/ring.ts';
 export { applyChanges, type RingChange } from '../ring/ring-change.ts';
 export { countNear } from '../ring/spacing.ts';
 export { stewardOf } from '../ring/steward.ts';

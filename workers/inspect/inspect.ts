@@ -13,8 +13,7 @@ import { type ClusterRingChange, describeRing } from '../../lib/cluster/ring/rin
 import type { Durability } from '../../lib/config.ts';
 import { isRingletError, messageOf, quote } from '../../lib/errors.ts';
 import { diskOf } from '../../lib/ring/disks.ts';
-import { preferenceList } from '../../lib/ring/preference-list.ts';
-import { createMembers } from '../../lib/ring/ring.ts';
+import { createMembers, preferenceList } from '../../lib/ring/ring.ts';
 import { isSameBoot } from '../../lib/store/boot.ts';
 import {
   type HighWaterMark,

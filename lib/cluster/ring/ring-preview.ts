@@ -5,8 +5,7 @@
  */
 import type { ActorAddress, PartitionId } from '../../base/address.ts';
 import type { Replication } from '../../config.ts';
-import { PreferenceLists } from '../../ring/preference-list.ts';
-import { type Ring, ringBalance } from '../../ring/ring.ts';
+import { PreferenceLists, type Ring, ringBalance } from '../../ring/ring.ts';
 
 /** A copy of a partition that moves to another node. */
 export interface RingMove {

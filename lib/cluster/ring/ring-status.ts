@@ -1,8 +1,8 @@
 /** `cluster.ring()`: the ring as its members know it now, with pending and past changes. */
 import type { ActorAddress, PartitionId } from '../../base/address.ts';
 import type { MembershipState } from '../../ring/membership.ts';
-import { preferenceList } from '../../ring/preference-list.ts';
 import type { Ring, RingMember } from '../../ring/ring.ts';
+import { preferenceList } from '../../ring/ring.ts';
 import {
   addressIn,
   type ChangeRequest,

@@ -53,7 +53,7 @@ import {
 } from '../../network/rules.ts';
 import { messageBytes } from '../../protocol/frame.ts';
 import { isHeartbeat } from '../../protocol/heartbeat.ts';
-import type { PreferenceLists } from '../../ring/preference-list.ts';
+import type { PreferenceLists } from '../../ring/ring.ts';
 import { createMembers, createRing, type Ring } from '../../ring/ring.ts';
 import type { Probe } from '../../runtime/actor.ts';
 import { type NodeCell, silentProbe } from '../../runtime/node-cell.ts';

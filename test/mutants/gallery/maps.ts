@@ -136,8 +136,9 @@ export const mapMutants: readonly Mutant[] = [
       },
       {
         file: queue,
-        replace: 'const line = this.lines.get(key)!;\n      if (hasFailed)',
-        by: 'const line = this.lines.get(key) ?? ALONE;\n      if (hasFailed)',
+        replace:
+          'const line = this.lines.get(key)!;\n      if (line === ALONE) {\n        this.lines',
+        by: 'const line = this.lines.get(key) ?? ALONE;\n      if (line === ALONE) {\n        this.lines',
       },
     ],
     plan: items,

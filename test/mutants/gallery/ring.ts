@@ -4,7 +4,7 @@ import { type Mutant, ringChanges } from '../mutant.ts';
 const handoff = 'actors/upkeep/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
 const versionSet = 'lib/clock/version-set.ts';
-const preferenceList = 'lib/ring/preference-list.ts';
+const preferenceList = 'lib/ring/ring.ts';
 const ringView = 'lib/ring/ring-view.ts';
 const membership = 'lib/ring/membership.ts';
 const intake = 'actors/ring/partition-fill.ts';

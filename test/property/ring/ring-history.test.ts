@@ -8,8 +8,13 @@ import type { PartitionId } from '../../../lib/base/address.ts';
 import { createHashSeed } from '../../../lib/base/hash.ts';
 import { Prng } from '../../../lib/base/prng.ts';
 import { crowdedCountMin } from '../../../lib/ring/placement.ts';
-import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
-import { createRing, type Ring, type RingMember, reviseRing } from '../../../lib/ring/ring.ts';
+import {
+  createRing,
+  PreferenceLists,
+  type Ring,
+  type RingMember,
+  reviseRing,
+} from '../../../lib/ring/ring.ts';
 import { countCrowded } from '../../../lib/ring/spacing.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 

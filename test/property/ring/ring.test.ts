@@ -14,8 +14,14 @@ import {
   hashString,
 } from '../../../lib/base/hash.ts';
 import { placePartitions } from '../../../lib/ring/placement.ts';
-import { PreferenceLists, preferenceList } from '../../../lib/ring/preference-list.ts';
-import { createRing, partitionOf, type Ring, ringBalance } from '../../../lib/ring/ring.ts';
+import {
+  createRing,
+  PreferenceLists,
+  partitionOf,
+  preferenceList,
+  type Ring,
+  ringBalance,
+} from '../../../lib/ring/ring.ts';
 import { countCrowded } from '../../../lib/ring/spacing.ts';
 import { weightedMembers } from '../../helpers/protocol/ring-members.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -13,8 +13,7 @@ import {
   encodeVersionSet,
   replicationFactorOf,
 } from '../../../lib/clock/version-set.ts';
-import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
+import { createRing, PreferenceLists } from '../../../lib/ring/ring.ts';
 import { CORRUPT } from '../../../lib/store/contract.ts';
 import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/store/hash-tree.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';

@@ -7,7 +7,7 @@ import {
   verifyCopies,
 } from '../../../lib/cluster/verification.ts';
 import { RingletError } from '../../../lib/errors.ts';
-import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
+import { PreferenceLists } from '../../../lib/ring/ring.ts';
 import type { StoredCopy } from '../../../lib/runtime/host.ts';
 import { recordDigest } from '../../../lib/store/digest.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';

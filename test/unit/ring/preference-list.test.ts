@@ -2,11 +2,12 @@
 import test from 'ava';
 import type { PartitionId } from '../../../lib/base/address.ts';
 import {
+  createRing,
   PRIMARY_COUNT_MAX,
   PreferenceLists,
   preferenceList,
-} from '../../../lib/ring/preference-list.ts';
-import { createRing, type Ring } from '../../../lib/ring/ring.ts';
+  type Ring,
+} from '../../../lib/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 /** A ring with the owners as given. */

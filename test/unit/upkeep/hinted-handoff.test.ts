@@ -22,8 +22,7 @@ import {
   type ReplicaPutReply,
   replicaPutReply,
 } from '../../../lib/protocol/messages.ts';
-import { PreferenceLists } from '../../../lib/ring/preference-list.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
+import { createRing, PreferenceLists } from '../../../lib/ring/ring.ts';
 import { owning, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 
