@@ -52,15 +52,22 @@ bundleThread();
 
 const loader = path.join(import.meta.dirname, 'test/together/quick-modules.js');
 
-/** These files take longest, so they begin first. */
-const isLong = (file) => /together|\btry\.test/.test(file);
+/** The files that take longest begin first. */
+const longest = 'cli nodes programs serve unit requests files sim shared try property stores'.split(
+  ' ',
+);
+
+function rankOf(file) {
+  const rank = longest.indexOf(path.basename(file, '.test.ts'));
+  return rank >= 0 && /together|\btry\./.test(file) ? rank : longest.length;
+}
 
 export default {
   ...config,
   files: ['test/**/*.test.ts', '!test/bench.test.ts', ...together.map((file) => `!${file}`)],
   // A process runs one test at a time, and about half of that time it waits for timers or other processes.
-  concurrency: 2 * os.availableParallelism(),
-  sortTestFiles: (a, b) => isLong(b) - isLong(a) || (a < b ? -1 : 1),
+  concurrency: 2 * os.availableParallelism() + 1,
+  sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1),
   environmentVariables: {
     ...config.environmentVariables,
     ...reportWantingAtExit(),

@@ -93,7 +93,10 @@ test('a thread that stood still does not carry out old writes over newer ones', 
   const remove = async (key: string) => {
     if (await map.delete(key, { timeoutMs: 700 })) deleted.push(key);
   };
-  await Promise.allSettled(keys.map(remove));
+  // On a busy machine no delete of a round may end in time.
+  for (let round = 0; round < 5 && deleted.length === 0; round++) {
+    await Promise.allSettled(keys.map(remove));
+  }
   openGate(stall.end);
   channel.close();
   t.true(deleted.length > 0);

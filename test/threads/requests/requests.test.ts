@@ -8,9 +8,11 @@ import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-th
 
 const options = { nodes: 4, threads: 2, requestTimeoutMs: 30_000 };
 
+/** Tests that leave the nodes alone share this cluster. Each has a bucket of its own. */
+const shared = await openThreads({ teardown: (close) => test.after.always(close) }, options);
+
 test.serial('many keys are written, read, checked and deleted in one call each', async (t) => {
-  const { cluster } = await openThreads(t, options);
-  const bucket = cluster.bucket('b', { codec: string });
+  const bucket = shared.cluster.bucket('many', { codec: string });
   const keys = keysOf('k', 1000);
   const { signal } = new AbortController();
   const outcomes = await bucket.batch(
@@ -68,8 +70,7 @@ test.serial('the stack of an error leads to the code that awaits the request', a
 });
 
 test.serial('a write that reads first sees what was acknowledged before', async (t) => {
-  const { cluster } = await openThreads(t, options);
-  const bucket = cluster.bucket('b', { codec: string, replication: { strict: true } });
+  const bucket = shared.cluster.bucket('checked', { codec: string, replication: { strict: true } });
   const { context: ifContext } = await bucket.get('k');
   t.is(await outcomeOf(bucket.put('k', 'first', { ifContext })), 'ok');
   t.is(await outcomeOf(bucket.put('k', 'second', { ifContext })), 'RINGLET_CONTEXT_STALE definite');
@@ -89,7 +90,7 @@ test.serial('an update goes on when its nodes are back', async (t) => {
 });
 
 test.serial('a counter counts what all threads add at once', async (t) => {
-  const { cluster, host } = await openThreads(t, options);
+  const { cluster, host } = shared;
   const client = await connect(await host.openClientPort());
   t.teardown(() => client.close());
   const writers = [cluster, client].map((source) => new Counters(source, 'visits'));

@@ -6,12 +6,25 @@ import { Redis } from 'ioredis';
 import { createClient, RESP_TYPES } from 'redis';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
-import { openRedis } from '../../helpers/serve/redis-fixture.ts';
+import { openRedis, type RedisFixture } from '../../helpers/serve/redis-fixture.ts';
 
 const run = promisify(execFile);
 
+const closes: (() => Promise<void>)[] = [];
+const shared = await openRedis({ teardown: (close) => closes.unshift(close) });
+
+test.after.always(async () => {
+  for (const close of closes) await close();
+});
+
+/** All tests have the same server, without the keys of the one before. */
+async function emptied(): Promise<RedisFixture> {
+  await shared.server.clear();
+  return shared;
+}
+
 test.serial('ioredis reads, writes, counts, expires and scans', async (t) => {
-  const { port } = await openRedis(t);
+  const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
   t.is(await redis.ping(), 'PONG');
@@ -61,7 +74,7 @@ test.serial('ioredis reads, writes, counts, expires and scans', async (t) => {
 });
 
 test.serial('ioredis sends pipelines and transactions', async (t) => {
-  const { port } = await openRedis(t);
+  const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
   // Each request finds what those before it have done, although they are sent at once.
@@ -93,7 +106,7 @@ test.serial('ioredis sends pipelines and transactions', async (t) => {
 });
 
 test.serial('ioredis keeps hashes, and finds keys by their type', async (t) => {
-  const { port } = await openRedis(t);
+  const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
   t.is(await redis.randomkey(), null);
@@ -126,7 +139,7 @@ test.serial('ioredis keeps hashes, and finds keys by their type', async (t) => {
 });
 
 test.serial('what changes a value keeps its end, and then it is gone', async (t) => {
-  const { port } = await openRedis(t);
+  const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
   const endMs = Date.now() + 1000;
@@ -146,7 +159,7 @@ test.serial('what changes a value keeps its end, and then it is gone', async (t)
 
 for (const RESP of [2, 3] as const) {
   test.serial(`node-redis works in version ${RESP} of the protocol`, async (t) => {
-    const { url } = await openRedis(t);
+    const { url } = await emptied();
     const client = createClient({ url: url.replace('//', '//anyone:secret@'), RESP, name: 'test' });
     client.on('error', (error) => t.fail(String(error)));
     await client.connect();
@@ -194,7 +207,7 @@ const hasTools = spawnSync('redis-cli', ['--version']).status === 0;
 const testWithTools = needing('redis-cli', hasTools, test.serial);
 
 testWithTools('redis-cli and redis-benchmark work', async (t) => {
-  const { port } = await openRedis(t);
+  const { port } = await emptied();
   const cli = async (...args: string[]) =>
     (await run('redis-cli', ['-p', String(port), ...args])).stdout;
   t.is(await cli('set', 'a', 'b c'), 'OK\n');
