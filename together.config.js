@@ -12,10 +12,11 @@ import config from './ava.config.js';
 import { reportWantingAtExit } from './test/helpers/runner/wanting.ts';
 import { bundle } from './test/together/quick-modules.js';
 
-/** For each of these folders, a file in `test/together/` loads the test files into one process. */
-const folders = 'unit property sim paper scenario cli stores contract threads'
-  .split(' ')
-  .map((name) => `test/${name}`);
+/** The folders that the files in `test/together/` name. Each of those loads test files into one process. */
+const folders = fs
+  .readdirSync('test/together')
+  .filter((name) => name.endsWith('.test.ts'))
+  .flatMap((name) => fs.readFileSync(`test/together/${name}`, 'utf8').match(/(?<=')test\/[^']+/g));
 
 /**
  * Matches test files that cannot share a process. Changed environment variables and hooks for each test would
