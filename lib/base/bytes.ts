@@ -293,7 +293,7 @@ export class ByteWriter {
   }
 }
 
-/** Each message and record gets one. Without `declare` its fields would be set twice, first to `undefined`. */
+/** A reader is made for each frame and record. Without `declare` its fields would be set twice, first to `undefined`. */
 export class ByteReader {
   /** Made when first needed: most small inputs contain no number of a fixed size. */
   declare private dataView: DataView | null;

@@ -39,7 +39,7 @@ export interface ClientLink {
   /** The thread of a node; `undefined` if it is not known. */
   threadOf(node: ActorAddress): number | undefined;
   /** Calls back after everything that waits in the event loop now. */
-  later(callback: () => void): void;
+  inNextRound(callback: () => void): void;
 }
 
 /**

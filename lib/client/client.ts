@@ -228,9 +228,9 @@ export class Client {
    * event loop.
    */
   private endDirectly<Result>(found: Result, onDone: (result: Result) => void): void {
-    if (this.directCount++ === 0) this.options.link.later(this.resetDirectCount);
+    if (this.directCount++ === 0) this.options.link.inNextRound(this.resetDirectCount);
     if (this.directCount <= DIRECT_COUNT_MAX) onDone(found);
-    else this.options.link.later(() => onDone(found));
+    else this.options.link.inNextRound(() => onDone(found));
   }
 
   private readonly resetDirectCount = (): void => {

@@ -32,7 +32,7 @@ export class ClientEndpoint implements ClientLink {
   private direct: DirectReads | null;
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
-  /** Members about which the present host has sent a notice, which is newer than the start that it gave. */
+  /** Members whose status the present host has sent. {@link arrive} has an older one, and leaves them alone. */
   private readonly noticed = new Set<ActorAddress>();
   private isFlushScheduled = false;
   /** Callbacks for the next round of the event loop. */
@@ -150,7 +150,7 @@ export class ClientEndpoint implements ClientLink {
     return this.threads[node];
   }
 
-  later(callback: () => void): void {
+  inNextRound(callback: () => void): void {
     if (this.delayed.push(callback) === 1) setImmediate(this.callDelayed);
   }
 

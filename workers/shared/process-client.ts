@@ -51,7 +51,7 @@ export class ProcessClient implements PresentHost {
   private readonly calls: CallPort<Record<never, never>, HostMethods>;
   /** For each call that names no other time. */
   private readonly wait: Pick<Wait, 'timeoutMs' | 'signal'>;
-  /** This and the members of a {@link HostView} come before {@link join} has ended. */
+  /** The following fields are set by the time {@link join} returns. */
   open!: OpenNotice;
   nodes!: HostView['nodes'];
   founders!: HostView['founders'];

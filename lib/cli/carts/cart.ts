@@ -43,7 +43,7 @@ export function mergeCarts(siblings: readonly Cart[]): Cart {
 export const cartCodec: Codec<Cart> = {
   ...string,
   name: 'cart',
-  // A packed cart that began like text would have a stock code of 48 bytes or more, with `,"` in it.
+  // The first bytes tell the two forms apart. Only a stock code with `,"` in it could make a packed cart look like text.
   decode: (bytes) =>
     /^\[\d+,"/.test(String.fromCharCode(...bytes.subarray(0, 20)))
       ? string.decode(bytes)

@@ -6,8 +6,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/instruments.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
@@ -110,7 +110,7 @@ export class Chaos {
 
   private async perform(action: ChaosAction): Promise<void> {
     const pauseMs = action.type === 'repair' ? 0 : STEP_MS_MIN;
-    await Promise.all([this.start(action), sleep(pauseMs)]);
+    await Promise.all([this.start(action), hostTime.sleep(pauseMs)]);
   }
 
   private start(action: ChaosAction): Promise<void> {

@@ -5,9 +5,10 @@
  * The change gives one node a greater weight. A node knows of the change when it has begun to carry it out, even if the
  * change is not in force yet.
  */
-import { setTimeout } from 'node:timers/promises';
+
 import type { ThreadHost } from '../../../workers/instruments.ts';
 import { openHost } from '../../../workers/instruments.ts';
+import { hostTime } from '../../../workers/system/host-time.ts';
 import type { ActorAddress } from '../../base/address.ts';
 import { assert } from '../../base/assert.ts';
 import { defaultBackground, type Steward } from '../../config.ts';
@@ -184,7 +185,7 @@ async function runOnThreads(run: Run): Promise<{ knownMs: number }> {
     const { epoch } = environment.ring;
     while (known.size < run.count && host.membership.ring.epoch === epoch) {
       for (const { address, hasPlan } of await host.ringReports()) if (hasPlan) known.add(address);
-      await setTimeout(1);
+      await hostTime.sleep(1);
     }
     return { knownMs: performance.now() - startMs };
   } finally {
@@ -195,7 +196,7 @@ async function runOnThreads(run: Run): Promise<{ knownMs: number }> {
 /** Waits until the nodes exchange few messages. After their start they have much to tell each other. */
 async function untilQuiet(host: ThreadHost): Promise<void> {
   for (let before = 0; ; ) {
-    await setTimeout(QUIET_MS);
+    await hostTime.sleep(QUIET_MS);
     const stats = await host.stats();
     const count = stats.reduce((sum, { messageCount }) => sum + messageCount, 0);
     if (count - before < QUIET_COUNT_MAX * host.nodes.length) return;

@@ -55,7 +55,7 @@ export class WorldClients {
         flush: () => {},
         nowMs: () => clock.nowMs,
         threadOf,
-        later: (callback) => schedule(clock.nowMs, callback),
+        inNextRound: (callback) => schedule(clock.nowMs, callback),
       },
       ring,
       random: random.split(`client ${index}`),

@@ -85,7 +85,7 @@ class Fixture {
         keepSweeping: () => {},
         nowMs: () => this.nowMs,
         threadOf: () => 0,
-        later: (callback) => callback(),
+        inNextRound: (callback) => callback(),
       },
       onEnded: (_operation, _latencyMs, hasFailed) => this.failures.push(hasFailed),
     });

@@ -4,8 +4,9 @@
  * Each part of the day is run on one cluster after the other, so that other programs on the machine affect all alike.
  * Requests are sent at planned times, whether or not earlier ones are answered, and their latencies count from these times.
  */
-import { setTimeout } from 'node:timers/promises';
+
 import type { OpenedHost } from '../../../../workers/instruments.ts';
+import { hostTime } from '../../../../workers/system/host-time.ts';
 import { bucketPrefix, recordKey } from '../../../base/address.ts';
 import { inParallel } from '../../../base/parallel.ts';
 import { Prng } from '../../../base/prng.ts';
@@ -104,7 +105,7 @@ class LoadedCluster {
     const failures: unknown[] = [];
     for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
       const aheadMs = startMs + dueMs - performance.now();
-      if (aheadMs > 0) await setTimeout(aheadMs);
+      if (aheadMs > 0) await hostTime.sleep(aheadMs);
       const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
       while (underWay.length < dueCount) {
         const index = random.int(this.recordCount);

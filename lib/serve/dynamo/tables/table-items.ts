@@ -62,7 +62,7 @@ export class TableItems {
   private log: ChangeLog | null = null;
   /** Changes that some reads do not know yet. */
   readonly late: LateChanges;
-  /** Writes under way that go to no log, and what tells {@link startLog} of their end. */
+  /** Writes under way that go to no log. {@link startLog} waits until there are none. */
   private unloggedCount = 0;
   private unloggedEnd: PromiseWithResolvers<void> | null = null;
 
