@@ -120,7 +120,8 @@ export class CartReplay {
     const views = this.views[client]!;
     const key = `cart:${invoice}`;
     const view = views.get(key) ?? (await this.store.get(key));
-    const value = (view.value ?? '') + line;
+    const { value: before = '' } = view;
+    const value = before.includes(line) ? before : before + line;
     views.delete(key);
     const { context } = await this.store.put(key, value, { context: view.context });
     // Without a context there are versions that this client has not seen. It reads before its next write.

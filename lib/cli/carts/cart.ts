@@ -17,8 +17,8 @@ export interface CartLine {
 }
 
 /**
- * A line of JSON for each line of the cart, such as `[7,"85123A",6,2550]`, in any order. A line stands twice if its
- * write was tried again. Text is added and merged several times faster than objects.
+ * A line of JSON for each line of the cart, such as `[7,"85123A",6,2550]`, in any order.
+ * Text is added and merged several times faster than objects.
  */
 export type Cart = string;
 

@@ -113,6 +113,15 @@ test('replay: whatever fails is tried again', async (t) => {
   t.deepEqual(replay.failures, []);
 });
 
+test('replay: a second run over the same carts adds no line twice', async (t) => {
+  const store = new SiblingStore<Cart>({ resolve: mergeCarts });
+  for (const replay of [new CartReplay(store, 1, never), new CartReplay(store, 1, never)]) {
+    for (const item of invoiceLines(1, 2)) await replay.add(item);
+    await replay.drain();
+  }
+  t.is((await store.get('cart:i0')).value, cartWith([line(2), line(3)]));
+});
+
 test('replay: the check finds what is missing, invented and changed', async (t) => {
   const store = new SiblingStore<Cart>({ resolve: mergeCarts });
   const replay = new CartReplay(store, 1, never);
