@@ -17,7 +17,7 @@ export interface CartLine {
 }
 
 /**
- * A line of JSON for each line of the cart, such as `[7,"85123A",6,2550]`, in any order.
+ * A line of JSON for each line of the cart, such as `[7,"85123A",6,2550]`, in any order. No line stands twice.
  * Text is added and merged several times faster than objects.
  */
 export type Cart = string;
@@ -37,7 +37,13 @@ export function idOf(line: Cart): number {
 }
 
 export function mergeCarts(siblings: readonly Cart[]): Cart {
-  return [...linesOf(siblings.join(''))].join('');
+  return siblings.reduce((a, b) => {
+    // Siblings mostly begin with the same lines. Taking those apart too would be the largest cost of a replay.
+    let end = 0;
+    while (end < a.length && a.charCodeAt(end) === b.charCodeAt(end)) end++;
+    const start = a.lastIndexOf('\n', end - 1) + 1;
+    return a.slice(0, start) + [...linesOf(a.slice(start) + b.slice(start))].join('');
+  });
 }
 
 export const cartCodec: Codec<Cart> = {

@@ -62,11 +62,13 @@ function unionOf(carts: readonly (readonly CartLine[])[]): CartLine[] {
   return [...byId.values()].sort((a, b) => a.id - b.id);
 }
 
+const someIds = fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 12 });
+
 testProp(
   'a union of any carts is that of their lines, in whatever order these are added',
-  [fc.array(fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 12 }), { minLength: 1 })],
-  (t, lists) => {
-    const carts = lists.map((ids) => ids.map((id) => line(id)));
+  [someIds, fc.array(someIds, { minLength: 1 })],
+  (t, common, lists) => {
+    const carts = lists.map((ids) => [...new Set([...common, ...ids])].map((id) => line(id)));
     const merged = mergeCarts(carts.map(cartWith));
     t.deepEqual(linesIn(merged), unionOf(carts));
     t.is(merged.length, cartWith(unionOf(carts)).length, 'each line once');
