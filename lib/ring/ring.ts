@@ -199,7 +199,7 @@ export class PreferenceLists {
   readonly ring: Ring;
   /** Lists by N, then by partition. */
   private readonly primaries: (readonly ActorAddress[] | null)[][] = [];
-  /** By partition and N: see {@link fallbacks}. A map, because few are ever asked for. */
+  /** The results of {@link fallbacks} for each partition and N. It is a map, because few are ever asked for. */
   private readonly fallbackLists = new Map<number, readonly ActorAddress[]>();
   private fallbackAddressCount = 0;
 

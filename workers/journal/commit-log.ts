@@ -29,7 +29,7 @@ const LOOK_MS = 100;
 /** How long a file may get that is kept for a backup or a follower. A cluster that opens the copy has all of it in memory. */
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
 
-/** By default a thread stands still for its syncs about as long as this at most. */
+/** The default limit for the time in which a thread stands still for its syncs. */
 const STALL_MS_MAX = 2;
 
 /** The share of the last sync in {@link ThreadSyncs.usualMs}. */

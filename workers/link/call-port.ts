@@ -49,7 +49,7 @@ interface PendingCall {
  * the other end, and bring the answers.
  */
 export class PendingCalls {
-  /** By their ids, in the order in which they were made. */
+  /** The calls without an answer, under their ids, oldest first. */
   private readonly calls = new Map<number, PendingCall>();
   private readonly onGivenUp: (id: number, error: unknown) => void;
   private lastId = 0;

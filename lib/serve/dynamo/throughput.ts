@@ -37,7 +37,7 @@ interface Bucket {
   timeMs: number;
 }
 
-/** By their table, and by their kind and index. */
+/** The buckets of each table, under keys made of their kind and index. */
 type Buckets = WeakMap<Table, Map<string, Bucket>>;
 
 /** Whenever faults are set all buckets are full. */

@@ -184,7 +184,7 @@ export abstract class LinkedMachines<Node extends ReplicaMachine> extends Machin
   }
 }
 
-/** What arrives of a message: a copy. */
+/** Copies a message by writing and reading it, as a link does. */
 function overTheWire(message: Message): Message {
   const writer = new ByteWriter();
   writeMessage(writer, message);
