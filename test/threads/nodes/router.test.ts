@@ -58,19 +58,23 @@ test('messages that may wait leave with one that may not, or after some time', a
   const { near, received, until } = openLink(t, limits);
   const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, answer: 'late' });
   t.is(near.dueMs, Number.POSITIVE_INFINITY);
-  for (const isAlone of [true, false]) {
-    received.length = 0;
-    const beganMs = performance.now();
-    t.true(sendLate());
-    const { dueMs } = near;
-    t.true(dueMs > beganMs && dueMs < performance.now() + 100);
-    if (!isAlone) sendPing(near, 1);
-    do near.flush();
-    while (near.dueMs === dueMs);
-    t.is(near.dueMs, Number.POSITIVE_INFINITY);
-    t.is(performance.now() >= dueMs, isAlone);
-    await until(isAlone ? 1 : 2);
-  }
+
+  const beganMs = performance.now();
+  t.true(sendLate());
+  const { dueMs } = near;
+  t.true(dueMs > beganMs && dueMs < performance.now() + 100);
+  do near.flush();
+  while (near.dueMs === dueMs);
+  t.true(performance.now() >= dueMs);
+  t.is(near.dueMs, Number.POSITIVE_INFINITY);
+  await until(1);
+
+  t.true(sendLate());
+  sendPing(near, 1);
+  t.is(near.dueMs, Number.POSITIVE_INFINITY);
+  near.flush();
+  await until(3);
+  t.deepEqual(received, [0, 0, 1], 'with a single flush');
 });
 
 test('messages that may wait keep no credit from coming back', async (t) => {
