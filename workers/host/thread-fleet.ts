@@ -39,7 +39,7 @@ interface ThreadFleetOptions {
   /** See `HostExperiment`. */
   readonly threadEntry?: string;
   /** Workers without a task. The fleet takes those that it needs out of the list. */
-  readonly workers: ThreadWorker[];
+  readonly workers: ThreadBody[];
   /** Called when a thread has been started. It accepts calls already. */
   readonly onStarted: (thread: Thread) => void;
   /** Called when a thread has ended. If `willRestart` is true it is started again. */
@@ -126,7 +126,8 @@ export class ThreadFleet {
     const cause =
       explainMissingFile(error) ??
       new RingletError('RINGLET_NODE_STOPPED', reason, { cause: error });
-    thread.control.close();
+    // After an orderly exit the last answer may still be unread. The port closes by itself behind it.
+    if (error !== null) thread.control.close();
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
     this.endings.set(index, this.restartWhenGone(thread, cause, willRestart));
@@ -222,7 +223,7 @@ export class ThreadFleet {
       body.end(error);
     });
     const over = body.ended.catch(() => {});
-    // The thread may be gone before its answer has come.
+    // The thread may be gone before its answer is read.
     await Promise.race([stopped, over]);
     // The stores are closed, so the thread should end at once.
     const { controlTimeoutMs } = this.options.config;

@@ -1,8 +1,12 @@
 /** Control calls over a message channel: every call ends, and errors keep their codes. */
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
+import { resolveConfig } from '../../../lib/config.ts';
 import { isRingletError, RingletError } from '../../../lib/errors.ts';
+import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
+import type { ThreadBody } from '../../../workers/host/thread-worker.ts';
 import { Control, exposeControl } from '../../../workers/link/control.ts';
+import type { ThreadTask } from '../../../workers/link/thread-messages.ts';
 
 interface Api {
   add(a: number, b: number): number;
@@ -173,4 +177,32 @@ test('a deadline counts from the last sign of progress', async (t) => {
   await t.throwsAsync(call, { code: 'RINGLET_TIMEOUT' });
   t.true(performance.now() - signMs >= timeoutMs);
   t.is(timeouts.length, 1, 'it ends once there are none');
+});
+
+// A busy host hears of a worker's exit before it reads the worker's ports.
+test('the last answer of a thread counts even if its exit is known first', async (t) => {
+  const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
+  const stop = () => {
+    exit();
+    throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
+  };
+  const body: ThreadBody = {
+    ended,
+    begin({ controlPort }) {
+      t.teardown(() => controlPort.close());
+      exposeControl({ stop }, controlPort);
+    },
+    end: () => ended,
+  };
+  const fleet = new ThreadFleet({
+    config: resolveConfig({ threads: 1 }, { coreCount: 2, randomSeed: 0 }),
+    createTask: () => ({}) as ThreadTask,
+    workers: [body],
+    onStarted: () => {},
+    onEnded: () => {},
+    onNotice: () => {},
+    restartsThreads: () => false,
+  });
+  fleet.start(0);
+  await t.throwsAsync(fleet.stopAll(), { code: 'RINGLET_STORE_FAILED' });
 });
