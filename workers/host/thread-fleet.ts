@@ -68,6 +68,7 @@ export class ThreadFleet {
    */
   private readonly endings = new Map<number, Promise<void>>();
   private readonly deathTimes = new Map<number, number[]>();
+  private isStopping = false;
 
   constructor(options: ThreadFleetOptions) {
     this.options = options;
@@ -126,8 +127,8 @@ export class ThreadFleet {
     const cause =
       explainMissingFile(error) ??
       new RingletError('RINGLET_NODE_STOPPED', reason, { cause: error });
-    // After an orderly exit the last answer may still be unread. The port closes by itself behind it.
-    if (error !== null) thread.control.close();
+    // The answer to `stop` may still be unread. The port closes by itself behind it.
+    if (error !== null || !this.isStopping) thread.control.close();
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
     this.endings.set(index, this.restartWhenGone(thread, cause, willRestart));
@@ -209,6 +210,7 @@ export class ThreadFleet {
    * @throws what a thread threw when it stopped, after all threads are gone
    */
   async stopAll(): Promise<void> {
+    this.isStopping = true;
     const problems = await Promise.all(this.running.map((thread) => this.stop(thread)));
     await Promise.all(this.endings.values());
     const problem = problems.find((error) => error !== null);

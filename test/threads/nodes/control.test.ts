@@ -179,13 +179,8 @@ test('a deadline counts from the last sign of progress', async (t) => {
   t.is(timeouts.length, 1, 'it ends once there are none');
 });
 
-// A busy host hears of a worker's exit before it reads the worker's ports.
-test('the last answer of a thread counts even if its exit is known first', async (t) => {
-  const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
-  const stop = () => {
-    exit();
-    throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
-  };
+/** Starts a fleet of one thread, which exits when the test says so. Its port stays open. */
+function startFleet(t: ExecutionContext, ended: Promise<void>, stop: () => unknown): ThreadFleet {
   const body: ThreadBody = {
     ended,
     begin({ controlPort }) {
@@ -204,5 +199,21 @@ test('the last answer of a thread counts even if its exit is known first', async
     restartsThreads: () => false,
   });
   fleet.start(0);
+  return fleet;
+}
+
+// A busy host hears of a worker's exit before it reads the worker's ports.
+test('the last answer of a thread counts even if its exit is known first', async (t) => {
+  const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
+  const fleet = startFleet(t, ended, () => {
+    exit();
+    throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
+  });
   await t.throwsAsync(fleet.stopAll(), { code: 'RINGLET_STORE_FAILED' });
+});
+
+// Node.js does not close a port that is sent to a worker after its exit.
+test('calls to a thread that has exited before it got its task fail at once', async (t) => {
+  const fleet = startFleet(t, Promise.resolve(), () => {});
+  await t.throwsAsync(fleet.get(0)!.control.call('stop'), { code: 'RINGLET_NODE_STOPPED' });
 });
