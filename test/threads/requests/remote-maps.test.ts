@@ -90,12 +90,14 @@ test('a thread that stood still does not carry out old writes over newer ones', 
   await Atomics.waitAsync(stall.begun, 0, 0).value;
   await Promise.allSettled(keys.map((key) => map.set(key, 'late', { timeoutMs: 150 })));
   const deleted: string[] = [];
-  const remove = async (key: string) => {
-    if (await map.delete(key, { timeoutMs: 700 })) deleted.push(key);
+  const remove = async (key: string, timeoutMs: number) => {
+    // It answers `false` if the delete of an earlier round took effect without an answer in time.
+    await map.delete(key, { timeoutMs });
+    deleted.push(key);
   };
   // On a busy machine no delete of a round may end in time.
   for (let round = 0; round < 5 && deleted.length === 0; round++) {
-    await Promise.allSettled(keys.map(remove));
+    await Promise.allSettled(keys.map((key) => remove(key, 700 * 2 ** round)));
   }
   openGate(stall.end);
   channel.close();
