@@ -115,7 +115,11 @@ export class Roster<Task> {
     this.renewAt(0);
   }
 
-  private readonly note = ({ key, value, version }: ItemChange<Hold>): void => {
+  private readonly note = ({
+    key,
+    value,
+    version,
+  }: Pick<ItemChange<Hold>, 'key' | 'value' | 'version'>): void => {
     const name = String(key[1]);
     this.changeCount++;
     if (value === undefined) {
@@ -193,19 +197,31 @@ export class Roster<Task> {
   /** Deletes the records of workers that have gone, and lets their jobs out of the gates. */
   private async tidy(): Promise<void> {
     const { store } = this;
-    for (const [name, { record, version, silentMs }] of [...this.workers]) {
+    for (const [name, colleague] of [...this.workers]) {
       const isOwn = name.slice(WORKER_PREFIX.length) === this.worker;
-      if (isOwn || silentMs < this.leaseOf(record)) continue;
-      await store.held.delete(keyOfHold(name), { ifVersion: version }).catch((error: unknown) => {
-        // It has written again, or another worker was quicker.
-        if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
-      });
+      if (isOwn || colleague.silentMs < this.leaseOf(colleague.record)) continue;
+      await this.dismiss(name, colleague);
     }
     for (const [name, { holders }] of [...this.gates]) {
       for (const worker of new Set(holders.map(([, worker]) => worker))) {
         if (worker !== this.worker && !this.has(workerName(worker)))
           await store.clearGate(name, worker);
       }
+    }
+  }
+
+  /** Deletes a worker's record, unless the worker has written again or another one was quicker. */
+  private async dismiss(name: string, colleague: Colleague): Promise<void> {
+    const { held } = this.store;
+    const key = keyOfHold(name);
+    try {
+      await held.delete(key, { ifVersion: colleague.version });
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
+      // After a kill the record may get a new version that no watch tells of.
+      const { value, version } = await held.entry(key);
+      const isUntold = value !== undefined && this.workers.get(name) === colleague;
+      if (isUntold) this.note({ key, value, version });
     }
   }
 }

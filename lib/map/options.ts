@@ -192,7 +192,10 @@ export interface WatchOptions {
 export interface ItemEntry<T> {
   /** `undefined` if there is none. */
   readonly value: T | undefined;
-  /** Changes with every write. A key that does not exist has one too. */
+  /**
+   * Changes with every write. A key that does not exist has one too. After a process was killed it may change once
+   * without a write, if a node does not answer. No watch tells of that, so read it again when `ifVersion` is refused.
+   */
   readonly version: string;
   /**
    * The moment at which the item expires, in milliseconds since 1970. `null` if it never does,

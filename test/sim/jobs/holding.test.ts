@@ -2,6 +2,7 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/errors.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
+import { replaceKeeper } from '../../helpers/cluster/replace-keeper.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const fail = () => {
@@ -30,6 +31,25 @@ test('the jobs of a killed worker go on at once, also behind limits', async (t) 
   await jobs.run(500);
   t.deepEqual(jobs.begun, ['a', 'a', 'b']);
   t.deepEqual(attempts, [2, 1]);
+});
+
+test('the job of a worker that was killed with its keeper goes on, whenever a node fails', async (t) => {
+  await atEachMoment(async (interrupt, moment) => {
+    const jobs = new SimulatedJobs<string>({ leaseMs: 600_000 });
+    const { process } = jobs.work(never);
+    await jobs.add('a');
+    await jobs.run(200);
+    process.suspend();
+    replaceKeeper(jobs.cluster);
+    const begun = Promise.withResolvers<void>();
+    jobs.work(() => begun.resolve());
+    await interrupt(jobs.cluster, begun.promise, () => {
+      // From now on the keeper gives new versions to the items that it reads.
+      jobs.cluster.node('c').crash();
+      return jobs.run(3000);
+    });
+    t.deepEqual(jobs.begun, ['a', 'a'], moment);
+  });
 });
 
 test('a job that kills each of its workers is dead in the end', async (t) => {
