@@ -21,10 +21,10 @@ const folders = fs
 /**
  * Matches test files that cannot share a process. Changed environment variables and hooks for each test would
  * affect the tests of other files, whose timers and threads would be counted too. `SyncedFiles` watches all
- * files of a process.
+ * files of a process. `runOverload` lowers its priority, which only root could raise again.
  */
 const needsOwnProcess =
-  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses)\.ts/;
+  /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses|load\/overload)\.ts/;
 
 const together = folders.flatMap((folder) =>
   fs

@@ -1,8 +1,11 @@
 /**
  * Loads test files into this process, as `together.config.js` lists them. Their tests run one after the other, so
  * that none waits for the work of another. Hooks run before the first test of all files, and after the last.
+ *
+ * Invariant: a test leaves the process as it has found it. Otherwise it fails, and not some later one.
  */
 import { registerHooks } from 'node:module';
+import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
@@ -39,6 +42,21 @@ export async function loadTests(...folders: readonly string[]): Promise<void> {
     const rank = ({ modifiers }: Declaration) => (modifiers.includes('serial') ? 0 : 1);
     for (const one of declared.toSorted((a, b) => rank(a) - rank(b))) declare(file, one);
   }
+  let found = processState();
+  test.afterEach.always('the process is as it was', (t) => {
+    const before = found;
+    found = processState();
+    t.deepEqual(found, before);
+  });
+}
+
+/** The settings that all later tests of this process inherit. */
+function processState(): Record<string, unknown> {
+  return {
+    priority: os.getPriority(),
+    folder: process.cwd(),
+    stackTraceLimit: Error.stackTraceLimit,
+  };
 }
 
 function declare(file: string, { modifiers, given }: Declaration): void {

@@ -3,9 +3,9 @@
  * requests are refused in the end, and memory stays bounded. Rates depend on what else the machine does, so
  * `test/unit/sim/overload.test.ts` judges them under the virtual clock, and `npm run overload` prints the real ones.
  */
-import test from 'ava';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { describeOverload, runOverload } from '../../helpers/load/overload.ts';
+import test from '../../helpers/runner/serial.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('ten times as many writes at once as mailboxes have room for are all stored', async (t) => {
