@@ -80,32 +80,28 @@ test("a change ends at its deadline although the cluster's thread is busy", asyn
 
 test('a thread that stood still does not carry out old writes over newer ones', async (t) => {
   const threadEntry = new URL('../../helpers/cluster/stalling-thread.ts', import.meta.url).href;
-  const { cluster } = await openThreads(t, options, { threadEntry });
+  // Each key keeps a quorum. Requests without one would fill the client's window, and hold up the others.
+  const { cluster, bucketAt } = await openThreads(t, { ...options, nodes: 3 }, { threadEntry });
   const map = cluster.map<string>('m');
+  const atStalled = await bucketAt('b', 'bucket');
   const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
   await Promise.all(keys.map((key) => map.set(key, 'first')));
+  await atStalled.put('before', '');
   const channel = new BroadcastChannel(STALL_CHANNEL);
   const stall: Stall = { threadIndex: 1, begun: createGate(), end: createGate() };
   channel.postMessage(stall);
   await Atomics.waitAsync(stall.begun, 0, 0).value;
-  await Promise.allSettled(keys.map((key) => map.set(key, 'late', { timeoutMs: 150 })));
-  const deleted: string[] = [];
-  const remove = async (key: string, timeoutMs: number) => {
-    // It answers `false` if the delete of an earlier round took effect without an answer in time.
-    await map.delete(key, { timeoutMs });
-    deleted.push(key);
-  };
-  // On a busy machine no delete of a round may end in time.
-  for (let round = 0; round < 5 && deleted.length === 0; round++) {
-    await Promise.allSettled(keys.map((key) => remove(key, 700 * 2 ** round)));
-  }
+  const short = { timeoutMs: 150 };
+  t.is(await outcomeOf(atStalled.put('given up', '', short)), 'RINGLET_TIMEOUT indefinite');
+  await Promise.allSettled(keys.map((key) => map.set(key, 'late', short)));
+  await Promise.all(keys.map((key) => map.delete(key)));
   openGate(stall.end);
   channel.close();
-  t.true(deleted.length > 0);
   // Requests that are made after the stall are read after those that wait since.
   await Promise.all(keys.map((key) => map.set(`after ${key}`, '')));
-  const left = await Promise.all(deleted.map((key) => map.get(key)));
-  t.deepEqual(new Set(left), new Set([undefined]));
+  t.deepEqual(new Set(await map.getMany(keys)), new Set([undefined]));
+  await atStalled.put('after', '');
+  t.deepEqual((await atStalled.get('given up', { r: 3 })).siblings, []);
 });
 
 test('who reads one item after the other never finds half of a transaction', async (t) => {
