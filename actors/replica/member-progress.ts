@@ -41,10 +41,11 @@ export class MemberProgress {
    * This node's progress after this turn's commit, for the copies of a write. They may leave before
    * that commit is durable. If the power then fails, the store may lose the commit that its peers
    * have heard of; it begins a new incarnation in any case: see `lib/store/opening.ts`.
+   * A turn may commit nothing, if the node already has a write that was passed on to it.
    */
   get next(): StoreProgress {
-    const { incarnation, commitNumber } = this.store;
-    return { incarnation, commitNumber: commitNumber + 1 };
+    const { incarnation, commitNumber, hasUncommitted } = this.store;
+    return { incarnation, commitNumber: hasUncommitted ? commitNumber + 1 : commitNumber };
   }
 
   /** A message of the member said how far its store has got. */

@@ -51,6 +51,18 @@ test('no promise is broken while whole disks fail: two disks, and three', (t) =>
   t.true(seen.has('disks: one of two is gone for good'));
 });
 
+test('no store believes that it has lost something while only links fail and nodes are slow', (t) => {
+  const ofLinks = ['loss', 'duplication', 'reordering', 'delay', 'clog', 'swizzle'] as const;
+  const ofReach = ['partition', 'one-way', 'bridge', 'pause', 'slow-disk', 'slow-node'] as const;
+  const plan = { faultsPerSecond: 2, durationMs: 5000, rounds: 1, buckets: 1 };
+  for (const seed of [8, 30, 105, 139, sweepSeed]) {
+    const size = { nodes: 3 + (seed % 3), operationsPerSecond: 4 + (seed % 3) * 8 };
+    const report = runSeed(drawPlan(seed, { ...plan, ...size, faults: [...ofLinks, ...ofReach] }));
+    t.is(describeViolation(report), null);
+    t.falsy(report.sometimes['node: a peer knows more of its store than there is'], `seed ${seed}`);
+  }
+});
+
 test('writes that a last writer replaced are counted, and nothing else is lost', (t) => {
   const faults = ['partition', 'clock-skew', 'crash'] as const;
   const overrides = {

@@ -8,6 +8,7 @@ const antiEntropy = 'actors/upkeep/anti-entropy.ts';
 const rangeComparison = 'actors/upkeep/range-comparison.ts';
 const recall = 'actors/upkeep/rejoin-check.ts';
 const replica = 'actors/replica/replica.ts';
+const memberProgress = 'actors/replica/member-progress.ts';
 const peerMonitor = 'actors/replica/peer-monitor.ts';
 const replicaServer = 'actors/request/replica-server.ts';
 const versionVector = 'lib/clock/version-vector.ts';
@@ -163,6 +164,20 @@ export const storeMutants: readonly Mutant[] = [
       },
     ],
     scenario: 'files/restored-folder',
+    seedCountMax: 0,
+  },
+  {
+    id: 'names-a-commit-it-never-makes',
+    bug: 'a coordinator that stores nothing tells others of its next commit, and later believes that it has lost it',
+    checkers: ['scenario'],
+    changes: [
+      {
+        file: memberProgress,
+        replace: 'hasUncommitted ? commitNumber + 1 : commitNumber',
+        by: 'commitNumber + 1',
+      },
+    ],
+    scenario: 'quorum/write-passed-on-known',
     seedCountMax: 0,
   },
   {
