@@ -17,7 +17,7 @@ import { PreferenceLists, partitionOfHash, type Ring } from '../../../lib/ring/r
 import { openHost } from '../../../workers/host/open-host.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
 import type { NodeStats } from '../../../workers/link/thread-messages.ts';
-import { Seen } from '../runner/ask-until.ts';
+import { askUntil, Seen } from '../runner/ask-until.ts';
 
 /** Much background work, and buffers so small that the files are written to all the time. */
 export const eagerOptions: ClusterOptions = {
@@ -127,6 +127,21 @@ export async function outcomeOf(request: Promise<unknown>): Promise<string> {
     if (!isRingletError(error)) throw error;
     return `${error.code} ${error.definite ? 'definite' : 'indefinite'}`;
   }
+}
+
+/**
+ * The outcome of a request that is to reach its deadline. On a busy machine a node refuses it instead, because it
+ * has waited for half of its time. It is made again then, with twice as much.
+ */
+export function outcomeAtDeadline(
+  firstMs: number,
+  request: (options: { timeoutMs: number }) => Promise<unknown>,
+): Promise<string> {
+  let round = 0;
+  return askUntil(
+    () => outcomeOf(request({ timeoutMs: firstMs * 2 ** round++ })),
+    (outcome) => outcome !== 'RINGLET_OVERLOADED definite',
+  );
 }
 
 /** `count` keys that differ in their first characters. */

@@ -4,7 +4,12 @@
  */
 import test from 'ava';
 import { string } from '../../../lib/index.ts';
-import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
+import {
+  keysOf,
+  openThreads,
+  outcomeAtDeadline,
+  outcomeOf,
+} from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 
 /** Long enough for a thread to start on a busy machine. */
@@ -44,7 +49,7 @@ test('requests to a thread that hangs end at their deadlines, or when the thread
 
   const keys = keysOf('key', 30);
   const brief = await Promise.all(
-    keys.map((key) => outcomeOf(bucket.put(key, key, { w: 3, timeoutMs: 200 }))),
+    keys.map((key) => outcomeAtDeadline(200, (short) => bucket.put(key, key, { ...short, w: 3 }))),
   );
   t.deepEqual([...new Set(brief)], ['RINGLET_TIMEOUT indefinite']);
 

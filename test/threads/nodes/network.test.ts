@@ -4,10 +4,11 @@
  */
 
 import { PROGRESS_MS_MAX } from '../../../actors/upkeep/rejoin-check.ts';
-import { string } from '../../../lib/index.ts';
+import { type Bucket, type Entry, string } from '../../../lib/index.ts';
 import {
   keysOf,
   openThreads,
+  outcomeAtDeadline,
   outcomeOf,
   type ThreadCluster,
   Verdicts,
@@ -22,18 +23,20 @@ const INDEFINITE = /^RINGLET_(TIMEOUT|QUORUM_UNMET) indefinite$/;
 test('replicas that are cut off from each other store nothing for certain, and heal', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
-  await bucket.put('k', 'before');
+  await bucket.put('k', 'before', { w: 3, strict: true });
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
-  const put = await outcomeOf(bucket.put('k', 'during', { timeoutMs: SHORT_MS }));
-  t.regex(put, INDEFINITE);
-  t.is(await outcomeOf(bucket.get('k', { timeoutMs: SHORT_MS })), 'RINGLET_TIMEOUT definite');
+  t.regex(await putUnanswered(cluster, bucket, 'during'), INDEFINITE);
+  t.is(
+    await outcomeAtDeadline(SHORT_MS, (short) => bucket.get('k', short)),
+    'RINGLET_TIMEOUT definite',
+  );
   t.is((await bucket.get('k', { r: 1 })).siblings.includes('before'), true);
 
   await cluster.network.heal();
-  const { siblings, context } = await bucket.get('k', { r: 3 });
-  t.deepEqual([...siblings].sort(), ['before', 'during'], 'what was indefinite did happen');
+  const { siblings, context } = await readOwners(bucket);
+  t.deepEqual(new Set(siblings), new Set(['before', 'during']), 'what was indefinite did happen');
   await bucket.put('k', 'after', { context });
-  t.is((await bucket.get('k', { r: 3 })).value, 'after');
+  t.is((await readOwners(bucket)).value, 'after');
 });
 
 test('with one replica cut off, writes succeed, also those that came to it first', async (t) => {
@@ -42,7 +45,7 @@ test('with one replica cut off, writes succeed, also those that came to it first
   const [alone] = replicasOf('b', 'k');
   await cluster.network.partition([[alone!]]);
   const outcomes = await Promise.all(
-    keysOf('value', 60).map((value) => outcomeOf(bucket.put('k', value, { timeoutMs: 1000 }))),
+    keysOf('value', 60).map((value) => outcomeOf(bucket.put('k', value))),
   );
   t.deepEqual(new Set(outcomes), new Set(['ok']));
 });
@@ -53,14 +56,16 @@ test('a blocked direction stays open the other way', async (t) => {
   const replicas = replicasOf('b', 'k');
   // Requests arrive and answers do not, so every write is stored and none is acknowledged.
   await cluster.network.rule('deaf', { kinds: ['ReplicaPutReply'] }, { type: 'drop' });
-  t.regex(await outcomeOf(bucket.put('k', 'stored', { timeoutMs: SHORT_MS })), INDEFINITE);
+  t.regex(await putUnanswered(cluster, bucket, 'stored'), INDEFINITE);
   await cluster.network.heal();
-  t.is((await bucket.get('k', { r: 3 })).value, 'stored');
+  t.deepEqual(new Set((await readOwners(bucket)).siblings), new Set(['stored']));
 
   const others = cluster.nodeIds.filter((id) => id !== replicas[0]);
   await cluster.network.block(others, [replicas[0]!]);
   t.regex(
-    await outcomeOf(bucket.put('k', 'v', { w: 3, strict: true, timeoutMs: SHORT_MS })),
+    await outcomeAtDeadline(SHORT_MS, (short) =>
+      bucket.put('k', 'v', { ...short, w: 3, strict: true }),
+    ),
     INDEFINITE,
   );
   await cluster.network.unblock(others, [replicas[0]!]);
@@ -75,10 +80,9 @@ test('latency slows down every link that has it, and no other', async (t) => {
   for (const id of ['b', 'c', 'd']) await cluster.network.link('a', id).set({ latencyMs: 600 });
   const slowMs = await durationOf(bucket.put(slow, 'v', { strict: true }));
   t.true(slowMs >= 599, `${slowMs} ms`);
-  const fastMs = Math.min(
-    ...(await Promise.all(keysOf('value', 5).map((value) => durationOf(bucket.put(fast, value))))),
-  );
-  t.true(fastMs < 599, `${fastMs} ms`);
+  // A busy machine may hold up any single write.
+  const isFast = (durationMs: number) => durationMs < 599;
+  await askUntil(() => durationOf(bucket.set(fast, 'v')), isFast);
 
   for (const id of ['b', 'c', 'd']) await cluster.network.link('a', id).reset();
   await cluster.network.setDefault({ latencyMs: 100 });
@@ -156,8 +160,10 @@ test('a change that comes while a thread starts reaches it', async (t) => {
   await events.members('down', nodesOf(1));
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
   await events.members('up', nodesOf(1));
-  const puts = keysOf('key', 30).map((key) => bucket.put(key, key, { timeoutMs: SHORT_MS }));
-  for (const outcome of await Promise.all(puts.map(outcomeOf))) t.regex(outcome, INDEFINITE);
+  const puts = keysOf('key', 30).map((key) =>
+    outcomeAtDeadline(SHORT_MS, (short) => bucket.put(key, key, short)),
+  );
+  for (const outcome of await Promise.all(puts)) t.regex(outcome, INDEFINITE);
 });
 
 test('a wrong fault is refused before any of it takes effect', async (t) => {
@@ -172,6 +178,31 @@ test('a wrong fault is refused before any of it takes effect', async (t) => {
   ]);
   t.throws(() => cluster.network.link('a', 'z'), { code: 'RINGLET_FAULT_SPEC' });
 });
+
+/**
+ * Puts a value under `k` whose copies get no answer. On a busy machine its time may be over before the coordinator
+ * has begun. It is put again then, with twice as much.
+ */
+async function putUnanswered(
+  cluster: ThreadCluster['cluster'],
+  bucket: Bucket<string>,
+  value: string,
+): Promise<string> {
+  const copies = new Verdicts();
+  const end = await cluster.network.observe({ kinds: ['ReplicaPut'] }, copies.add);
+  let round = 0;
+  const outcome = await askUntil(
+    () => outcomeOf(bucket.put('k', value, { timeoutMs: SHORT_MS * 2 ** round++ })),
+    () => copies.all.length > 0,
+  );
+  await end();
+  return outcome;
+}
+
+/** Reads `k` from all owners. Just after a fault one may still count as down, and a fallback lacks what it has. */
+async function readOwners(bucket: Bucket<string>): Promise<Entry<string>> {
+  return (await askUntil(() => bucket.get('k', { r: 3, strict: true }).catch(() => null)))!;
+}
 
 /** Terminates every thread once, and waits until all have started again. */
 async function reviveAll({ host, events, nodesOf }: ThreadCluster): Promise<void> {

@@ -2,7 +2,13 @@
 import { getEventListeners } from 'node:events';
 import type { ExecutionContext } from 'ava';
 import { RingletError, string } from '../../../lib/index.ts';
-import { keysOf, openThreads, outcomeOf, Verdicts } from '../../helpers/cluster/cluster-threads.ts';
+import {
+  keysOf,
+  openThreads,
+  outcomeAtDeadline,
+  outcomeOf,
+  Verdicts,
+} from '../../helpers/cluster/cluster-threads.ts';
 import test from '../../helpers/runner/serial.ts';
 
 /** A bucket whose requests reach their coordinators and no other node. */
@@ -68,9 +74,9 @@ test('requests end at the deadline of the request, the bucket or the cluster', a
   const { bucket } = await openStalled(t);
   const startedMs = performance.now();
   const outcomes = await Promise.all([
-    outcomeOf(bucket.put('k', 'v', { timeoutMs: 100 })),
-    outcomeOf(bucket.get('stored', { timeoutMs: 100, r: 3 })),
-    outcomeOf(bucket.delete('stored', { timeoutMs: 100 })),
+    outcomeAtDeadline(100, (short) => bucket.put('k', 'v', short)),
+    outcomeAtDeadline(100, (short) => bucket.get('stored', { ...short, r: 3 })),
+    outcomeAtDeadline(100, (short) => bucket.delete('stored', short)),
   ]);
   t.deepEqual(outcomes.slice(0, 2), ['RINGLET_TIMEOUT indefinite', 'RINGLET_TIMEOUT definite']);
   t.regex(outcomes[2]!, /^RINGLET_TIMEOUT/);

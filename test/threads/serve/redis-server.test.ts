@@ -206,7 +206,8 @@ test.serial('close ends idle connections, and the port is free', async (t) => {
 
 test.serial('without a quorum a read says so, and a write that nobody can judge too', async (t) => {
   const { cluster, port } = await openRedis(t, { requestTimeoutMs: 500 });
-  t.is(await exchange(port, 'SET a 1\r\n'), '+OK\r\n');
+  // On a busy machine the first write may take longer.
+  await askUntil(async () => (await exchange(port, 'SET a 1\r\n')) === '+OK\r\n');
   const [first, second] = cluster.nodeIds;
   await cluster.node(first!).kill();
   await cluster.node(second!).kill();

@@ -123,11 +123,11 @@ test('a process that may not run the nodes waits for another one', async (t) => 
     code: 'RINGLET_OPTION_INVALID',
   });
   const first = await SharedProcess.start(t, { dataDir });
-  await using cluster = await Cluster.open(guest);
+  await using cluster = await Cluster.open({ ...guest, requestTimeoutMs: 60_000 });
   const items = cluster.map<number>('items');
   await items.set('a', 1);
   await first.kill();
-  await t.throwsAsync(items.get('a'), { code: 'RINGLET_UNAVAILABLE' });
+  await t.throwsAsync(items.get('a', { timeoutMs: 500 }), { code: 'RINGLET_UNAVAILABLE' });
   t.is(findOwner(dataDir), null);
   await SharedProcess.start(t, { dataDir });
   t.is(await items.get('a', { timeoutMs: 60_000 }), 1);
