@@ -5,7 +5,6 @@
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import config from './ava.config.js';
@@ -66,8 +65,6 @@ function rankOf(file) {
 export default {
   ...config,
   files: ['test/**/*.test.ts', '!test/bench.test.ts', ...together.map((file) => `!${file}`)],
-  // A process runs one test at a time, and about half of that time it waits for timers or other processes.
-  concurrency: 2 * os.availableParallelism() + 1,
   sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1),
   environmentVariables: {
     ...config.environmentVariables,
