@@ -5,7 +5,8 @@
  * Invariants:
  * 1. It never chooses a node that is down.
  * 2. Nodes that are silent (they owe an answer for too long) or cut off (they say that others do not
- *    answer them) get requests only if there are no others.
+ *    answer them) get requests only if there are no others. Then those that are cut off come first: they
+ *    may only have waited for the silent one.
  * 3. A read does not turn to fallbacks while an owner that they would replace starts again. They lack
  *    what it has, and it will be back in a moment.
  * 4. A node that answers anything is no longer silent. One that does not is tried again from time to
@@ -146,7 +147,7 @@ export class NodeChoice {
       }
     }
     const retryMs = operation === 'get' ? READ_RETRY_MS : WRITE_RETRY_MS;
-    const awake = this.responsiveOf(owners, nowMs, retryMs);
+    const awake = this.responsiveOf(owners, avoided, nowMs, retryMs);
     const others = avoided.length === 0 ? awake : awake.filter((node) => !avoided.includes(node));
     const candidates = others.length > 0 ? others : awake;
     if (preferred === 'first') return candidates[0]!;
@@ -182,7 +183,7 @@ export class NodeChoice {
    * there is none but `avoided`.
    */
   member(avoided: readonly ActorAddress[], nowMs: number): ActorAddress | null {
-    const awake = this.responsiveOf(this.membersUp, nowMs, READ_RETRY_MS);
+    const awake = this.responsiveOf(this.membersUp, avoided, nowMs, READ_RETRY_MS);
     const others = awake.filter((node) => !avoided.includes(node));
     return others.length === 0 ? null : this.options.random.pick(others);
   }
@@ -206,16 +207,21 @@ export class NodeChoice {
     return count < this.needed;
   };
 
-  /** The nodes that are neither silent nor cut off; all of them if there are none. */
+  /** The nodes that are neither silent nor cut off; else those that are only cut off, and not avoided; else all. */
   private responsiveOf(
     nodes: readonly ActorAddress[],
+    avoided: readonly ActorAddress[],
     nowMs: number,
     retryMs: number,
   ): readonly ActorAddress[] {
     for (let index = 0; index < nodes.length; index++) {
       if (this.silence.isAwake(nodes[index]!, nowMs, retryMs)) continue;
       const others = nodes.filter((node) => this.silence.isAwake(node, nowMs, retryMs));
-      return others.length > 0 ? others : nodes;
+      if (others.length > 0) return others;
+      const heard = nodes.filter(
+        (node) => this.silence.isOnlyCutOff(node, nowMs) && !avoided.includes(node),
+      );
+      return heard.length > 0 ? heard : nodes;
     }
     return nodes;
   }
@@ -255,6 +261,10 @@ export class Silence {
   isSilent(node: ActorAddress, nowMs: number): boolean {
     const silenceMs = nowMs - this.sinceMs[node]!;
     return silenceMs >= SILENT_MS && silenceMs < READ_RETRY_MS;
+  }
+
+  isOnlyCutOff(node: ActorAddress, nowMs: number): boolean {
+    return nowMs < this.cutOffUntilMs[node]! && !this.isSilent(node, nowMs);
   }
 
   /**

@@ -504,7 +504,7 @@ export class ClientRequests {
     const { nodes } = this.options;
     if (!mayAskSecondNode || !nodes.silence.isSilent(coordinator, nowMs)) return;
     request.mayAskSecondNode = false;
-    const other = this.choose(request, NO_NODES, nowMs);
+    const other = this.choose(request, [coordinator], nowMs);
     if (other === null || other === coordinator) return;
     if (!this.send(request, other, nowMs, request.deadlineMs)) return;
     request.earlier = [...request.earlier, coordinator];

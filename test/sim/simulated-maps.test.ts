@@ -19,6 +19,19 @@ test('a simulated cluster has maps and transactions, and forks keep their items'
   t.is(await fork.settle(fork.map('accounts').get('ann')), 9);
 });
 
+test('while one node of three is paused, no read fails, and no write once that is known', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, links: { latencyMs: 1 } });
+  const map = cluster.map<number>('m');
+  await cluster.settle(map.set('first', 1));
+  await cluster.run(1500);
+  cluster.node('c').pause();
+  for (let count = 0; count < 150; count++) {
+    const request = count > 20 && count % 2 === 1 ? map.set(`k${count}`, 1) : map.get(`k${count}`);
+    await t.notThrowsAsync(cluster.settle<unknown>(request), `request ${count}`);
+    await cluster.run(20);
+  }
+});
+
 test('a transaction takes lists that are written out in it', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
   const carts = cluster.map<{ lines: string[]; state: 'open' | 'sold' }>('carts');

@@ -74,6 +74,14 @@ test('nodes that are down, silent or cut off are left out while there are others
   }
 });
 
+test('nodes that are cut off come before one that is silent', (t) => {
+  const choice = open();
+  choice.silence.onSent(c, 0);
+  for (const node of [a, b, c]) choice.silence.onCutOff(node, SILENT_MS);
+  t.is(sharesOf(choice, SILENT_MS)[2], 0);
+  t.is(choice.coordinator('get', partition, replication, null, [a, b], SILENT_MS), c);
+});
+
 test('a node that is asked by its name must be a member and up', (t) => {
   const choice = open();
   t.is(choice.memberById('n1'), b);

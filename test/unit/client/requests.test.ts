@@ -683,6 +683,17 @@ test('a write that may be applied twice goes to a second node if the first is si
   t.is(fixture.ends.get(1), 'stored');
 });
 
+test('the second node is another one, also if all are silent', (t) => {
+  const fixture = new Fixture();
+  const count = 30;
+  for (let number = 0; number < count; number++) fixture.put(number, {}, 8, true);
+  fixture.pass(SILENT_MS);
+  for (const { message, target } of fixture.sent.slice(0, count)) {
+    const again = fixture.sent.slice(count).filter((other) => other.message === message);
+    t.true(again.length === 1 && again[0]!.target !== target);
+  }
+});
+
 test('a write that went to a second node is in doubt, even if that node refuses it', (t) => {
   const fixture = new Fixture();
   fixture.put(1, {}, 8, true);
