@@ -17,11 +17,13 @@ import { type Place, PlacedStore, type SpaceName } from './place.ts';
 export interface MemoryImage {
   /** `null` until a store was opened on the image. */
   incarnation: number | null;
+  /** Other nodes remember it. If it began anew, they would take the store for an older copy. */
+  commitNumber: number;
   readonly committed: ObjectBuffer;
 }
 
 export function createMemoryImage(): MemoryImage {
-  return { incarnation: null, committed: new ObjectBuffer() };
+  return { incarnation: null, commitNumber: 0, committed: new ObjectBuffer() };
 }
 
 interface MemoryStoreOptions {
@@ -63,11 +65,11 @@ class MemoryStore extends PlacedStore implements PartitionStore {
   }
 
   get commitNumber(): number {
-    return this.commitCount;
+    return this.image.commitNumber;
   }
 
   get durableNumber(): number {
-    return this.commitCount;
+    return this.image.commitNumber;
   }
 
   get(place: Place, key: RecordKey): StoredRecord {
@@ -100,6 +102,7 @@ class MemoryStore extends PlacedStore implements PartitionStore {
     if (!this.hasUncommitted) return;
     this.image.committed.applyAll(this.pending);
     this.pending = new ObjectBuffer();
+    this.image.commitNumber++;
     this.commitCount++;
   }
 

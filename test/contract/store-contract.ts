@@ -289,9 +289,11 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
       t.deepEqual(values(), ['records1', null, 'notes1'], 'all of it or nothing');
       put(3);
       store.commit();
+      const { commitNumber } = store;
       store.discard();
       store = open();
       t.deepEqual(values(), valuesOf(3));
+      t.is(store.commitNumber, commitNumber, 'the commits go on from there');
     }
     store.discard();
   });

@@ -236,9 +236,10 @@ function decode(stored: StoredRecord): VersionSet | null {
   return stored instanceof Uint8Array ? decodeVersionSet(stored) : null;
 }
 
-function cloneImage({ incarnation, committed }: MemoryImage): MemoryImage {
+function cloneImage({ incarnation, commitNumber, committed }: MemoryImage): MemoryImage {
   const image = createMemoryImage();
   image.incarnation = incarnation;
+  image.commitNumber = commitNumber;
   image.committed.applyAll(committed);
   return image;
 }
