@@ -59,7 +59,9 @@ test('no store believes that it has lost something while only links fail and nod
     const size = { nodes: 3 + (seed % 3), operationsPerSecond: 4 + (seed % 3) * 8 };
     const report = runSeed(drawPlan(seed, { ...plan, ...size, faults: [...ofLinks, ...ofReach] }));
     t.is(describeViolation(report), null);
-    t.falsy(report.sometimes['node: a peer knows more of its store than there is'], `seed ${seed}`);
+    const isAlarm = ([name, count]: [string, number]) =>
+      count > 0 && /knows more of its store|forgot a write/.test(name);
+    t.deepEqual(Object.entries(report.sometimes).filter(isAlarm), [], `seed ${seed}`);
   }
 });
 

@@ -3,8 +3,9 @@
  * has started again.
  */
 
+import type { ExecutionContext } from 'ava';
 import { PROGRESS_MS_MAX } from '../../../actors/upkeep/rejoin-check.ts';
-import { type Bucket, type Entry, string } from '../../../lib/index.ts';
+import { type Bucket, type Entry, type RingletError, string } from '../../../lib/index.ts';
 import {
   keysOf,
   openThreads,
@@ -25,7 +26,7 @@ test('replicas that are cut off from each other store nothing for certain, and h
   const bucket = cluster.bucket('b', { codec: string });
   await bucket.put('k', 'before', { w: 3, strict: true });
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
-  t.regex(await putUnanswered(cluster, bucket, 'during'), INDEFINITE);
+  const putCount = await putUnanswered(t, cluster, bucket, 'during');
   t.is(
     await outcomeAtDeadline(SHORT_MS, (short) => bucket.get('k', short)),
     'RINGLET_TIMEOUT definite',
@@ -34,7 +35,12 @@ test('replicas that are cut off from each other store nothing for certain, and h
 
   await cluster.network.heal();
   const { siblings, context } = await readOwners(bucket);
-  t.deepEqual(new Set(siblings), new Set(['before', 'during']), 'what was indefinite did happen');
+  t.deepEqual(
+    [...new Set(siblings)].sort(),
+    ['before', 'during'],
+    'what was indefinite did happen',
+  );
+  t.true(siblings.length <= 1 + putCount, 'and once');
   await bucket.put('k', 'after', { context });
   t.is((await readOwners(bucket)).value, 'after');
 });
@@ -56,9 +62,11 @@ test('a blocked direction stays open the other way', async (t) => {
   const replicas = replicasOf('b', 'k');
   // Requests arrive and answers do not, so every write is stored and none is acknowledged.
   await cluster.network.rule('deaf', { kinds: ['ReplicaPutReply'] }, { type: 'drop' });
-  t.regex(await putUnanswered(cluster, bucket, 'stored'), INDEFINITE);
+  const putCount = await putUnanswered(t, cluster, bucket, 'stored');
   await cluster.network.heal();
-  t.deepEqual(new Set((await readOwners(bucket)).siblings), new Set(['stored']));
+  const { siblings } = await readOwners(bucket);
+  t.deepEqual([...new Set(siblings)], ['stored']);
+  t.true(siblings.length <= putCount);
 
   const others = cluster.nodeIds.filter((id) => id !== replicas[0]);
   await cluster.network.block(others, [replicas[0]!]);
@@ -182,26 +190,34 @@ test('a wrong fault is refused before any of it takes effect', async (t) => {
 /**
  * Puts a value under `k` whose copies get no answer. On a busy machine its time may be over before the coordinator
  * has begun. It is put again then, with twice as much.
+ *
+ * @returns how often it was put
  */
 async function putUnanswered(
+  t: ExecutionContext,
   cluster: ThreadCluster['cluster'],
   bucket: Bucket<string>,
   value: string,
-): Promise<string> {
+): Promise<number> {
   const copies = new Verdicts();
   const end = await cluster.network.observe({ kinds: ['ReplicaPut'] }, copies.add);
-  let round = 0;
+  let count = 0;
   const outcome = await askUntil(
-    () => outcomeOf(bucket.put('k', value, { timeoutMs: SHORT_MS * 2 ** round++ })),
+    () => outcomeOf(bucket.put('k', value, { timeoutMs: SHORT_MS * 2 ** count++ })),
     () => copies.all.length > 0,
   );
   await end();
-  return outcome;
+  t.regex(outcome, INDEFINITE);
+  return count;
 }
 
 /** Reads `k` from all owners. Just after a fault one may still count as down, and a fallback lacks what it has. */
 async function readOwners(bucket: Bucket<string>): Promise<Entry<string>> {
-  return (await askUntil(() => bucket.get('k', { r: 3, strict: true }).catch(() => null)))!;
+  const unlessDown = (error: RingletError) => {
+    if (!/^RINGLET_(UNAVAILABLE|QUORUM_UNMET)$/.test(error.code)) throw error;
+    return null;
+  };
+  return (await askUntil(() => bucket.get('k', { r: 3, strict: true }).catch(unlessDown)))!;
 }
 
 /** Terminates every thread once, and waits until all have started again. */

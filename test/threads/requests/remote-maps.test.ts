@@ -89,6 +89,10 @@ test('a thread that stood still does not carry out old writes over newer ones', 
   await atStalled.put('before', '');
   const channel = new BroadcastChannel(STALL_CHANNEL);
   const stall: Stall = { threadIndex: 1, begun: createGate(), end: createGate() };
+  t.teardown(() => {
+    openGate(stall.end);
+    channel.close();
+  });
   channel.postMessage(stall);
   await Atomics.waitAsync(stall.begun, 0, 0).value;
   const short = { timeoutMs: 150 };
@@ -96,7 +100,6 @@ test('a thread that stood still does not carry out old writes over newer ones', 
   await Promise.allSettled(keys.map((key) => map.set(key, 'late', short)));
   await Promise.all(keys.map((key) => map.delete(key)));
   openGate(stall.end);
-  channel.close();
   // Requests that are made after the stall are read after those that wait since.
   await Promise.all(keys.map((key) => map.set(`after ${key}`, '')));
   t.deepEqual(new Set(await map.getMany(keys)), new Set([undefined]));
