@@ -218,7 +218,8 @@ export class Roster<Task> {
       await held.delete(key, { ifVersion: colleague.version });
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
-      // After a kill the record may get a new version that no watch tells of.
+      // After a kill the record may get a new version that no watch tells of. That looks like a renewal, so the
+      // worker's silence counts anew.
       const { value, version } = await held.entry(key);
       const isUntold = value !== undefined && this.workers.get(name) === colleague;
       if (isUntold) this.note({ key, value, version });
