@@ -1,4 +1,9 @@
-/** A request handler for the SDK, with the faults of the way to a server. It works with any server. */
+/**
+ * A request handler for the SDK, with the faults of the way to a server. It works with any server.
+ *
+ * Invariant: the connection of a write stays open if its sender gives up. A busy server may carry the write out much
+ * later, and only its answer tells when that is over.
+ */
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -52,7 +57,8 @@ export class FaultyHandler implements RequestHandler {
   private readonly inner: RequestHandler;
   private readonly random: Prng;
   private readonly onMet: (fault: WayFault) => void;
-  private readonly late = new Set<Promise<unknown>>();
+  /** Writes that the server has not answered, also those that are still to be sent late. */
+  private readonly open = new Set<Promise<unknown>>();
   private isOn = true;
 
   constructor(inner: RequestHandler, random: Prng, onMet: (fault: WayFault) => void) {
@@ -61,17 +67,22 @@ export class FaultyHandler implements RequestHandler {
     this.onMet = onMet;
   }
 
-  /** Ends all faults, and waits until the server has answered the late requests. */
-  async heal(): Promise<void> {
+  /** Ends all faults. */
+  heal(): void {
     this.isOn = false;
-    await Promise.all(this.late);
+  }
+
+  /** Waits until the server has answered the writes so far, also those that were given up or are late. */
+  async awaitWrites(): Promise<void> {
+    await Promise.allSettled(this.open);
   }
 
   async handle(request: Request, sending: Sending = {}): Promise<Answer> {
-    const isWrite = /Put|Delete|Write/.test(request.headers['x-amz-target'] ?? '');
-    const shares = isWrite ? writeShares : readShares;
+    // The SDK makes its next attempt also if the request was given up during its pause.
+    if (sending.abortSignal?.aborted) return silence(sending);
+    const shares = isWrite(request) ? writeShares : readShares;
     const [fault] = (this.isOn && shares.find(([, share]) => this.random.chance(share))) || [];
-    if (fault === undefined) return this.inner.handle(request, sending);
+    if (fault === undefined) return this.send(request, sending);
     if (fault === 'doubleRequests') return this.sendTwice(request, sending);
     if (fault === 'lateRequests') {
       const failure = this.random.chance(0.2) ? silence(sending) : cut();
@@ -82,11 +93,23 @@ export class FaultyHandler implements RequestHandler {
     this.onMet(fault);
     if (fault === 'silentAnswers') return silence(sending);
     // Others should get to write the item before the sender tries again.
-    if (isWrite) await setTimeout(this.random.int(LATE_MS_MAX));
+    if (isWrite(request)) await setTimeout(this.random.int(LATE_MS_MAX));
     return cut();
   }
 
-  private async send(request: Request, sending: Sending = {}): Promise<Answer> {
+  private send(request: Request, sending: Sending = {}): Promise<Answer> {
+    if (!isWrite(request)) return this.exchange(request, sending);
+    const answer = this.exchange(request, {});
+    this.keepOpen(answer);
+    return sending.abortSignal ? Promise.race([answer, silence(sending)]) : answer;
+  }
+
+  private keepOpen(write: Promise<unknown>): void {
+    this.open.add(write);
+    void Promise.allSettled([write]).then(() => this.open.delete(write));
+  }
+
+  private async exchange(request: Request, sending: Sending): Promise<Answer> {
     const answer = await this.inner.handle(request, sending);
     answer.response.body = await buffer(answer.response.body as Readable);
     return answer;
@@ -100,9 +123,8 @@ export class FaultyHandler implements RequestHandler {
         () => this.onMet(fault),
         () => {},
       );
-      this.late.delete(sent);
     });
-    this.late.add(sent);
+    this.keepOpen(sent);
   }
 
   /** A refusal never stands for a write that takes place: no client could know better. */
@@ -118,6 +140,10 @@ export class FaultyHandler implements RequestHandler {
     // A failed condition that brings the item along is no mere refusal.
     return String(second.response.body).includes('"Item"') ? second : first;
   }
+}
+
+function isWrite({ headers }: Request): boolean {
+  return /Put|Delete|Write/.test(headers['x-amz-target'] ?? '');
 }
 
 async function cut(): Promise<never> {

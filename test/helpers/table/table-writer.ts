@@ -127,7 +127,9 @@ async function go(url: string): Promise<Record<string, () => Promise<string> | s
     },
     async pause() {
       isGoing = false;
-      await Promise.all([...running, handler.heal()]);
+      handler.heal();
+      await Promise.all(running);
+      await handler.awaitWrites();
       return 'paused';
     },
     async read() {
