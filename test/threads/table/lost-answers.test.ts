@@ -1,7 +1,7 @@
 /** Answers of a table get lost, and requests come late, at the worst moments. */
 import { json } from 'node:stream/consumers';
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
-import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import test from '../../helpers/runner/serial.ts';
 import {
@@ -95,11 +95,13 @@ test('a change is in doubt if so many others have followed that no trace of it i
   };
   const map = first.map<number>('m');
   await Promise.all([map.set('k', 0), ...others]);
+  // After a third of its time a write is sent again. Before all have followed, it would find its trace.
+  const patient = { timeoutMs: 3 * WAIT_MS_MAX };
   own.once('PutItem', (send) => withoutAnswer(send, () => follow(31)));
-  t.is(await map.update('k', addOne), 1);
+  t.is(await map.update('k', addOne, patient), 1);
   await map.update('k', addOne);
   own.once('PutItem', (send) => withoutAnswer(send, () => follow(32)));
-  t.like(await t.throwsAsync(map.update('k', addOne)), { definite: false });
+  t.like(await t.throwsAsync(map.update('k', addOne, patient)), { definite: false });
   t.is(await map.get('k'), 66);
 });
 
