@@ -10,7 +10,9 @@ import { isMainThread, type MessagePort, Worker, workerData } from 'node:worker_
 import { Cluster, connect, type RemoteClient } from '../../../lib/index.ts';
 
 async function main(dataDir: string, jobCount: number): Promise<void> {
-  await using cluster = await Cluster.open({ dataDir, nodes: 4, threads: 1 });
+  // All jobs are added at once, and on a busy machine the last ones wait for seconds.
+  const requestTimeoutMs = 60_000;
+  await using cluster = await Cluster.open({ dataDir, nodes: 4, threads: 1, requestTimeoutMs });
   const { jobs, claims, results } = mapsOf(cluster);
   // A second process adds nothing: the job is there, or its result.
   const ids = Array.from({ length: jobCount }, (_, index) => ['queue', String(index)] as const);
