@@ -6,7 +6,7 @@ import { createServer, type Socket } from 'node:net';
 import path from 'node:path';
 import type { ActorAddress } from '../../../lib/base/address.ts';
 import { Prng } from '../../../lib/base/prng.ts';
-import { Cluster, json } from '../../../lib/index.ts';
+import { Cluster, json, type RingletError } from '../../../lib/index.ts';
 import { FrameBuilder } from '../../../lib/protocol/frame.ts';
 import { type Message, memberStatus } from '../../../lib/protocol/messages.ts';
 import { connectIn, listenIn } from '../../../workers/folder/socket-path.ts';
@@ -127,12 +127,23 @@ test('a process that was suspended writes nothing for which its time is over', a
   const map = cluster.map<string>('m');
   const other = await SharedProcess.start(t, { dataDir });
   await other.call((own) => own.map<string>('m').set('k', 'early'));
-  const late = other.call((own) => {
+  const late = other.call(async (own) => {
+    let wasSuspended = false;
     const suspend = () => {
+      wasSuspended = true;
       process.kill(process.pid, 'SIGSTOP');
       return 'late';
     };
-    return own.map<string>('m').update('k', suspend, { timeoutMs: 1000 });
+    const update = () => own.map<string>('m').update('k', suspend, { timeoutMs: 1000 });
+    for (let count = 0; count < 30; count++) {
+      try {
+        return await update();
+      } catch (error) {
+        // On a busy machine the time may be over before the function is called.
+        if (wasSuspended || (error as RingletError).code !== 'RINGLET_TIMEOUT') throw error;
+      }
+    }
+    return update();
   });
   // Others wait for it until its time is over.
   await other.untilSuspended();
