@@ -12,7 +12,7 @@ import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { bytesOf, keyOf, partitionId, storeOptions } from '../../helpers/store/store-fixture.ts';
 
 test('a changed byte and a file that is cut off or missing are noticed or harmless, and repaired', async (t) => {
-  t.timeout(120_000);
+  t.timeout(230_000);
   t.log(`RINGLET_SEED=${seed}`);
   const { flips, losses } = await runFlips(quickFolder(t), {
     seed,

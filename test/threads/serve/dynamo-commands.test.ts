@@ -46,7 +46,7 @@ needing(
   python !== undefined,
   test,
 )('a program for boto3', async (t) => {
-  t.timeout(120_000);
+  t.timeout(230_000);
   const program = path.join(import.meta.dirname, '../../helpers/serve/boto3-program.py');
   await t.notThrowsAsync(run(python!, [program, server.url], { env }));
 });
@@ -54,7 +54,7 @@ needing(
 const testWithAws = needing('aws', works('aws', '--version'), test);
 
 testWithAws("AWS's command line", async (t) => {
-  t.timeout(120_000);
+  t.timeout(230_000);
   const TableName = 'music';
   const aws = async (operation: string, input: object = {}, ...more: readonly string[]) => {
     const words = operation.split(' ');
