@@ -80,7 +80,7 @@ test("a change ends at its deadline although the cluster's thread is busy", asyn
 
 test('a thread that stood still does not carry out old writes over newer ones', async (t) => {
   const threadEntry = new URL('../../helpers/cluster/stalling-thread.ts', import.meta.url).href;
-  // Each key keeps a quorum. Requests without one would fill the client's window, and hold up the others.
+  // The thread has only one of three nodes, so each key keeps a quorum and each delete succeeds.
   const { cluster, bucketAt } = await openThreads(t, { ...options, nodes: 3 }, { threadEntry });
   const map = cluster.map<string>('m');
   const atStalled = await bucketAt('b', 'bucket');
