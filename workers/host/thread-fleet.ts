@@ -233,6 +233,8 @@ export class ThreadFleet {
     await over;
     clearTimeout(timer);
     await stopped;
+    // The port's end may be heard of later. Until then calls that came behind `stop` would keep their timers.
+    control.close();
     await body.end(new Error('stopped'));
     return problem;
   }

@@ -1,6 +1,8 @@
 /** Control calls over a message channel: every call ends, and errors keep their codes. */
+import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
+import { clientAddress } from '../../../lib/base/address.ts';
 import { resolveConfig } from '../../../lib/config.ts';
 import { isRingletError, RingletError } from '../../../lib/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
@@ -185,7 +187,7 @@ function startFleet(t: ExecutionContext, ended: Promise<void>, stop: () => unkno
     ended,
     begin({ controlPort }) {
       t.teardown(() => controlPort.close());
-      exposeControl({ stop }, controlPort);
+      exposeControl({ stop, detachClient: () => new Promise(() => {}) }, controlPort);
     },
     end: () => ended,
   };
@@ -210,6 +212,16 @@ test('the last answer of a thread counts even if its exit is known first', async
     throw new RingletError('RINGLET_STORE_FAILED', 'cannot close');
   });
   await t.throwsAsync(fleet.stopAll(), { code: 'RINGLET_STORE_FAILED' });
+});
+
+// A call that waits has a timer, which would keep the process running.
+test('no call waits once the threads are stopped, even if their ports are not closed yet', async (t) => {
+  const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
+  const fleet = startFleet(t, ended, exit);
+  const stopped = fleet.stopAll();
+  const told = fleet.tellAll('detachClient', clientAddress(0)).then(() => 'has ended');
+  await stopped;
+  t.is(await Promise.race([told, setImmediate('waits')]), 'has ended');
 });
 
 // Node.js does not close a port that is sent to a worker after its exit.
