@@ -327,18 +327,24 @@ test.serial('start: a map', async (t) => {
 });
 
 test.serial('tour: nothing acknowledged is lost', async (t) => {
-  const args = ['--seconds', '1', ...SMALL, '--json'];
-  const { status, stdout, stderr } = await runBriefly(['tour', ...args]);
-  t.is(status, 0, stderr);
-  const result = JSON.parse(stdout);
-  t.is(result.lost, 0);
-  t.true(result.acknowledged > 0 && result.siblingsResolved > 0);
-  t.is(Object.keys(result.phases).length, 5);
-  const counts = Object.values(result.errorsByCode as Record<string, number>);
-  t.is(
-    counts.reduce((sum, count) => sum + count, 0),
-    result.errors,
-  );
+  // In a short tour on a busy machine no client may get to read a basket with two versions.
+  let siblingsResolved = 0;
+  for (let seconds = 1; siblingsResolved === 0 && seconds <= 16; seconds *= 4) {
+    const args = ['--seconds', String(seconds), ...SMALL, '--json'];
+    const { status, stdout, stderr } = await runBriefly(['tour', ...args]);
+    t.is(status, 0, stderr);
+    const result = JSON.parse(stdout);
+    t.is(result.lost, 0);
+    t.true(result.acknowledged > 0);
+    t.is(Object.keys(result.phases).length, 5);
+    const counts = Object.values(result.errorsByCode as Record<string, number>);
+    t.is(
+      counts.reduce((sum, count) => sum + count, 0),
+      result.errors,
+    );
+    siblingsResolved = result.siblingsResolved;
+  }
+  t.true(siblingsResolved > 0);
 });
 
 test.serial('start: a folder keeps its nodes, however many are the default', async (t) => {
