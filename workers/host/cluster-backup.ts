@@ -20,6 +20,7 @@ import type { Control } from '../link/control.ts';
 import type { BackupProgress } from '../link/thread-messages.ts';
 import { copyClosedStore } from '../store/store-backup.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
+import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
 /** Attempts to stop all threads at the same time. */
@@ -59,10 +60,14 @@ interface BackupCut {
   readonly members: ClusterMembers;
 }
 
+/** Calls to one thread about its nodes. */
+type Question = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
+
 export interface BackupHost {
   readonly directory: DataDirectory;
+  readonly phase: HostPhase;
   nodes(): readonly BackupNode[];
-  /** `null` if the thread has ended. @throws {RingletError} RINGLET_CLOSED */
+  /** `null` if the thread has ended. A host that closes keeps its threads until the backup has ended. */
   controlOf(threadIndex: number): Control<ThreadApi> | null;
   /** See `ThreadFleet.askAll`. @throws {RingletError} RINGLET_CLOSED */
   readonly askAll: ThreadFleet['askAll'];
@@ -81,6 +86,7 @@ export async function backUpCluster(
     throw new RingletError('RINGLET_DATADIR_NAME', `got ${show(name)}, expected a path`);
   }
   checkAborted('backup', given.signal);
+  host.phase.checkNotClosed();
   const copy = host.directory.beginCopy(name);
   const backup = new ClusterBackup(host, copy, given);
   try {
@@ -129,7 +135,7 @@ class ClusterBackup {
     this.checkNodes();
     await this.ask((control) => control.call('finishBackup', commitNumbers));
     await this.untilDone();
-    await this.end();
+    await Promise.all(this.end());
     this.copy.finish(members);
     // Most of what a node has stored lately is in its logs.
     const files = this.nodes.flatMap(({ id }) => storeFiles(id));
@@ -156,27 +162,27 @@ class ClusterBackup {
   /** Stops copying, and deletes what was copied. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.closedCopies);
-    // This fails if a thread has ended or the cluster is closed; then nothing is being copied
-    // either.
-    await this.end().catch(() => {});
+    // A thread that has ended cannot answer, and copies nothing either.
+    await Promise.allSettled(this.end());
     this.copy.discard(this.nodes.map(({ id }) => id));
   }
 
-  private async end(): Promise<void> {
-    await this.ask(async (control) => {
+  private end(): Promise<void>[] {
+    return this.askEach(async (control) => {
       while (!(await control.call('endBackup')));
     });
   }
 
-  private async ask(
-    question: (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>,
-  ): Promise<void> {
-    const questions = [...this.running].map(async ([threadIndex, nodes]) => {
+  private async ask(question: Question): Promise<void> {
+    await Promise.all(this.askEach(question));
+  }
+
+  private askEach(question: Question): Promise<void>[] {
+    return [...this.running].map(async ([threadIndex, nodes]) => {
       const control = this.host.controlOf(threadIndex);
       if (control === null) this.checkNodes();
       else await question(control, nodes);
     });
-    await Promise.all(questions);
   }
 
   /** Waits until all threads have done their part, and reports progress meanwhile. */
@@ -184,6 +190,7 @@ class ClusterBackup {
     await this.ask(async (control, [node]) => {
       for (let isDone = false; !isDone; ) {
         checkAborted('backup', this.options.signal);
+        this.host.phase.checkNotClosed();
         const { isDone: isThreadDone, ...progress } = await control.call('awaitBackup');
         isDone = isThreadDone;
         this.progress.set(node!.threadIndex, progress);

@@ -48,7 +48,7 @@ import type { ClientEndpoint } from '../link/client-endpoint.ts';
 import type { Control } from '../link/control.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import type { StoreSettings, ThreadNotice, ThreadStats } from '../link/thread-messages.ts';
-import { setImmediate } from '../system/host-time.ts';
+import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { BackupHost, BackupOptions, BackupResult } from './cluster-backup.ts';
@@ -99,7 +99,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private openError: Error | null = null;
   /** Nodes whose stores failed while the host was opening. They start again once it is open. */
   private readonly failedEarly: NodeFailure[] = [];
-  private isBackingUp = false;
+  /** The backup that is under way. */
+  private backup: Promise<BackupResult> | null = null;
   private closing: Promise<void> | null = null;
   private endWatch = () => {};
 
@@ -509,25 +510,27 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (this.options.config.durability === 'memory') {
       throw new RingletError('RINGLET_OPTION_INVALID', "durability: 'memory' has no files to copy");
     }
-    if (this.isBackingUp) throw new RingletError('RINGLET_OVERLOADED', 'a backup is under way');
+    if (this.backup !== null) throw new RingletError('RINGLET_OVERLOADED', 'a backup is under way');
     this.disks.checkMayCopy();
-    this.isBackingUp = true;
+    // Few programs make backups, and with this module come those that read and write stores.
+    this.backup = import('./cluster-backup.ts').then(({ backUpCluster }) =>
+      backUpCluster(this.backupHost(), name, options),
+    );
     try {
-      // Few programs make backups, and with this module come those that read and write stores.
-      const { backUpCluster } = await import('./cluster-backup.ts');
-      return await backUpCluster(this.backupHost(), name, options);
+      return await this.backup;
     } catch (error) {
       // If the cluster was closed meanwhile, that is what the caller has to hear.
       this.phase.checkNotClosed();
       throw error;
     } finally {
-      this.isBackingUp = false;
+      this.backup = null;
     }
   }
 
   private backupHost(): BackupHost {
     return {
       directory: this.options.directory,
+      phase: this.phase,
       nodes: () =>
         this.hosted.entries.map(([address, { id, threadIndex, life, state }]) => ({
           address,
@@ -536,7 +539,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
           life,
           isUp: state === 'up',
         })),
-      controlOf: (threadIndex) => this.controlOf(threadIndex),
+      controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       askAll: (name, ...parameters) => this.askAll(name, ...parameters),
       members: () => this.ring.savedMembers(),
     };
@@ -589,6 +592,11 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.ring.callListeners();
     this.clients.close();
     try {
+      if (this.backup !== null) {
+        // The backup needs the threads to stop its copies. The disk that it writes to may hang.
+        const late = hostTime.sleep(this.options.config.controlTimeoutMs, true);
+        await Promise.race([this.backup.catch(() => {}), late]);
+      }
       if (this.disks.isActive) await this.disks.end();
       await this.threads.stopAll();
     } catch (error) {

@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { ClusterOptions } from '../../../lib/config.ts';
 import { string } from '../../../lib/index.ts';
@@ -233,6 +234,28 @@ test.serial('a backup that fails leaves an empty folder and says why', async (t)
   t.is(await outcomeOf(closed), 'RINGLET_CLOSED definite');
   await closing;
   t.deepEqual(fs.readdirSync(target), []);
+});
+
+// A program may exit as soon as `close` has resolved.
+test.serial('a backup is whole or gone when the cluster has closed, at any moment', async (t) => {
+  let outcome = '';
+  for (let roundCount = 1; outcome !== 'ok'; roundCount *= 2) {
+    const { cluster, host } = await openThreads(t, {
+      nodes: 3,
+      threads: 0,
+      dataDir: quickFolder(t),
+    });
+    const target = quickFolder(t);
+    outcome = 'under way';
+    void outcomeOf(host.backUp(target, {})).then((end) => {
+      outcome = end;
+    });
+    for (let round = 0; round < roundCount; round++) await setImmediate();
+    await cluster.close();
+    if (outcome === 'ok') break;
+    t.is(outcome, 'RINGLET_CLOSED definite', `after ${roundCount} rounds`);
+    t.deepEqual(fs.readdirSync(target), [], `after ${roundCount} rounds`);
+  }
 });
 
 test.serial(

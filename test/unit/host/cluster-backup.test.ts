@@ -1,13 +1,22 @@
-/** What a backup does when it is aborted. */
+/** The order of a backup's steps, also when it is aborted or its cluster closes. */
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { backUpCluster } from '../../../workers/host/cluster-backup.ts';
+import { HostPhase } from '../../../workers/host/host-state.ts';
 
-test('an aborted backup ends the copies of all threads before it deletes the files', async (t) => {
+/**
+ * A host with two threads whose copies never get done.
+ *
+ * @param deadThread This thread ends when it is told to stop copying.
+ */
+function openSlowHost(deadThread: number | null = null) {
   const steps: string[] = [];
-  const controller = new AbortController();
+  const phase = new HostPhase();
   const callThread = (threadIndex: number) => {
     let endCount = 0;
     return async (name: string) => {
+      if (name === 'endBackup' && threadIndex === deadThread) throw new Error('ended');
+      await setImmediate();
       steps.push(`${name} ${threadIndex}`);
       if (name === 'awaitBackup') return { isDone: false, copiedBytes: 1, totalBytes: 2 };
       // At the first call a file is still being written to.
@@ -22,6 +31,7 @@ test('an aborted backup ends the copies of all threads before it deletes the fil
   };
   const host = {
     directory: { beginCopy: () => copy },
+    phase,
     nodes: () =>
       ['a', 'b'].map((id, index) => ({
         address: index,
@@ -32,14 +42,41 @@ test('an aborted backup ends the copies of all threads before it deletes the fil
       })),
     controlOf: (threadIndex: number) => controls[threadIndex],
   };
-  const backup = backUpCluster(host as never, 'copy', {
+  const endSteps = () => steps.filter((step) => /^(end|discard)/.test(step));
+  return { host: host as never, phase, endSteps };
+}
+
+const allEndSteps = ['endBackup 0', 'endBackup 1', 'endBackup 0', 'endBackup 1', 'discard a,b'];
+
+test('an aborted backup ends the copies of all threads before it deletes the files', async (t) => {
+  const { host, endSteps } = openSlowHost();
+  const controller = new AbortController();
+  const backup = backUpCluster(host, 'copy', {
     signal: controller.signal,
     onProgress: () => controller.abort(),
   });
   await t.throwsAsync(backup, { code: 'RINGLET_ABORTED' });
-  t.is(steps.at(-1), 'discard a,b');
-  const ends = steps.filter((step) => step.startsWith('endBackup'));
-  t.deepEqual(ends.sort(), ['endBackup 0', 'endBackup 0', 'endBackup 1', 'endBackup 1']);
+  t.deepEqual(endSteps(), allEndSteps);
+});
+
+test('a backup whose cluster closes ends the copies before it deletes the files', async (t) => {
+  const { host, phase, endSteps } = openSlowHost();
+  let reportCount = 0;
+  const onProgress = () => {
+    phase.current = 'closed';
+    if (++reportCount > 2) throw new Error('it goes on');
+  };
+  await t.throwsAsync(backUpCluster(host, 'copy', { onProgress }), { code: 'RINGLET_CLOSED' });
+  t.deepEqual(endSteps(), allEndSteps);
+});
+
+test('a failed backup waits for the copies of one thread although another has ended', async (t) => {
+  const { host, endSteps } = openSlowHost(0);
+  const onProgress = () => {
+    throw new Error('mine');
+  };
+  await t.throwsAsync(backUpCluster(host, 'copy', { onProgress }), { message: 'mine' });
+  t.deepEqual(endSteps(), ['endBackup 1', 'endBackup 1', 'discard a,b']);
 });
 
 /** A host with one thread that has nothing left to copy. The thread goes on by itself in the first cuts. */
@@ -54,6 +91,7 @@ function openHost(missedCount: number) {
   const host = {
     directory: { beginCopy: () => copy },
     nodes: () => [{ address: 0, id: 'a', threadIndex: 0, life: 1, isUp: true }],
+    phase: new HostPhase(),
     controlOf: () => ({ call }),
     members: () => ({}),
     async askAll(name: string) {
