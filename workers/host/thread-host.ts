@@ -548,8 +548,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   // -------------------------------------------------------------------------------- closing
 
   /**
-   * Stops all nodes in good order. A thread that has not ended by the deadline of a control call is
-   * terminated.
+   * Ends a backup that is under way, and stops all nodes in good order. A thread that has not ended by
+   * the deadline of a control call is terminated.
    *
    * @throws {RingletError} what a store's closing throws, after everything else is closed too
    */

@@ -238,15 +238,14 @@ test.serial('a backup that fails leaves an empty folder and says why', async (t)
 
 // A program may exit as soon as `close` has resolved.
 test.serial('a backup is whole or gone when the cluster has closed, at any moment', async (t) => {
-  let outcome = '';
-  for (let roundCount = 1; outcome !== 'ok'; roundCount *= 2) {
+  for (let roundCount = 1; ; roundCount *= 2) {
     const { cluster, host } = await openThreads(t, {
       nodes: 3,
       threads: 0,
       dataDir: quickFolder(t),
     });
     const target = quickFolder(t);
-    outcome = 'under way';
+    let outcome = 'under way';
     void outcomeOf(host.backUp(target, {})).then((end) => {
       outcome = end;
     });
