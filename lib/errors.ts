@@ -340,52 +340,68 @@ export const errorCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 interface RingletErrorOptions {
-  /** @default true if {@link errorCodes} says `true`, else false */
+  /** @default true if the code's entry in {@link errorCodes} has `definite: true`, otherwise false */
   readonly definite?: boolean;
   readonly cause?: unknown;
-  /** Ends the message. @default that of the code */
+  /** What to do in this case, as complete sentences. The message includes it after the problem. */
   readonly advice?: string | undefined;
 }
 
-/** The advice of errors that have their own. */
-const ownAdvice = new WeakMap<RingletError, string>();
+/** The parts that a message is composed of, kept so that another error can quote or reuse them. */
+interface MessageParts {
+  readonly problem: string;
+  readonly advice: string | undefined;
+}
+
+const messageParts = new WeakMap<Error, MessageParts>();
+
+/** Ends the message of every error that is not definite. */
+const INDEFINITE_NOTICE = 'The operation may have been applied, so check before you retry it.';
 
 /**
- * The only error that Ringlet's public API throws or rejects with. A bug in Ringlet may throw
- * others.
+ * The error that every public function throws or rejects with. Any other error class indicates a bug
+ * in Ringlet, or comes from one of your own callbacks.
  */
 export class RingletError extends Error {
   override name = 'RingletError';
-  /** Identifies the kind of error. Codes stay the same in later versions; messages may change. */
+  /** Identifies the kind of error. Codes are stable across releases, but messages may change. */
   readonly code: ErrorCode;
   /**
-   * True if the operation was not applied and never will be. If false, it may have been, or may
-   * still be.
+   * True if the operation was not applied and never will be, so it is safe to retry. False if the
+   * outcome is unknown: the operation may have been applied, or may still be applied later.
    */
   readonly definite: boolean;
 
+  /** @param message What failed and why. A final period is added if it is missing. */
   constructor(code: ErrorCode, message: string, options: RingletErrorOptions = {}) {
     const definite = options.definite ?? errorCodes[code].definite === true;
+    const parts = { problem: message, advice: options.advice || undefined };
     super(
-      `${message} (${adviceFor(code, definite, options.advice)})`,
+      composeMessage(parts, definite),
       options.cause === undefined ? undefined : { cause: options.cause },
     );
     this.code = code;
     this.definite = definite;
-    if (options.advice !== undefined) ownAdvice.set(this, options.advice);
+    messageParts.set(this, parts);
     if (code === 'RINGLET_ABORTED') this.name = 'AbortError';
   }
 
-  /** Path and heading of the section that explains the code, from the folder of the program. */
+  /** The path of this code's section in the error reference, relative to your project's root. */
   get help(): string {
     return `node_modules/ringlet/docs/errors.md#${this.code.toLowerCase()}`;
   }
 }
 
-function adviceFor(code: ErrorCode, definite: boolean, own: string | undefined): string {
-  if (own !== undefined) return definite ? own : `${own}; read again before you write again`;
-  const { advice, adviceIfDefinite = advice }: CodeEntry = errorCodes[code];
-  return definite ? adviceIfDefinite : advice;
+function composeMessage({ problem, advice }: MessageParts, definite: boolean): string {
+  const sentences = [asSentence(problem)];
+  if (advice !== undefined) sentences.push(asSentence(advice));
+  if (!definite) sentences.push(INDEFINITE_NOTICE);
+  return sentences.join(' ');
+}
+
+/** Adds a final period unless `text` already ends a sentence. */
+export function asSentence(text: string): string {
+  return /[.?!]$/.test(text) ? text : `${text}.`;
 }
 
 /**
@@ -431,7 +447,7 @@ export function abortError(
   signal: AbortSignal,
   definite: boolean,
 ): RingletError {
-  const problem = `${operation}: aborted by its signal`;
+  const problem = `${operation}: the operation was aborted by its AbortSignal`;
   return new RingletError('RINGLET_ABORTED', problem, { definite, cause: signal.reason });
 }
 
@@ -451,6 +467,8 @@ export interface ErrorData {
   readonly stack: string | null;
   readonly code: string | null;
   readonly definite: boolean;
+  /** Present for a {@link RingletError}. */
+  readonly parts?: MessageParts | undefined;
 }
 
 /** Takes any thrown value, not only errors. */
@@ -460,7 +478,8 @@ export function encodeError(error: unknown): ErrorData {
   }
   const code = codeOf(error);
   const definite = isRingletError(error) && error.definite;
-  return { name: error.name, message: error.message, stack: error.stack ?? null, code, definite };
+  const { name, message, stack = null } = error;
+  return { name, message, stack, code, definite, parts: messageParts.get(error) };
 }
 
 /** The inverse of {@link encodeError}. Makes a {@link RingletError} if the code is one of ours. */
@@ -474,6 +493,7 @@ export function decodeError(data: ErrorData): Error {
         data.code === null ? {} : { code: data.code },
       );
   error.message = data.message;
+  if (isKnown) messageParts.set(error, data.parts ?? { problem: data.message, advice: undefined });
   if (data.stack !== null) error.stack = data.stack;
   return error;
 }
@@ -481,7 +501,7 @@ export function decodeError(data: ErrorData): Error {
 /** The message of an error, or a description of any other thrown value. */
 export function messageOf(error: unknown): string {
   if (isError(error)) return error.message;
-  return typeof error === 'string' ? error : `something was thrown: ${typeName(error)}`;
+  return typeof error === 'string' ? error : `A value of type ${typeName(error)} was thrown`;
 }
 
 /**
@@ -492,32 +512,34 @@ export function quote(file: string): string {
 }
 
 /**
- * Makes the error of one write that of them all: a definite error becomes indefinite, because other
- * writes may have been done.
+ * Converts the error of one write into the error of a multi-write operation. A definite error
+ * becomes indefinite, because the other writes may have been applied.
  */
 export function indefinite(error: unknown): unknown {
   if (!isRingletError(error) || !error.definite) return error;
-  const problem = `${problemOf(error)}, and other writes may be done`;
-  const advice = ownAdvice.get(error);
+  const problem = `${problemOf(error)} (other writes of this call may have succeeded)`;
+  const advice = adviceOf(error);
   return new RingletError(error.code, problem, { definite: false, cause: error, advice });
 }
 
-/** For failures of what a change had to do before its own writes. */
+/** Marks an error as definite. Use it for a step that failed before the operation wrote anything. */
 export function asDefinite(error: unknown): unknown {
   if (!isRingletError(error) || error.definite) return error;
-  const advice = ownAdvice.get(error);
+  const advice = adviceOf(error);
   return new RingletError(error.code, problemOf(error), { definite: true, cause: error, advice });
 }
 
 /**
- * {@link messageOf} without the advice. Use it to quote an error in another one, which has advice
- * of its own.
+ * What failed and why, without the advice. Use it to quote one error in another, so that the outer
+ * message gives advice only once.
  */
 export function problemOf(error: unknown): string {
-  const message = messageOf(error);
-  if (!(error instanceof RingletError)) return message;
-  const advice = ` (${adviceFor(error.code, error.definite, ownAdvice.get(error))})`;
-  return message.endsWith(advice) ? message.slice(0, -advice.length) : message;
+  return (isError(error) ? messageParts.get(error)?.problem : undefined) ?? messageOf(error);
+}
+
+/** The advice that an error was created with. Pass it on when you wrap the error in another one. */
+export function adviceOf(error: unknown): string | undefined {
+  return isError(error) ? messageParts.get(error)?.advice : undefined;
 }
 
 /** Names the type of a value, for messages that must not show the value itself. Never throws. */

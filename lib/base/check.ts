@@ -3,6 +3,7 @@
  * what was passed and says what is expected.
  */
 import { type ErrorCode, messageOf, RingletError, typeName } from '../errors.ts';
+import { suggestion } from './suggestion.ts';
 
 /** Stands for options that a caller did not pass. */
 export const noOptions = Object.freeze({});
@@ -11,7 +12,7 @@ export const noOptions = Object.freeze({});
  * Copies options, so that a later change by the caller cannot undo a check. Ignores inherited
  * properties: a polluted prototype must not set options.
  *
- * @param what One of the options in words, such as `node option`.
+ * @param what The kind of option for error messages, such as `node option`.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN if a name is not in `known`, RINGLET_OPTION_INVALID
  * if `options` is no plain object or cannot be read
  */
@@ -25,27 +26,19 @@ export function readOptions<T extends object>(
   for (const name of Object.keys(own)) {
     if (Object.hasOwn(known, name)) continue;
     const names = Object.keys(known);
-    const hint = suggestion(name, names) || listOf(names);
-    throw new RingletError('RINGLET_OPTION_UNKNOWN', `unknown ${what} ${show(name)}${hint}`);
+    const advice = suggestion(name, names) || listValidNames(names);
+    throw new RingletError('RINGLET_OPTION_UNKNOWN', `Unknown ${what} ${show(name)}`, { advice });
   }
   return own;
 }
 
-/** With more names an error message would be too long to read. */
-const NAMES_LISTED_MAX = 12;
+/** A longer list would make the error message hard to read. */
+const NAMES_LISTED_MAX = 24;
 
-function listOf(names: readonly string[]): string {
-  return names.length > NAMES_LISTED_MAX ? '' : `, expected ${names.join(', ')}`;
-}
-
-/**
- * The end of an error message about an unknown name: the known name that was probably meant, or
- * nothing.
- */
-export function suggestion(name: unknown, known: readonly string[]): string {
-  if (typeof name !== 'string') return '';
-  const near = nearestName(name, known) ?? longerName(name, known);
-  return near === null ? '' : `, did you mean \`${near}\`?`;
+function listValidNames(names: readonly string[]): string {
+  return names.length > NAMES_LISTED_MAX
+    ? 'See docs/configuration.md for the valid names.'
+    : `Valid names are: ${names.join(', ')}.`;
 }
 
 function copyProperties<T extends object>(what: string, options: T): T {
@@ -55,52 +48,10 @@ function copyProperties<T extends object>(what: string, options: T): T {
   } catch (cause) {
     throw new RingletError(
       'RINGLET_OPTION_INVALID',
-      `${what}s cannot be read: ${messageOf(cause)}`,
+      `The ${what}s could not be read because a getter threw: ${messageOf(cause)}`,
       { cause },
     );
   }
-}
-
-/**
- * The first name that contains `name`: `timeout` finds `requestTimeoutMs`, `dir` finds `dataDir`.
- */
-function longerName(name: string, known: readonly string[]): string | null {
-  if (name.length < 3) return null;
-  return known.find((other) => other.toLowerCase().includes(name.toLowerCase())) ?? null;
-}
-
-/**
- * Longer names are not compared: it takes time in proportion to the length, and no known name is so
- * long.
- */
-const MISSPELLING_LENGTH_MAX = 64;
-
-/**
- * The most similar candidate, at most a third of the name's letters away; `null` if there is none.
- */
-export function nearestName(name: string, candidates: readonly string[]): string | null {
-  if (name.length > MISSPELLING_LENGTH_MAX) return null;
-  let best: string | null = null;
-  // Any two names of one letter are at distance 1, although they are not similar.
-  let bestDistance = Math.min(Math.max(2, Math.ceil(name.length / 3)), name.length - 1) + 1;
-  for (const candidate of candidates) {
-    const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());
-    if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
-  }
-  return best;
-}
-
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replaced = row[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(replaced, row[j]! + 1, next[j - 1]! + 1));
-    }
-    row = next;
-  }
-  return row[b.length]!;
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID unless `value` is `true` or `false` */
@@ -143,7 +94,7 @@ export function isWhole(value: unknown, min: number, max: number): value is numb
   return typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
 }
 
-/** @throws {RingletError} `code` unless `value` is a whole number from `min` to `max` */
+/** @throws {RingletError} `code` unless `value` is an integer from `min` to `max` */
 export function checkWhole(
   name: string,
   value: unknown,
@@ -152,7 +103,7 @@ export function checkWhole(
   code: ErrorCode = 'RINGLET_OPTION_INVALID',
 ): number {
   if (isWhole(value, min, max)) return value;
-  throw invalidOption(name, value, `a whole number from ${min} to ${max}`, code);
+  throw invalidOption(name, value, `an integer from ${min} to ${max}`, code);
 }
 
 /** @throws {RingletError} `code` unless `value` is a number from `min` to `max` */
@@ -179,7 +130,7 @@ export function invalidOption(
   expected: string,
   code: ErrorCode = 'RINGLET_OPTION_INVALID',
 ): RingletError {
-  return new RingletError(code, `${name}: got ${show(value)}, expected ${expected}`);
+  return new RingletError(code, `Invalid ${name}: got ${show(value)}, expected ${expected}`);
 }
 
 /** Describes a value for an error message, in one short line. Never throws. */
@@ -200,11 +151,11 @@ export function show(value: unknown): string {
 }
 
 function showObject(name: string): string {
-  if (name === 'Array') return 'a list';
+  if (name === 'Array') return 'an array';
   return name === 'Object' ? 'an object' : `an object (${show(name)})`;
 }
 
-/** Cuts a long text after so many characters. */
+/** Truncates `text` to `lengthMax` characters and an ellipsis. */
 export function shorten(text: string, lengthMax = 60): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
 }

@@ -3,7 +3,8 @@
  *
  * Invariant: an error is definite only if the operation was not applied and never will be.
  */
-import { show, suggestion } from '../base/check.ts';
+import { show } from '../base/check.ts';
+import { suggestion } from '../base/suggestion.ts';
 import type { Replication } from '../config.ts';
 import { type ErrorCode, RingletError } from '../errors.ts';
 import type {

@@ -1,8 +1,9 @@
 /** `cluster.network`: makes the links between nodes fail, for tests of an application. */
 
 import type { ActorAddress } from '../base/address.ts';
-import { checkFunction, readOptions, show, suggestion } from '../base/check.ts';
+import { checkFunction, readOptions, show } from '../base/check.ts';
 import { inspect } from '../base/console.ts';
+import { suggestion } from '../base/suggestion.ts';
 import { RingletError } from '../errors.ts';
 import type { LinkCounters } from '../network/link.ts';
 import type { Verdict } from '../network/observers.ts';

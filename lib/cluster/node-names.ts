@@ -3,7 +3,8 @@
  * counters still mention them.
  */
 import type { ActorAddress } from '../base/address.ts';
-import { show, suggestion } from '../base/check.ts';
+import { show } from '../base/check.ts';
+import { suggestion } from '../base/suggestion.ts';
 import { type ErrorCode, RingletError } from '../errors.ts';
 import type { HostNode } from '../runtime/host.ts';
 

@@ -7,7 +7,8 @@
  */
 import type { ActorAddress } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
-import { checkNumber, invalidOption, show, suggestion } from '../base/check.ts';
+import { checkNumber, invalidOption, show } from '../base/check.ts';
+import { suggestion } from '../base/suggestion.ts';
 import { RingletError } from '../errors.ts';
 import { kindName, kindOfName, MessageKind, type MessageKindName } from '../protocol/messages.ts';
 

@@ -80,7 +80,7 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     line.replace('milk', 'x'.repeat(2 ** 23 + 1)),
     /^ringlet: line 1: value: got 8388609 bytes/,
   ],
-  ['a list', `[${line.trim()}]`, /^ringlet: line 1: got a list/],
+  ['a list', `[${line.trim()}]`, /^ringlet: line 1: got an array/],
   [
     'a code page',
     Buffer.from(line.replace('milk', 'café'), 'latin1'),

@@ -3,7 +3,8 @@
  *
  * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
  */
-import { nearestName, shorten } from '../../base/check.ts';
+import { shorten } from '../../base/check.ts';
+import { nearestName } from '../../base/suggestion.ts';
 import { isRingletError } from '../../errors.ts';
 import { findQueues, isQueue, type QueueSource } from '../../jobs/find-queues.ts';
 import { type JobState, jobStates } from '../../jobs/job.ts';

@@ -1,5 +1,5 @@
 /** The prompt without its terminal: finds the command of a line, checks its words and runs it. */
-import { nearestName } from '../../base/check.ts';
+import { nearestName } from '../../base/suggestion.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Answer, Screen, ShellCommand, ShellCommands, ShellTarget } from './command.ts';

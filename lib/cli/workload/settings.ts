@@ -5,16 +5,9 @@
  * error, unless {@link separateForeign} has removed it. So a workload with an unsupported feature is refused, and not
  * run as a different workload.
  */
-import {
-  checkOneOf,
-  invalidOption,
-  isNumber,
-  isWhole,
-  nearestName,
-  show,
-  suggestion,
-} from '../../base/check.ts';
+import { checkOneOf, invalidOption, isNumber, isWhole, show } from '../../base/check.ts';
 import { findJsonLoss } from '../../base/json-loss.ts';
+import { nearestName, suggestion } from '../../base/suggestion.ts';
 import { RingletError } from '../../errors.ts';
 import type { Properties } from './properties.ts';
 

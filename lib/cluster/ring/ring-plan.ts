@@ -9,8 +9,9 @@
  * Invariant: all changes of a plan are asked for in one message, and come into force together.
  */
 import type { ActorAddress } from '../../base/address.ts';
-import { readOptions, show, suggestion } from '../../base/check.ts';
+import { readOptions, show } from '../../base/check.ts';
 import { inspect } from '../../base/console.ts';
+import { suggestion } from '../../base/suggestion.ts';
 import type { Client } from '../../client/client.ts';
 import {
   type ClusterConfig,

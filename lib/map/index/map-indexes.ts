@@ -8,9 +8,10 @@ import {
   type RecordKey,
   recordKey,
 } from '../../base/address.ts';
-import { checkBoolean, checkWhole, noOptions, show, suggestion } from '../../base/check.ts';
+import { checkBoolean, checkWhole, noOptions, show } from '../../base/check.ts';
 import type { Codec } from '../../base/codec.ts';
 import { inParallel, partsOf } from '../../base/parallel.ts';
+import { suggestion } from '../../base/suggestion.ts';
 import { untilAborted } from '../../base/until-aborted.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';

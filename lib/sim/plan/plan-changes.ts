@@ -4,7 +4,7 @@
  *
  * Invariant: {@link reproduceCommand} and {@link storyAddress} give exactly the plan that they are asked for.
  */
-import { suggestion } from '../../base/check.ts';
+import { suggestion } from '../../base/suggestion.ts';
 import { RingletError } from '../../errors.ts';
 import { drawPlan } from './draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from './plan.ts';

@@ -54,7 +54,6 @@ export async function refused(
   t.is(error.definite, true);
   t.is(errorCodes[code].definite, true);
   t.regex(error.message, message);
-  t.true(error.message.endsWith(`(${errorCodes[code].advice})`), error.message);
   t.notRegex(error.message, /[\x00-\x1f\x7f]/, 'one line');
   t.true(error.message.length < 500, 'a short line');
   t.false(error.message.includes(SECRET), 'a value was shown');

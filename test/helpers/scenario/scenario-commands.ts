@@ -4,7 +4,7 @@
  * `test/helpers/scenario/scenario-ring.ts`.
  */
 import type { ActorAddress } from '../../../lib/base/address.ts';
-import { suggestion } from '../../../lib/base/check.ts';
+import { suggestion } from '../../../lib/base/suggestion.ts';
 import { defaultBackground, defaultLimits } from '../../../lib/config.ts';
 import { createTraceFilter } from '../../../lib/sim/world/trace.ts';
 import type { RequestWords, Scenario } from './scenario.ts';

@@ -98,7 +98,7 @@ export function testLists(test: Suite): void {
     t.deepEqual(await ofGroup({ gt: 'k'.repeat(1024), lt: 'z'.repeat(1024) }), own.slice(2));
     await t.throwsAsync(ofGroup({ gt: ['b', 'x'] }), {
       ...invalid,
-      message: /gt: got a list, expected a key in the group "a"/,
+      message: /gt: got an array, expected a key in the group "a"/,
     });
   });
 

@@ -1,6 +1,7 @@
 /** Options of a cluster: defaults, ranges, relations between options, misspelled names. */
 import test from 'ava';
-import { nearestName, readOptions, show } from '../../../lib/base/check.ts';
+import { readOptions, show } from '../../../lib/base/check.ts';
+import { nearestName } from '../../../lib/base/suggestion.ts';
 import {
   type ClusterOptions,
   checkTimeout,
@@ -167,11 +168,11 @@ test('a configuration is deeply frozen and does not change with the options that
 
 const invalid = 'RINGLET_OPTION_INVALID';
 const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
-  [{ nodes: 0 }, invalid, /nodes: got 0, expected a whole number from 1 to 1024/],
+  [{ nodes: 0 }, invalid, /nodes: got 0, expected an integer from 1 to 1024/],
   [{ nodes: 1025 }, invalid, /nodes: got 1025/],
   [{ nodes: 2.5 }, invalid, /nodes: got 2\.5/],
   [{ nodes: '3' }, invalid, /nodes: got "3", expected a number or a list of 1 to 1024 nodes/],
-  [{ nodes: [] }, invalid, /nodes: got a list/],
+  [{ nodes: [] }, invalid, /nodes: got an array/],
   [{ nodes: null }, invalid, /nodes: got null/],
   [{ nodes: ['a'] }, invalid, /nodes: got "a", expected { id: "a" }/],
   [{ nodes: [{ id: 'a', weight: 0 }] }, invalid, /weight: got 0, .* from 0\.01 to 100/],
@@ -180,7 +181,7 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ nodes: [{ id: 'a', wieght: 1 }] }, 'RINGLET_OPTION_UNKNOWN', /did you mean `weight`/],
   [{ nodes: [{ id: 'A' }] }, 'RINGLET_NODE_ID', /node id "A" is not \[a-z0-9-\]\{1,63\}/],
   [{ nodes: [{ id: 'a' }, { id: 'a' }] }, 'RINGLET_NODE_ID', /"a" is given twice/],
-  [{ threads: -1 }, invalid, /threads: got -1, expected a whole number from 0 to 64/],
+  [{ threads: -1 }, invalid, /threads: got -1, expected an integer from 0 to 64/],
   [{ shared: 1 }, invalid, /shared: got 1/],
   [{ threads: 65 }, invalid, /threads: got 65/],
   [{ threads: 6 }, invalid, /threads: got 6, expected at most one per node \(5\)/],

@@ -100,7 +100,7 @@ checkRows(
         if (value === least) return [];
         const code = 'RINGLET_OPTION_N';
         const range = `from ${least} to 16`;
-        const message = new RegExp(`${name}: got ${shown}, expected a whole number ${range}`);
+        const message = new RegExp(`${name}: got ${shown}, expected an integer ${range}`);
         const options = { [name]: value };
         const title = `${name} is ${typeof value} ${shown}`;
         const ofRequest = name === 'n' ? [] : badRequest(title, code, message, options).slice(0, 2);
@@ -150,7 +150,7 @@ checkRows(
     ),
     ...badRequest('null', 'RINGLET_OPTION_INVALID', /options: got null, expected a plain/, null),
     ...badRequest('text', 'RINGLET_OPTION_INVALID', /options: got "x"/, 'x'),
-    ...badRequest('a list', 'RINGLET_OPTION_INVALID', /options: got a list/, [1]),
+    ...badRequest('a list', 'RINGLET_OPTION_INVALID', /options: got an array/, [1]),
     ...badRequest('a function', 'RINGLET_OPTION_INVALID', /options: got a function/, () => SECRET),
     ...badRequest('a map', 'RINGLET_OPTION_INVALID', /options: got an object \("Map"\)/, new Map()),
     ...badRequest('a getter', 'RINGLET_OPTION_INVALID', /cannot be read: got you/, throwing),
@@ -165,7 +165,7 @@ checkRows(
     {
       title: 'update: half an attempt',
       code: 'RINGLET_OPTION_INVALID',
-      message: /retries: got 0.5, expected a whole number from 0 to 1000/,
+      message: /retries: got 0.5, expected an integer from 0 to 1000/,
       act: ({ text, key }) => text.update(key, () => SECRET, { retries: 0.5 }),
     },
     {
@@ -224,7 +224,7 @@ checkRows(
       (amount): Row => ({
         title: `a counter: ${amount} more`,
         code: 'RINGLET_OPTION_INVALID',
-        message: new RegExp(`amount: got ${amount}, expected a whole number`),
+        message: new RegExp(`amount: got ${amount}, expected an integer`),
         act: ({ cluster }) => new Counters(cluster, 'counters').add('k', amount),
       }),
     ),

@@ -95,7 +95,7 @@ const badSettings: [unknown, RegExp][] = [
   [{ latency: 5 }, /unknown link setting "latency", did you mean `latencyMs`/],
   [{ colour: 5 }, /unknown link setting "colour"/],
   [null, /link setting: got null, expected an object/],
-  [[], /link setting: got a list/],
+  [[], /link setting: got an array/],
 ];
 
 for (const [settings, expected] of badSettings) {
@@ -120,7 +120,7 @@ const badCommands: [unknown, RegExp][] = [
   [{ type: 'release', source: a }, /target: got undefined/],
   [
     { type: 'block', sources: [], targets: [b] },
-    /sources: got a list, expected a list that is not/,
+    /sources: got an array, expected a list that is not/,
   ],
   [{ type: 'block', sources: [a], targets: [unknown] }, /targets: got 5/],
   [{ type: 'partition', groups: a }, /groups: got 0/],
@@ -138,7 +138,7 @@ const badCommands: [unknown, RegExp][] = [
   [{ type: 'rule', id: 'r', rule: { verdict: { type: 'delay', delayMs: -1 } } }, /delayMs: got -1/],
   [{ type: 'rule', id: 'r', rule: { verdict: { ...drop, delayMs: 1 } } }, /field of `drop`/],
   [{ type: 'rule', id: 'r', rule: { verdict: drop, probability: 2 } }, /probability: got 2/],
-  [{ type: 'rule', id: 'r', rule: { verdict: drop, sources: [] } }, /sources: got a list/],
+  [{ type: 'rule', id: 'r', rule: { verdict: drop, sources: [] } }, /sources: got an array/],
   [{ type: 'rule', id: 'r', rule: { verdict: drop, kinds: [99] } }, /kinds: got 99/],
   [{ type: 'rule', id: 'r', rule: { verdict: drop, kind: [1] } }, /did you mean `kinds`/],
   [
