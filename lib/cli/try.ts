@@ -5,6 +5,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { suggestion } from '../base/suggestion.ts';
 import { quote } from '../errors.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
 import { asInput, ExitStatus, InputError } from './terminal/exit.ts';
@@ -59,10 +60,14 @@ export async function tryCommand(
   const mixed = given.mixed ?? (only?.includes(MIXED) ? MIXED_COUNT : 0);
   const unknown = only?.find((name) => !planNames.includes(name));
   if (unknown !== undefined) {
-    throw new InputError(`--only ${unknown}: expected some of ${planNames.join(', ')}`);
+    const advice = suggestion(unknown, planNames) || `Valid faults are: ${planNames.join(', ')}.`;
+    throw new InputError(`Unknown fault ${quote(unknown)} in --only. ${advice}`);
   }
   const wanted = plansOf(only, seed, mixed);
-  if (wanted.length === 0) throw new InputError(`--only ${MIXED} with --mixed 0 tries nothing`);
+  if (wanted.length === 0)
+    throw new InputError(
+      `--only ${MIXED} with --mixed 0 selects no runs. Set --mixed to 1 or more, or omit it.`,
+    );
   const folder = openFolder(given.logs);
   const { redisPort, port = null } = given;
   const timeoutMs = timeout === undefined ? null : timeout * 1000;
@@ -113,7 +118,9 @@ export async function tryCommand(
 async function withHint(output: Output, folder: string, work: () => Promise<Run>): Promise<Run> {
   const hint = setTimeout(() => {
     const file = path.join(folder, 'none.log');
-    output.say(`(the tests still run, without any fault: see ${file}, or set a --timeout)`);
+    output.say(
+      `The baseline run (without faults) has not finished yet. Its output is in ${file}. If the tests hang, stop them with Ctrl-C or set --timeout.`,
+    );
   }, HINT_MS);
   try {
     return await work();
@@ -125,21 +132,27 @@ async function withHint(output: Output, folder: string, work: () => Promise<Run>
 function openFolder(given: string | undefined): string {
   if (given === undefined) {
     const place = os.tmpdir();
-    return asInput(`cannot write to ${place}: set TMPDIR to another folder`, () =>
-      fs.mkdtempSync(path.join(place, 'ringlet-try-')),
+    return asInput(
+      `Cannot create a log directory in ${quote(place)}`,
+      () => fs.mkdtempSync(path.join(place, 'ringlet-try-')),
+      'Pass a writable directory with --logs, or set TMPDIR.',
     );
   }
   // Tests may run in other folders.
   const folder = path.resolve(given);
-  asInput(`cannot make the folder ${quote(folder)}`, () => {
-    fs.mkdirSync(folder, { recursive: true });
-    removeStories(folder);
-  });
+  asInput(
+    `Cannot create the log directory ${quote(folder)}`,
+    () => {
+      fs.mkdirSync(folder, { recursive: true });
+      removeStories(folder);
+    },
+    'Pass a writable directory with --logs.',
+  );
   return folder;
 }
 
 const NO_REQUEST =
-  'no request came to the server of this command. Let the program take its address from AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL, or give the port that it uses with --port or --redis-port';
+  "The tests sent no requests to Ringlet's server. Make the application read its endpoint from AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL, or pass the port that it uses with --port or --redis-port.";
 
 /** Messages of shells and npm about a command or a script that is not there. */
 const NOT_BEGUN = /not found|missing script|no test specified/i;
@@ -150,20 +163,23 @@ function checkFirst(run: Run, isFree: boolean): void {
   const isAsked = met.requestCount > 0;
   const isTaken = isFree && port !== DYNAMO_PORT;
   const noRequest = isTaken
-    ? `${NO_REQUEST}. Another program has port ${DYNAMO_PORT}, where many expect DynamoDB`
+    ? `${NO_REQUEST} The usual DynamoDB port, ${DYNAMO_PORT}, is in use by another process.`
     : NO_REQUEST;
   // Without its server most programs fail, but not before they begin.
-  const advice = isAsked || NOT_BEGUN.test(lastLines.join('\n')) ? '' : `; ${noRequest}`;
+  const advice =
+    isAsked || NOT_BEGUN.test(lastLines.join('\n'))
+      ? 'Make the command pass on its own first.'
+      : noRequest;
   // Some commands end with an error after all tests have passed.
   const isNamed = failed.length > 0 || tellsOfPasses(output);
   const isComplete = outcome === 'failed' && signal === null && isNamed;
   const isUsable = outcome === 'passed' || (isComplete && isAsked);
   if (!isUsable) {
-    const ended = signal === null ? 'fail' : `are ended by ${signal}`;
-    const what = outcome === 'timeout' ? 'take too long' : ended;
+    const ended = signal === null ? 'failed' : `were killed by ${signal}`;
+    const what = outcome === 'timeout' ? 'timed out' : ended;
     const named = [...failed, ...lastLines].slice(0, NAMED_COUNT_MAX).join('; ');
-    const reason = named === '' ? ', and print nothing' : `: ${named} (see ${logFile})`;
-    throw new InputError(`the tests ${what} without any fault${reason}${advice}`);
+    const reason = named === '' ? ' and printed nothing' : `: ${named} (full output in ${logFile})`;
+    throw new InputError(`The tests ${what} before any fault was injected${reason}. ${advice}`);
   }
   if (!isAsked) throw new InputError(noRequest);
 }

@@ -79,8 +79,12 @@ test('the five bugs of the shop are found in their lines, also where tests have 
   t.deepEqual(lost.tests, ['each visit counts once']);
   t.regex(lost.error, /^AssertionError: \d !== 3$/);
   const story = fs.readFileSync(lost.story, 'utf8');
-  t.regex(story, /^1\. `.*shop\.ts:\d+`: UpdateItem .*its answer got lost/m);
-  t.regex(story, /^2\. .*, sent again by the SDK: done$/m);
+  t.regex(story, /^1\. `.*shop\.ts:\d+`: UpdateItem .*the response was lost/m);
+  t.regex(story, /^2\. .* \(automatic retry by the SDK\): succeeded$/m);
+  t.regex(
+    story,
+    /^# `UpdateItem` on `pages` at `.*shop\.ts:\d+` mishandles a retry after a lost response$/m,
+  );
   t.regex(story, /docs\.aws\.amazon\.com/);
   t.regex(story, /^npx ringlet try --only lost-answers --seed 7 -- /m);
   t.is(runs.find(({ fault }) => fault === 'conflicts')!.outcome, 'failed');
@@ -147,25 +151,50 @@ const asking = (then: string) =>
   `await fetch(process.env.AWS_ENDPOINT_URL_DYNAMODB, { method: 'POST', headers: { 'content-type': 'application/json', 'x-amz-target': 'DynamoDB_20120810.ListTables', 'x-amz-date': 'x', authorization: 'AWS4- Credential=x SignedHeaders=x Signature=x' }, body: '{}' }); ${then}`;
 
 const mistakes: [name: string, options: string[], program: string, message: RegExp][] = [
-  ['without a request', [], '0', /no request came to the server/],
+  ['without a request', [], '0', /The tests sent no requests to Ringlet's server/],
   [
     'that fails anyway',
     [],
     asking("throw new Error('never well')"),
-    /without any fault.*never well/,
+    /failed before any fault was injected.*never well/,
   ],
-  ['without its server', [], "throw new Error('refused')", /: Error: refused .*; no request came/],
-  ['without a word', [], asking('process.exit(3)'), /without any fault, and print nothing\n$/],
+  [
+    'without its server',
+    [],
+    "throw new Error('refused')",
+    /: Error: refused .*\. The tests sent no requests/,
+  ],
+  [
+    'without a word',
+    [],
+    asking('process.exit(3)'),
+    /before any fault was injected and printed nothing\. Make the command pass on its own first\.\n$/,
+  ],
   [
     'that a signal ends',
     [],
     asking("process.kill(process.pid, 'SIGTERM'); await new Promise(() => {})"),
-    /are ended by SIGTERM without any fault/,
+    /were killed by SIGTERM before any fault/,
   ],
-  ['without an end', ['--timeout', '2'], 'setInterval(() => {}, 1000)', /take too long without/],
-  ['with no folder', ['--logs', '/dev/null/logs'], '0', /^ringlet: cannot make the folder .*\n$/],
-  ['with no fault', ['--only', 'mixed', '--mixed', '0'], '0', /--mixed 0 tries nothing/],
-  ['with an unknown fault', ['--only', 'rain'], '0', /--only rain: expected some of .*stale-reads/],
+  [
+    'without an end',
+    ['--timeout', '2'],
+    'setInterval(() => {}, 1000)',
+    /timed out before any fault/,
+  ],
+  [
+    'with no folder',
+    ['--logs', '/dev/null/logs'],
+    '0',
+    /^ringlet: Cannot create the log directory .*\n$/,
+  ],
+  ['with no fault', ['--only', 'mixed', '--mixed', '0'], '0', /--mixed 0 selects no runs/],
+  [
+    'with an unknown fault',
+    ['--only', 'rain'],
+    '0',
+    /Unknown fault "rain" in --only\. Valid faults are: .*stale-reads/,
+  ],
 ];
 
 for (const [name, options, program, message] of mistakes) {
@@ -194,7 +223,7 @@ test('a fault that no request could meet is named', async (t) => {
   const program = [execPath, '--input-type=module', '--eval', asking('')];
   const { status, stdout } = await runCommand(['try', ...options, '--', ...program]);
   t.is(status, 0);
-  t.regex(stdout, /^No request could meet: conflicts\.$/m);
+  t.regex(stdout, /^Faults not tested, because they applied to no request: conflicts\.$/m);
 });
 
 test('what requests met is known of tests whose process is killed after them, as by Vitest', async (t) => {
@@ -209,7 +238,7 @@ test('what requests met is known of tests whose process is killed after them, as
     ...['try', '--only', 'slow-links', '--logs', logs, '--', execPath, '--eval', runner],
   ]);
   t.is(status, 0, stderr);
-  t.regex(stdout, /^Requests that met a fault: slow-links 1\.$/m);
+  t.regex(stdout, /^Faults injected \(number of requests\): slow-links \(1\)\.$/m);
   const files = ['none.faults', 'none.log', 'slow-links.faults', 'slow-links.log'];
   const left = fs.readdirSync(logs).filter((name) => !name.startsWith('.'));
   t.deepEqual(left.toSorted(), files);
@@ -297,7 +326,7 @@ test('a run that hangs or ends the process under a fault names the request', asy
   };
   const [hung, ended] = [await run('hang'), await run('exit')];
   t.is(hung.status, 1, `${hung.stdout}${hung.stderr}`);
-  t.regex(hung.stdout, /INCR visits {2}lost-answers: the tests do not end \(3 of 3/);
+  t.regex(hung.stdout, /INCR visits {2}lost-answers: the tests timed out \(failed 3\/3/);
   t.is(ended.status, 1, `${ended.stdout}${ended.stderr}`);
-  t.regex(ended.stdout, /INCR visits {2}lost-answers: too many visits \(3 of 3/);
+  t.regex(ended.stdout, /INCR visits {2}lost-answers: too many visits \(failed 3\/3/);
 });

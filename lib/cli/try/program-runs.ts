@@ -97,7 +97,7 @@ export class ProgramRuns {
       return this.run(plan, { name, only, files }, hasPorts);
     }
     throw new InputError(
-      `the tests asked nothing in a later run: their results may come from a cache (see ${run.logFile})`,
+      `The tests sent requests in the baseline run but none in a later run, so the test runner may have cached their results. Disable its cache and run again. The output is in ${run.logFile}.`,
     );
   }
 

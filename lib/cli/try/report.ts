@@ -28,9 +28,10 @@ export function linesOfFirst(command: readonly string[], run: Run, folder: strin
   const { durationMs, met, failed } = run;
   const seconds = (durationMs / 1000).toFixed(1);
   const requests = plural(met.requestCount, 'request');
-  const fails = `without any fault, and ${failed.length === 1 ? 'is' : 'are'} left out:`;
+  const fails = `without faults and ${failed.length === 1 ? 'is' : 'are'} ignored:`;
   return [
-    `${shown(command)}: ${seconds} s, ${requests}, logs in ${folder}`,
+    `Baseline run without faults: ${shown(command)} (${seconds} s, ${requests})`,
+    `Logs: ${folder}`,
     ...(failed.length === 0 ? [] : [`${plural(failed.length, 'test')} failed ${fails}`]),
     ...firstOf(failed),
     '',
@@ -40,8 +41,8 @@ export function linesOfFirst(command: readonly string[], run: Run, folder: strin
 export function lineOfFinding(finding: Finding): string {
   const { suspect, error, withFault, without } = finding;
   const { place, request } = suspect;
-  const where = [place || (request === '' ? '' : 'unknown line'), request].filter(Boolean);
-  const tally = `${withFault.failed} of ${withFault.runs} with it, ${without.failed} of ${without.runs} without`;
+  const where = [place || (request === '' ? '' : 'unknown call site'), request].filter(Boolean);
+  const tally = `failed ${withFault.failed}/${withFault.runs} runs with the fault, ${without.failed}/${without.runs} without`;
   return `${[...where, nameOfFault(finding)].join('  ')}: ${shorten(error, ERROR_LENGTH_MAX)} (${tally})`;
 }
 
@@ -60,10 +61,12 @@ export function linesOfEnd(
   return [
     ...(story === undefined ? [] : ['']),
     ...tried.flatMap(linesOfUnexplained),
-    ...(story === undefined ? [] : [`What happened, ready for an issue: ${files}`]),
+    ...(story === undefined
+      ? []
+      : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
     ...linesOfMet(wanted, tried, missesEarlierCalls),
     ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
-      ? ['No test failed because of them.']
+      ? ['No test failed because of an injected fault.']
       : []),
   ];
 }
@@ -75,14 +78,18 @@ function linesOfUnexplained(result: Tried): string[] {
   const others =
     otherCount === 0
       ? []
-      : [`${plural(otherCount, 'other test')} failed, and were not tried again.`];
+      : [
+          `${plural(otherCount, 'other test')} also failed with faults. Only the first ${formatCount(result.searched.length)} failures were analyzed.`,
+        ];
   if (unexplained.includes(WHOLE_RUN)) {
-    const end = outcome === 'timeout' ? 'did not end' : 'failed as a whole';
-    return [`With faults the tests ${end}, and no single one explains it: see ${logFile}`];
+    const end = outcome === 'timeout' ? 'timed out' : 'failed';
+    return [
+      `The test command ${end} with faults injected, but the failure could not be traced to a single fault. See ${logFile}`,
+    ];
   }
   if (unexplained.length === 0) return others;
   return [
-    `${plural(unexplained.length, 'test')} failed once, and not each time again:`,
+    `${plural(unexplained.length, 'test')} failed with faults injected, but not reproducibly (possibly flaky):`,
     ...firstOf(unexplained),
     ...others,
   ];
@@ -103,15 +110,17 @@ function linesOfMet(
   const met = counts.filter(({ count }) => count > 0);
   const unmet = counts.filter(({ count }) => count === 0);
   const old = unmet.flatMap(({ name }) => (oldReads.includes(name) ? [name] : []));
-  const told = met.map(({ name, count }) => `${name} ${formatCount(count)}`).join(', ');
+  const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
   return [
-    ...(met.length > 0 ? [`Requests that met a fault: ${told}.`] : []),
+    ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),
     ...(unmet.length > 0
-      ? [`No request could meet: ${unmet.map(({ name }) => name).join(', ')}.`]
+      ? [
+          `Faults not tested, because they applied to no request: ${unmet.map(({ name }) => name).join(', ')}.`,
+        ]
       : []),
     ...(old.length > 0 && !missesEarlierCalls
       ? [
-          `(No call reads what it has just written. --only ${old.join(',')} also tries what earlier calls wrote.)`,
+          `By default, a read can only miss writes from the same call into your application. To let it miss earlier writes too, run with --only ${old.join(',')}.`,
         ]
       : []),
   ];

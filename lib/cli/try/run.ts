@@ -184,7 +184,11 @@ async function runCommand(
   try {
     return await new Promise((resolve, reject) => {
       child.on('error', (error) =>
-        reject(new InputError(`cannot run ${program}: ${error.message}`)),
+        reject(
+          new InputError(
+            `Cannot run the test command ${program}: ${error.message}. Check that it is installed and executable.`,
+          ),
+        ),
       );
       child.on('exit', (status, name) => {
         const signalled = SIGNALLED + os.constants.signals[name ?? 'SIGKILL'];

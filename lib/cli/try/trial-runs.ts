@@ -236,8 +236,10 @@ function countMet(counts: Partial<Record<FaultName, number>>, { met }: Run): voi
 
 /** How a run ended whose output names no reason. */
 function endOf({ outcome, signal, lastLines }: Run): string {
-  if (outcome === 'timeout') return 'the tests do not end';
-  return signal === null ? (lastLines[0] ?? 'the tests fail') : `ended by ${signal}`;
+  if (outcome === 'timeout') return 'the tests timed out';
+  return signal === null
+    ? (lastLines[0] ?? 'the tests failed')
+    : `the tests were killed by ${signal}`;
 }
 
 function failedIn({ failed, outcome }: Run): readonly string[] {
