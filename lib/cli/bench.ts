@@ -43,14 +43,20 @@ import { operationKinds } from './workload/settings.ts';
 export async function bench(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
   const { compare, out } = given;
   if (compare?.length === 1) {
-    throw new InputError('--compare needs two settings or more; for one there is --replication');
+    throw new InputError(
+      '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use --replication.',
+    );
   }
   const plan = await createPlan(given, terminal.output);
   if (!given.load && given.data === undefined) {
-    throw new InputError('--no-load needs --data with a folder that was loaded before');
+    throw new InputError(
+      '--no-load needs --data. Pass a data directory that an earlier run has loaded, for example with --load-only.',
+    );
   }
   if (compare !== undefined && plan.workload.operationCount === 0) {
-    throw new InputError('operationcount=0 leaves nothing to compare');
+    throw new InputError(
+      '--compare has nothing to measure with operationcount=0. Set operationcount to 1 or more.',
+    );
   }
   if (out !== undefined) checkReportFile(out);
   return withCluster(clusterOptionsOf(given), terminal, (cluster) =>
@@ -95,13 +101,16 @@ async function runComparison(
   const { compare } = given;
   const tooGreat = compare.find(({ n }) => n > config.nodes.length);
   if (tooGreat !== undefined) {
-    throw new InputError(`--compare: N=${tooGreat.n} > nodes=${config.nodes.length}`);
+    throw new InputError(
+      `--compare has a setting with N=${tooGreat.n}, but the cluster has only ${plural(config.nodes.length, 'node')}. Lower N or raise --nodes.`,
+    );
   }
   announce(plan, clusterLine(config, null), output);
   const measured = await measureInRounds(plan, compare, cluster, !given.load, terminal);
   const measure = measureOf(plan);
   const settings = figuresOf(compare, measured, measure);
-  output.say(`medians of ${ROUND_COUNT} rounds, and the range of the middle half of them`);
+  output.say(`Median of ${ROUND_COUNT} rounds, with the interquartile range in parentheses.`);
+  output.say('Each setting is compared with the first.');
   output.say();
   for (const table of tablesOf(settings, measure)) {
     const rows = table.map((row) =>
@@ -119,7 +128,7 @@ async function runComparison(
     command: commandOf({ plan, config, settings }).join(' '),
   });
   if (given.out !== undefined) {
-    const rounds = ` for each setting. They took turns, in ${ROUND_COUNT} rounds after one to warm up`;
+    const rounds = ` per setting, in ${ROUND_COUNT} interleaved rounds after one warm-up round`;
     writeReport(given.out, { plan, config, measure, settings, rounds }, output);
   }
   return settings.some(hasFailedEntirely) ? ExitStatus.Failed : ExitStatus.Ok;
@@ -164,15 +173,15 @@ function report(
       const summary = run.byOperation[kind];
       if (summary !== undefined) rows.push(summaryRow(kind.toLowerCase(), summary));
     }
-    rows.push(summaryRow('run in all', run));
+    rows.push(summaryRow('run total', run));
   }
   for (const line of formatTable(rows)) output.say(line);
   for (const phase of [load, run]) {
     if (phase === null) continue;
     for (const [code, count] of Object.entries(phase.errorsByCode)) {
-      output.say(`${plural(count, 'error')} ${code}`);
+      output.say(`${plural(count, 'operation')} failed with ${code}`);
     }
-    if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found nothing`);
+    if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found no record`);
   }
   output.result({ ...run, load, workload: plan.name, settings: settingsOf(plan, config) });
 }
@@ -182,22 +191,32 @@ function report(
 /** The mark is among the first bytes. */
 const HEAD_BYTES = 1024;
 
+const REPORT_ADVICE = 'Pass --out the name of a new file in a writable directory.';
+
 /** Called before the measurement, since it would be a pity to fail after it. @throws {InputError} */
 function checkReportFile(file: string): void {
-  asInput(`cannot write the report to ${quote(file)}`, () => {
-    if (/^$|[/\\]$/.test(file)) throw new Error('it is no name of a file');
-    const found = statSync(file, { throwIfNoEntry: false });
-    accessSync(found === undefined ? dirname(file) : file, constants.W_OK);
-    if (found?.isDirectory() === true) throw new Error('it is a folder');
-    if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(REPORT_MARK)) {
-      throw new Error('it is there, and no report; delete it first, or choose another name');
-    }
-  });
+  asInput(
+    `Cannot write the report to ${quote(file)}`,
+    () => {
+      if (/^$|[/\\]$/.test(file)) throw new Error('the path has no file name');
+      const found = statSync(file, { throwIfNoEntry: false });
+      accessSync(found === undefined ? dirname(file) : file, constants.W_OK);
+      if (found?.isDirectory() === true) throw new Error('the path is a directory');
+      if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(REPORT_MARK)) {
+        throw new Error('the file exists and is not a benchmark report');
+      }
+    },
+    REPORT_ADVICE,
+  );
 }
 
 /** @throws {InputError} */
 function writeReportFile(file: string, text: string): void {
-  asInput(`cannot write the report to ${quote(file)}`, () => writeFileSync(file, text));
+  asInput(
+    `Cannot write the report to ${quote(file)}`,
+    () => writeFileSync(file, text),
+    REPORT_ADVICE,
+  );
 }
 
 function readHead(file: string): string {
@@ -253,7 +272,9 @@ async function measureInRounds(
   for (const { name, store, source } of contestants) {
     if (!isLoaded) await runLoad(plan, source, store, terminal);
     else if ((await store.keys({ limit: 1 }).next()).done === true) {
-      throw new InputError(`--no-load: there is no bucket ${name}, which a comparison loads`);
+      throw new InputError(
+        `--no-load needs records in the bucket ${quote(name)}, but it is empty. Run the same comparison once without --no-load.`,
+      );
     }
   }
   let doneCount = 0;

@@ -32,19 +32,22 @@ test.serial('a comparison is a table, and its report replaces an earlier one onl
   fs.writeFileSync(out, 'a page of my own');
   const refused = await runBriefly(args);
   t.is(refused.status, 2);
-  t.regex(refused.stderr, /^ringlet: cannot write the report to .*plain\.html.*no report.*\n$/);
+  t.regex(
+    refused.stderr,
+    /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
+  );
   t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
 
   fs.rmSync(out);
   const single = await runBriefly(args);
   t.is(single.status, 0, single.stderr);
   t.true(single.stdout.endsWith(`report  ${out}\n`));
-  t.regex(fs.readFileSync(out, 'utf8'), /<h1>[\d,]+ operations a second<\/h1>/);
+  t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
 
   const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
   t.is(status, 0, stderr);
   t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-  t.regex(stdout, /^read, ms +p50\nN=3 R=1 W=1 +[\d.]+/m);
+  t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
   t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
   const report = fs.readFileSync(out, 'utf8');
   t.true(report.includes('N=3 R=3 W=3'));

@@ -133,17 +133,14 @@ export function compare(
   return { ratio, isClear: isAgreed && Math.abs(ratio - 1) >= DIFFERENCE_MIN };
 }
 
-const words = {
-  opsPerSecond: { less: 'fewer', more: 'more', times: 'as many' },
-  p50: { less: 'shorter', more: 'longer', times: 'as long' },
-} as const;
+const measureNames = { opsPerSecond: 'throughput', p50: 'p50' } as const;
 
-/** A difference in words, such as `22 % fewer`. */
+/** Describes a difference in words, such as `22% lower throughput`. */
 export function describeDifference(difference: Difference | null, measure: Measure): string {
   if (difference === null) return '';
   const { ratio, isClear } = difference;
   if (!isClear) return 'no clear difference';
-  const { less, more, times } = words[measure];
-  if (ratio >= 2) return `${ratio < 10 ? ratio.toFixed(1) : formatCount(ratio)} times ${times}`;
-  return `${Math.round(100 * Math.abs(ratio - 1))} % ${ratio < 1 ? less : more}`;
+  const name = measureNames[measure];
+  if (ratio >= 2) return `${ratio < 10 ? ratio.toFixed(1) : formatCount(ratio)}× higher ${name}`;
+  return `${Math.round(100 * Math.abs(ratio - 1))}% ${ratio < 1 ? 'lower' : 'higher'} ${name}`;
 }

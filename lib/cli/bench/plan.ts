@@ -71,7 +71,7 @@ export async function createPlan(given: BenchArguments, output: Output): Promise
   // One of several files may have only settings of the database.
   if (sourced.length > 0 && sourced.every(({ properties }) => properties.size === 0)) {
     throw new InputError(
-      `${given.properties.join(', ')}: there is no property of a workload in it`,
+      `No workload properties were found in ${given.properties.join(', ')}. Pass a YCSB property file to -P, or one of the built-in workloads, workloada to workloadf.`,
     );
   }
   const properties = mergeProperties(sourced, given.property);
@@ -113,7 +113,7 @@ function mergeProperties(
 
 const FORM: TextForm = {
   what: 'the workload file',
-  remedy: 'a workload is plain text',
+  remedy: 'Pass a YCSB property file in plain text.',
   lineBytesMax: 2 ** 20,
 };
 
@@ -136,7 +136,9 @@ async function readWorkload(name: string, output: Output): Promise<SourcedProper
       .slice(0, NAMES_LISTED)
       .map((name) => shorten(name))
       .join(', ');
-    output.remark(`${name}: ignored, not properties of a workload: ${names}${more}`);
+    output.remark(
+      `${name}: ignoring properties that are not part of the YCSB core workload: ${names}${more}`,
+    );
   }
   return { properties: own, source: resolve(name) };
 }
@@ -145,13 +147,13 @@ async function readWorkload(name: string, output: Output): Promise<SourcedProper
 export function describeWorkload({ name, workload }: BenchPlan, origin = ''): string {
   const mix = operationKinds
     .filter((kind) => workload.proportions[kind] > 0)
-    .map((kind) => `${kind} ${round(workload.proportions[kind] * 100, 1)} %`);
-  return `${name}${origin}: ${mix.join(', ')}, ${workload.requestDistribution}`;
+    .map((kind) => `${kind} ${round(workload.proportions[kind] * 100, 1)}%`);
+  return `${name}${origin}: ${mix.join(', ')}, ${workload.requestDistribution} key distribution`;
 }
 
 export function describeRecords({ workload }: BenchPlan): string {
   const size = `${workload.fieldCount} fields of ${workload.fieldLengthMax} bytes`;
-  return `${formatCount(workload.insertCount)}, ${size}`;
+  return `${formatCount(workload.insertCount)}, each with ${size}`;
 }
 
 export function describeClients({ clients, targetPerSecond }: BenchPlan): string {

@@ -26,7 +26,6 @@ import {
   labelOf,
   notesOf,
   percentilesIn,
-  remarkOn,
   tablesOf,
 } from './tables.ts';
 
@@ -64,17 +63,17 @@ ${new Markup(REPORT_MARK)}
 ${drawMeasure(report)}
 ${drawAllLatencies(settings)}
 <section class="wide">
-<h2>Numbers</h2>
+<h2>Results</h2>
 <div class="tables">
 ${tablesOf(settings, measure).map(drawTable)}</div>
 </section>
 <section>
-<h2>How it was measured</h2>
+<h2>Setup</h2>
 <dl>
 ${conditionsOf(report).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${text}</dd></div>\n`)}</dl>
 </section>
 <section>
-<h2>Measure it again</h2>
+<h2>Command to reproduce</h2>
 <pre><code>${commandOf(report).map((word) => markup`<span>${word}</span> `)}</code></pre>
 </section>
 </main>
@@ -87,12 +86,12 @@ ${conditionsOf(report).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${t
 function answer({ settings, measure }: Report): string {
   const [first, ...others] = settings;
   if (others.length === 0) {
-    return `${formats.opsPerSecond(first!.opsPerSecond.median)} operations a second`;
+    return `Throughput: ${formats.opsPerSecond(first!.opsPerSecond.median)} ops/s`;
   }
-  const all = others.map((setting) => ({ setting, ...setting, what: 'operations', measure }));
+  const all = others.map((setting) => ({ setting, ...setting, what: 'overall', measure }));
   const byKind = others.flatMap((setting) =>
     Object.entries(setting.byOperation).map(([kind, { difference }]) => {
-      return { setting, difference, what: pluralOf(kind), measure: 'p50' as const };
+      return { setting, difference, what: `for ${pluralOf(kind)}`, measure: 'p50' as const };
     }),
   );
   // A difference of all operations says more than one of some.
@@ -104,12 +103,8 @@ function answer({ settings, measure }: Report): string {
   );
   if (most === undefined) return 'No clear difference between the settings';
   const text = describeDifference(most.difference, most.measure);
-  const does = most.measure === 'p50' ? `${most.what} take ${text}` : `${text} operations a second`;
-  const joint = text.includes(' times ') ? 'as' : 'than';
-  return `${labelOf(most.setting)}: ${does} ${joint} with ${labelOf(first!)}`.replace(
-    ' %',
-    '\u00a0%',
-  );
+  const scope = most.measure === 'p50' ? ` latency ${most.what}` : '';
+  return `${labelOf(most.setting)} has ${text}${scope} than ${labelOf(first!)}`;
 }
 
 function sizeOf({ ratio }: Difference): number {
@@ -122,19 +117,19 @@ function pluralOf(kind: string): string {
 
 /** The texts above a setting in a chart. */
 function textsOf(setting: SettingFigures, difference: Difference | null, measure: Measure) {
-  const note = remarkOn(difference, measure);
+  const note = describeDifference(difference, measure);
   return { label: labelOf(setting), note, isNoteStrong: difference?.isClear === true };
 }
 
 function drawMeasure({ settings, measure }: Report): Markup {
-  const title = measure === 'p50' ? 'Latency of half of the operations, ms' : 'Operations a second';
+  const title = measure === 'p50' ? 'Median (p50) latency (ms)' : 'Throughput (ops/s)';
   const rows = settings.flatMap((setting) => {
     const spread = setting[measure];
     const texts = textsOf(setting, setting.difference, measure);
     return spread === null ? [] : [{ ...texts, spread }];
   });
   const hasRange = rows.some(({ spread: { q1, q3 } }) => q1 < q3);
-  const legend = markup`<p><span><svg width="24" height="10" aria-hidden="true">${drawRange('1', '23', 5)}</svg>middle half of the rounds</span></p>`;
+  const legend = markup`<p><span><svg width="24" height="10" aria-hidden="true">${drawRange('1', '23', 5)}</svg>interquartile range of the rounds</span></p>`;
   return markup`<figure>
 <figcaption><h2>${title}</h2>${hasRange ? legend : ''}</figcaption>
 ${drawBars(title, rows, formats[measure])}
@@ -154,7 +149,7 @@ function drawAllLatencies(settings: readonly SettingFigures[]): Markup[] {
       markup`<span><svg class="mark" width="14" height="14" viewBox="-7 -7 14 14" aria-hidden="true"><path d="${percentileMarks[name].outline}"/></svg>${percentiles[name].label}</span>\n`,
   );
   return kinds.map((kind) => {
-    const title = `Latency of ${pluralOf(kind)}, ms`;
+    const title = `Latency of ${pluralOf(kind)} (ms)`;
     const rows = settings.flatMap((setting) => {
       const figures = setting.byOperation[kind];
       if (figures === undefined) return [];

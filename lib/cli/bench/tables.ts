@@ -4,7 +4,6 @@ import { replicationText } from '../terminal/options.ts';
 import { formatCount, formatMs, plural } from '../terminal/output.ts';
 import { operationKinds } from '../workload/settings.ts';
 import {
-  type Difference,
   describeDifference,
   type Measure,
   type OperationFigures,
@@ -43,7 +42,7 @@ export function tablesOf(settings: readonly SettingFigures[], measure: Measure):
   const kinds = kindsOf(settings).map((kind) => {
     const percentiles = percentilesIn(settings, [kind]);
     const of = (setting: SettingFigures) => setting.byOperation[kind];
-    return createTable(`${kind.toLowerCase()}, ms`, settings, of, percentiles, 'p50');
+    return createTable(`${kind.toLowerCase()} latency (ms)`, settings, of, percentiles, 'p50');
   });
   return [createTable('', settings, (setting) => setting, names, measure), ...kinds];
 }
@@ -63,19 +62,13 @@ function createTable(
     [title, ...names.map(headerOf)].map((text) => ({ text, remark: '' })),
     ...settings.map((setting) => {
       const figures = figuresOf(setting);
-      const remark = remarkOn(figures?.difference ?? null, measure);
+      const remark = describeDifference(figures?.difference ?? null, measure);
       return [
         { text: labelOf(setting), remark },
         ...names.map((name) => spreadCell(figures?.[name] ?? null, formats[name])),
       ];
     }),
   ];
-}
-
-/** How a setting differs from the first, to be read beside its name. */
-export function remarkOn(difference: Difference | null, measure: Measure): string {
-  const text = describeDifference(difference, measure);
-  return measure === 'p50' && difference?.isClear ? `p50 ${text}` : text;
 }
 
 /** The percentiles that at least one setting has. */
@@ -99,10 +92,10 @@ export function kindsOf(settings: readonly SettingFigures[]): string[] {
 export function notesOf(settings: readonly SettingFigures[]): string[] {
   return settings.flatMap((setting) => {
     const errors = Object.entries(setting.errorsByCode).map(
-      ([code, count]) => `${plural(count, 'error')} ${code}`,
+      ([code, count]) => `${plural(count, 'operation')} failed with ${code}`,
     );
     const { notFound } = setting;
-    const misses = notFound > 0 ? [`${plural(notFound, 'read')} found nothing`] : [];
+    const misses = notFound > 0 ? [`${plural(notFound, 'read')} found no record`] : [];
     return [...errors, ...misses].map((note) => `${labelOf(setting)}: ${note}`);
   });
 }

@@ -26,12 +26,15 @@ export function parseProperties(text: string, source: string): Map<string, strin
     const valueStart = /^[ \t\f]*[=:]?[ \t\f]*/.exec(content.slice(keyEnd))![0].length + keyEnd;
     const where = `${source}:${line}`;
     if (content.includes('\ufffd')) {
-      const problem = `${where}: it is no UTF-8, save the file as UTF-8`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      throw new RingletError('RINGLET_OPTION_INVALID', `${where}: the line is not valid UTF-8`, {
+        advice: 'Save the workload file as UTF-8.',
+      });
     }
     const key = decodeEscapes(content.slice(0, keyEnd), where);
     if (key === '') {
-      throw new RingletError('RINGLET_OPTION_INVALID', `${where}: a property without a name`);
+      throw new RingletError('RINGLET_OPTION_INVALID', `${where}: the property has no name`, {
+        advice: 'Write each property as name=value.',
+      });
     }
     properties.set(key, decodeEscapes(content.slice(valueStart), where));
   }
@@ -46,7 +49,10 @@ export function parseProperties(text: string, source: string): Map<string, strin
 export function parseOverride(text: string): [name: string, value: string] {
   const separator = text.indexOf('=');
   if (separator < 1) {
-    throw new RingletError('RINGLET_OPTION_INVALID', `got ${show(text)}, expected name=value`);
+    throw new RingletError(
+      'RINGLET_OPTION_INVALID',
+      `Invalid workload property: got ${show(text)}, expected name=value`,
+    );
   }
   return [text.slice(0, separator).trim(), text.slice(separator + 1).trim()];
 }
@@ -101,6 +107,7 @@ function decodeEscapes(text: string, where: string): string {
       throw new RingletError(
         'RINGLET_OPTION_INVALID',
         `${where}: \\u is not followed by four hexadecimal digits`,
+        { advice: 'Complete the escape sequence, or write \\\\ for a literal backslash.' },
       );
     }
     return ESCAPES[sequence] ?? sequence;

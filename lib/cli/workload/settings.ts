@@ -94,14 +94,23 @@ export function resolveWorkload(properties: Properties) {
   const read = new PropertyReader(properties);
   checkClass(properties.get('workload') ?? CORE_WORKLOAD);
   if (read.oneOf('dataintegrity', ['false', 'true'], 'false') === 'true') {
-    throw invalid('dataintegrity', 'checking field contents is not supported');
+    throw invalid(
+      'dataintegrity',
+      'verifying field contents is not supported',
+      'Remove the property or set it to false.',
+    );
   }
   const recordCount = read.whole('recordcount', 1000, 1, RECORD_COUNT_MAX);
   const insertStart = read.whole('insertstart', 0, 0, RECORD_COUNT_MAX);
   const insertCountDefault = Math.max(1, recordCount - insertStart);
   const insertCount = read.whole('insertcount', insertCountDefault, 1, RECORD_COUNT_MAX);
   if (insertStart + insertCount > recordCount) {
-    throw invalid('recordcount', 'is less than insertstart + insertcount');
+    const problem = `${recordCount} is less than insertstart + insertcount (${insertStart + insertCount})`;
+    throw invalid(
+      'recordcount',
+      problem,
+      'Raise recordcount, or lower insertstart or insertcount.',
+    );
   }
   const scanLengthMax = read.whole('maxscanlength', 1000, 1, SCAN_LENGTH_MAX);
   const fieldLengthMax = read.whole('fieldlength', 100, 1, 2 ** 20);
@@ -158,7 +167,10 @@ function checkClass(name: string): void {
   if (name.trim().split('.').at(-1) === CORE_WORKLOAD) return;
   throw new RingletError(
     'RINGLET_OPTION_INVALID',
-    `workload property workload: got ${show(name)}, only ${CORE_WORKLOAD} is supported`,
+    `Unsupported workload class ${show(name)}: only ${CORE_WORKLOAD} is supported`,
+    {
+      advice: `Remove the \`workload\` property or set it to site.ycsb.workloads.${CORE_WORKLOAD}.`,
+    },
   );
 }
 
@@ -195,8 +207,9 @@ export function usedProperties(properties: Properties): (readonly [name: string,
 function rejectUnknownNames(properties: Properties): void {
   for (const name of properties.keys()) {
     if (knownNames.includes(name)) continue;
-    const problem = `unknown workload property \`${name}\`${suggestion(name, knownNames)}`;
-    throw new RingletError('RINGLET_OPTION_UNKNOWN', problem);
+    throw new RingletError('RINGLET_OPTION_UNKNOWN', `Unknown workload property \`${name}\``, {
+      advice: suggestion(name, knownNames) || 'Use only properties of the YCSB core workload.',
+    });
   }
 }
 
@@ -210,13 +223,19 @@ function resolveProportions(read: PropertyReader): Record<OperationKind, number>
   };
   const sum = operationKinds.reduce((total, kind) => total + weights[kind], 0);
   if (sum === 0)
-    throw invalid('readproportion', 'all proportions are 0, so there is nothing to do');
+    throw invalid(
+      'readproportion',
+      'the proportions of all operations are 0',
+      'Set at least one of them, such as readproportion, above 0.',
+    );
   for (const kind of operationKinds) weights[kind] /= sum;
   return weights;
 }
 
-function invalid(name: UsedName, problem: string): RingletError {
-  return new RingletError('RINGLET_OPTION_INVALID', `${titleOf(name)}: ${problem}`);
+function invalid(name: UsedName, problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_OPTION_INVALID', `Invalid ${titleOf(name)}: ${problem}`, {
+    advice,
+  });
 }
 
 function titleOf(name: UsedName): string {
@@ -242,7 +261,12 @@ class PropertyReader {
 
   text(name: UsedName, byDefault: string): string {
     const text = this.find(name) ?? byDefault;
-    if (text === '') throw invalid(name, 'is empty');
+    if (text === '')
+      throw invalid(
+        name,
+        'the value is empty',
+        'Set a value, or remove the property to use the default.',
+      );
     return text;
   }
 
@@ -267,7 +291,7 @@ class PropertyReader {
     if (text === null) return null;
     const value = findJsonLoss(text) === null ? numberOf(text) : Number.NaN;
     if (isWhole(value, min, max)) return value;
-    throw invalidOption(titleOf(name), text, `a whole number from ${min} to ${max}`);
+    throw invalidOption(titleOf(name), text, `an integer from ${min} to ${max}`);
   }
 
   oneOf<T extends string>(name: UsedName, allowed: readonly T[], byDefault: T): T {

@@ -91,10 +91,10 @@ test('bench: settings differ if most rounds agree', (t) => {
   const wordsFor = (values: readonly number[], measure: 'opsPerSecond' | 'p50' = 'opsPerSecond') =>
     describeDifference(compare(rounds(values), rounds(first), measure), measure);
   const half = first.map((value) => value / 2);
-  t.is(wordsFor(half), '50 % fewer');
-  t.is(wordsFor(half, 'p50'), '50 % shorter');
-  t.is(wordsFor(first.map((value) => value * 3)), '3.0 times as many');
-  t.is(wordsFor([99, 99, ...half.slice(2)]), '50 % fewer');
+  t.is(wordsFor(half), '50% lower throughput');
+  t.is(wordsFor(half, 'p50'), '50% lower p50');
+  t.is(wordsFor(first.map((value) => value * 3)), '3.0× higher throughput');
+  t.is(wordsFor([99, 99, ...half.slice(2)]), '50% lower throughput');
   t.is(wordsFor([99, 99, 99, ...half.slice(3)]), 'no clear difference');
   t.is(wordsFor(first), 'no clear difference');
   t.is(wordsFor(first.map((value) => value * 1.004)), 'no clear difference');

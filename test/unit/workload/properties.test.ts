@@ -88,7 +88,7 @@ test('property file: what is wrong is named with file and line', (t) => {
 test('property file: what is no text may stand in remarks alone', (t) => {
   t.deepEqual([...parseProperties('# \ufffd\na=1', 'w')], [['a', '1']]);
   t.throws(() => parseProperties('a=1\nb=\ufffd', 'w.txt'), {
-    message: /^w\.txt:2: it is no UTF-8/,
+    message: /^w\.txt:2: the line is not valid UTF-8/,
   });
 });
 
@@ -141,9 +141,13 @@ test('settings: what a file says to a database is set apart, misspelt names are 
 });
 
 const refusals: [text: string, code: string, message: RegExp][] = [
-  ['recordcuont=5', 'RINGLET_OPTION_UNKNOWN', /`recordcuont`, did you mean `recordcount`\?/],
-  ['completely.different=5', 'RINGLET_OPTION_UNKNOWN', /`completely\.different` \(/],
-  ['deleteproportion=1', 'RINGLET_OPTION_UNKNOWN', /did you mean `updateproportion`/],
+  ['recordcuont=5', 'RINGLET_OPTION_UNKNOWN', /`recordcuont`\. Did you mean `recordcount`\?/],
+  [
+    'completely.different=5',
+    'RINGLET_OPTION_UNKNOWN',
+    /`completely\.different`\. Use only properties/,
+  ],
+  ['deleteproportion=1', 'RINGLET_OPTION_UNKNOWN', /Did you mean `updateproportion`/],
   ['workload=site.ycsb.RestWorkload', 'RINGLET_OPTION_INVALID', /only CoreWorkload is supported/],
   ['recordcount=0x10', 'RINGLET_OPTION_INVALID', /recordcount: got "0x10"/],
   ['readproportion=0,5', 'RINGLET_OPTION_INVALID', /readproportion: got "0,5"/],
@@ -153,7 +157,11 @@ const refusals: [text: string, code: string, message: RegExp][] = [
   ['recordcount=', 'RINGLET_OPTION_INVALID', /recordcount/],
   ['operationcount=2.5', 'RINGLET_OPTION_INVALID', /operationcount/],
   ['readproportion=1.5', 'RINGLET_OPTION_INVALID', /from 0 to 1/],
-  ['readproportion=0\nupdateproportion=0', 'RINGLET_OPTION_INVALID', /nothing to do/],
+  [
+    'readproportion=0\nupdateproportion=0',
+    'RINGLET_OPTION_INVALID',
+    /proportions of all operations are 0/,
+  ],
   ['minscanlength=9\nmaxscanlength=8', 'RINGLET_OPTION_INVALID', /minscanlength: .*from 1 to 8/],
   ['scanlengthdistribution=latest', 'RINGLET_OPTION_INVALID', /one of uniform, zipfian/],
   ['requestdistribution=zipf', 'RINGLET_OPTION_INVALID', /one of uniform, zipfian, latest/],
