@@ -1,342 +1,447 @@
 /**
- * The errors that applications get: one class, and a table of stable codes with advice for each.
+ * The errors that applications receive: one class, and a table of stable codes.
  *
- * Invariant: an error is `definite` only if no replica holds or will ever hold what the operation
- * wrote. Without that, the operation may have happened, or may still happen.
+ * A message says what failed and why, followed by advice from the place that throws it. The advice
+ * in the table is general and appears only in the error reference.
+ *
+ * Invariant: an error is `definite` only if no replica holds, or will ever hold, what the operation
+ * wrote. Otherwise the operation may have been applied, or may still be applied.
  */
 
 /**
- * Whether an error of this code is definite. `'reads'`: a read that fails with it is definite, and
- * a write is not unless the error says so.
+ * Whether errors with a code are definite. With `'reads'`, failed reads are definite, and failed
+ * writes are not unless the error says so.
  */
 type Certainty = boolean | 'reads';
 
 interface CodeEntry {
   readonly definite: Certainty;
-  /** Advice to the user, in the imperative. It ends the error's message. */
+  /** General advice for all errors with this code. */
   readonly advice: string;
-  /** Replaces {@link advice} in definite errors. */
+  /** General advice for those errors with this code that are definite. */
   readonly adviceIfDefinite?: string;
 }
 
-/** Every error code. The codes are stable; certainty and advice may change. */
+/**
+ * All error codes, each with general advice and with whether its errors are definite. The codes are
+ * stable across releases, but the advice may be reworded.
+ */
 export const errorCodes = {
   // Keys and values
 
-  /** A key was neither text nor bytes. `String(id)` makes text of a number. */
-  RINGLET_KEY_TYPE: { definite: true, advice: 'pass a string or a Uint8Array' },
-  /** A key was empty, perhaps a variable that was not set. */
-  RINGLET_KEY_EMPTY: { definite: true, advice: 'pass a key of at least one byte' },
-  /** A key has more bytes than `keyBytesMax`. Letters beyond ASCII have two or more. */
-  RINGLET_KEY_TOO_LARGE: { definite: true, advice: 'use a shorter key, or its hash' },
-  /** A key is invalid text, such as half of an emoji. Two such keys could not be told apart. */
-  RINGLET_KEY_ENCODING: { definite: true, advice: 'pass bytes if the key is not text' },
-  /** The part that the message names cannot be encoded without loss. */
-  RINGLET_VALUE_TYPE: { definite: true, advice: 'use a value that the codec can encode' },
-  /** The encoded value has more bytes than `valueBytesMax`. */
-  RINGLET_VALUE_TOO_LARGE: { definite: true, advice: 'split the value over several keys' },
-  /** The value contains itself, or has more levels than `json({ depthMax })` allows. */
-  RINGLET_VALUE_DEPTH: { definite: true, advice: 'flatten the value' },
+  /** A key is neither a string nor a `Uint8Array`. */
+  RINGLET_KEY_TYPE: {
+    definite: true,
+    advice: 'Pass a string or a `Uint8Array`. Convert a numeric ID with `String(id)`.',
+  },
+  /** A key is empty, often because a variable was not set. */
+  RINGLET_KEY_EMPTY: { definite: true, advice: 'Pass a key of at least one byte.' },
   /**
-   * The bytes could change while they are written: their buffer is shared, resizable or
-   * transferred.
+   * A key is longer than `limits.keyBytesMax` bytes of UTF-8. Non-ASCII characters take two bytes
+   * or more.
    */
-  RINGLET_VALUE_BUFFER: { definite: true, advice: 'pass a copy: `value.slice()`' },
-  /** The stored value cannot be decoded. The codec `bytes` returns it as it is. */
+  RINGLET_KEY_TOO_LARGE: {
+    definite: true,
+    advice: 'Use a shorter key or a hash of the key, or raise the limit.',
+  },
+  /**
+   * A key contains an unpaired surrogate, such as half of an emoji. It is rejected because
+   * different keys would be encoded as the same bytes.
+   */
+  RINGLET_KEY_ENCODING: {
+    definite: true,
+    advice: 'Pass a well-formed string, or a `Uint8Array` for a binary key.',
+  },
+  /**
+   * The codec cannot encode part of a value without losing information, or a callback returned
+   * something that is not a value.
+   */
+  RINGLET_VALUE_TYPE: {
+    definite: true,
+    advice: 'Change the part that the message reports, or use a codec that supports its type.',
+  },
+  /** The encoded value is larger than `limits.valueBytesMax`. */
+  RINGLET_VALUE_TOO_LARGE: {
+    definite: true,
+    advice: 'Split the value across several keys, or raise the limit.',
+  },
+  /** The value is circular, or is nested more deeply than `json({ depthMax })` allows. */
+  RINGLET_VALUE_DEPTH: { definite: true, advice: 'Flatten the value, or raise `depthMax`.' },
+  /**
+   * The value's buffer is shared, resizable or detached, so its bytes could change during the
+   * write.
+   */
+  RINGLET_VALUE_BUFFER: { definite: true, advice: 'Pass a copy, such as `value.slice()`.' },
+  /** The codec cannot decode the stored value. */
   RINGLET_VALUE_UNREADABLE: {
     definite: true,
-    advice: 'open the bucket or map with the codec that wrote it',
+    advice:
+      'Open the map or bucket with the codec that wrote the value. The `bytes` codec returns the raw bytes.',
   },
 
   // Contexts, sessions and siblings
 
-  /** The `context` did not come from a read, or was changed. */
-  RINGLET_CONTEXT_INVALID: { definite: true, advice: 'pass the context of a get, unchanged' },
+  /** The `context` did not come from a read, or was modified. */
+  RINGLET_CONTEXT_INVALID: {
+    definite: true,
+    advice: 'Pass the context exactly as `get()` returned it.',
+  },
   /** The `context` belongs to another key, bucket or cluster. */
   RINGLET_CONTEXT_MISMATCH: {
     definite: true,
-    advice: 'get this key again and use its new context',
+    advice: 'Read this key and use the context of that read.',
   },
-  /** The `context` names a write that the node's file has lost. */
+  /**
+   * The `context` refers to a write that the node no longer has, for example because its files were
+   * restored from a backup.
+   */
   RINGLET_CONTEXT_UNKNOWN_DOT: {
     definite: true,
-    advice: 'get this key again and use its new context',
+    advice: 'Read the key again and use the new context.',
   },
-  /** The `context` is longer than `contextBytesMax`. */
+  /** The `context` is longer than `limits.contextBytesMax`. */
   RINGLET_CONTEXT_TOO_LARGE: {
     definite: true,
-    advice: 'get this key again and use its new context',
+    advice: 'Read the key again and use the new context.',
   },
-  /** Others wrote the key after the read that `ifContext` or `ifVersion` comes from. */
+  /**
+   * A compare-and-set failed: the key changed after the read that `ifVersion` or `ifContext` came
+   * from.
+   */
   RINGLET_CONTEXT_STALE: {
     definite: true,
-    advice: 'read this key again, decide again and use its new context or version',
+    advice: 'Read the key again, and retry with the new version or context.',
   },
-  /** A session's token is damaged, or belongs to another cluster. */
+  /** A session token is corrupt or belongs to another cluster. */
   RINGLET_SESSION_INVALID: {
     definite: true,
-    advice: 'pass a session of this cluster, or its token, unchanged',
+    advice: 'Pass an unmodified token of this cluster, or start a new session.',
   },
-  /**
-   * The session has seen `sessionKeyCountMax` keys. Use one for a user, not for a whole program.
-   */
-  RINGLET_SESSION_FULL: { definite: true, advice: 'clear the session or begin a new one' },
-  /** No node that can be reached has a value that the session has seen. */
+  /** The session already tracks `limits.sessionKeyCountMax` keys. */
+  RINGLET_SESSION_FULL: {
+    definite: true,
+    advice:
+      'Clear the session or start a new one. Use one session per user, not one for the whole application.',
+  },
+  /** No reachable replica has a version as new as one that the session has already seen. */
   RINGLET_SESSION_BEHIND: {
     definite: true,
-    advice: 'wait for nodes to return, or read without the session',
+    advice: 'Retry when the nodes are back, or read without the session.',
   },
   /**
-   * The key has [siblings](conflicts.md) and the bucket no resolver, or a session writes beside
-   * siblings that it has not read.
+   * The key has [siblings](buckets.md) and the bucket has no resolver, or a session tried to write
+   * a key whose siblings it has not read.
    */
   RINGLET_CONFLICT: {
     definite: true,
     advice:
-      'replace the siblings with `set`, merge them with `update` and a resolver, or open the bucket with `lastWriterWins`',
+      'Read `siblings` and merge them, overwrite them with `set()`, or open the bucket with `resolve` or `lastWriterWins`.',
   },
-  /** The key has `siblingCountMax` siblings. Look for a `put` without a `context`. */
+  /**
+   * The key already has `limits.siblingCountMax` siblings. The usual cause is calling `put()`
+   * without a `context`.
+   */
   RINGLET_TOO_MANY_SIBLINGS: {
     definite: true,
     advice:
-      'replace the siblings with `set`, and use `set` or `update` from then on, or open the bucket with `lastWriterWins`',
+      'Overwrite the siblings with `set()`. Then write with `set()` or `update()`, or open the bucket with `lastWriterWins`.',
   },
 
   // Options
 
-  /** An option or argument has an impossible value. */
-  RINGLET_OPTION_INVALID: { definite: true, advice: 'correct the option' },
-  /** There is no such option, and to ignore it would be worse. */
-  RINGLET_OPTION_UNKNOWN: { definite: true, advice: 'correct the name of the option' },
-  /** N, R or W is not a number of copies. */
-  RINGLET_OPTION_N: { definite: true, advice: 'pass a whole number of copies' },
-  /** A deadline is at most an hour, because every request has to end. */
+  /** An option or argument has an invalid value. */
+  RINGLET_OPTION_INVALID: {
+    definite: true,
+    advice: 'Pass a value of the kind that the message describes.',
+  },
+  /**
+   * An option name is not recognized. Ringlet rejects unknown options so that typos do not go
+   * unnoticed.
+   */
+  RINGLET_OPTION_UNKNOWN: {
+    definite: true,
+    advice: 'Correct the name. The message suggests the closest match or lists the valid names.',
+  },
+  /** N, R or W is not a valid number of replicas. */
+  RINGLET_OPTION_N: { definite: true, advice: 'Pass an integer from 1 to 16.' },
+  /**
+   * A timeout is not positive, or is longer than one hour. Every request must have a finite
+   * timeout.
+   */
   RINGLET_OPTION_DEADLINE: {
     definite: true,
-    advice: 'pass a finite number of milliseconds above 0',
+    advice: 'Pass a number of milliseconds greater than 0 and at most 3,600,000.',
   },
-  /** More nodes are to answer than there are copies, or nodes. */
+  /** A quorum requires more responses than there are replicas or nodes. */
   RINGLET_QUORUM_IMPOSSIBLE: {
     definite: true,
-    advice: 'choose R and W from 1 to N, PR up to R, PW and DW up to W',
+    advice: 'Choose `r` and `w` from 1 to `n`, `pr` up to `r`, and `pw` and `dw` up to `w`.',
   },
-  /** `partitions` is not one of [those allowed](options.md), or not that of the data folder. */
+  /**
+   * `partitions` is not an [allowed value](configuration.md), or differs from the value that the
+   * data directory was created with.
+   */
   RINGLET_RING_SIZE: {
     definite: true,
-    advice: 'pass a power of two, or leave `partitions` out for a data folder that exists',
+    advice: 'Pass a power of two, or omit `partitions` when you open an existing data directory.',
   },
 
   // Nodes and links
 
-  /** A node's id is invalid, or there twice. */
+  /** A node ID is invalid or is used twice. */
   RINGLET_NODE_ID: {
     definite: true,
-    advice: 'give each node a different id of at most 63 lower-case letters, digits and dashes',
+    advice: 'Give each node a unique ID of at most 63 lowercase letters, digits and hyphens.',
   },
-  /** The id is not in `cluster.nodeIds`. */
-  RINGLET_NODE_UNKNOWN: { definite: true, advice: 'name a node of this cluster' },
-  /** The ring cannot be changed in this way, or the change can no longer be taken back. */
+  /** The cluster has no node with this ID. */
+  RINGLET_NODE_UNKNOWN: { definite: true, advice: 'Use one of the IDs in `cluster.nodeIds`.' },
+  /** The membership change is not possible, or can no longer be canceled. */
   RINGLET_RING_CHANGE: {
     definite: true,
-    advice: "look at the plan's `preview()` or at `cluster.ring()`",
+    advice:
+      'Check `problems` in the result of `plan.preview()`, and the current membership in `cluster.ring()`.',
   },
-  /** A setting of a link, or a rule for messages, is wrong. */
+  /** A link setting or message rule for fault injection is invalid. Nothing was applied. */
   RINGLET_FAULT_SPEC: {
     definite: true,
-    advice: 'correct the setting or rule; nothing was applied',
+    advice: 'Correct the setting or rule that the message reports.',
   },
 
-  // The data folder
+  // The data directory
 
-  /** The data folder cannot be made, read or written. */
+  /** A data directory or backup target cannot be created, read or written. */
   RINGLET_DATADIR: {
     definite: true,
-    advice: 'mount its disk, correct its permissions, or use another folder',
+    advice:
+      'Fix the cause that the message reports, such as permissions or an unmounted disk, or use another directory.',
   },
   /**
-   * The name would be read as something else than a folder, or `SQLITE_USE_URI` is set in the
-   * environment.
+   * The path could be mistaken for something other than a directory, such as a SQLite URI, or the
+   * environment variable `SQLITE_USE_URI` is set.
    */
-  RINGLET_DATADIR_NAME: { definite: true, advice: 'pass the plain path of a folder' },
-  /** A file in the folder is a link or has a second name. The folder itself may be a link. */
-  RINGLET_DATADIR_LINK: {
+  RINGLET_DATADIR_NAME: {
     definite: true,
-    advice: 'use real files and folders, not links, so that no two processes share a file',
+    advice: 'Pass a plain directory path, and unset `SQLITE_USE_URI`.',
   },
   /**
-   * Another process has the folder open, or this one. `lockTimeoutMs` waits for it. `ringlet
-   * export` and `ringlet inspect` work meanwhile.
+   * A file in the data directory is a symbolic link or has several hard links, so two clusters
+   * could end up sharing it. The directory itself may be a link.
+   */
+  RINGLET_DATADIR_LINK: { definite: true, advice: 'Replace the link with a real file.' },
+  /**
+   * The data directory is already open, in another process or in this one. `ringlet export` and
+   * `ringlet inspect` still work on it.
    */
   RINGLET_DATADIR_LOCKED: {
     definite: true,
-    advice: 'close it there, or open it with `shared: true` in both',
+    advice:
+      'Close the other cluster, wait for it with `lockTimeoutMs`, or open the directory with `shared: true` in every process.',
   },
-  /** The process that runs the nodes has another release. */
+  /** The host process of a shared data directory runs a different release of Ringlet. */
   RINGLET_OTHER_RELEASE: {
     definite: true,
-    advice: 'use the same release in all processes of a shared folder',
-  },
-  /** The folder is shared, and only the process that runs the nodes can do this. */
-  RINGLET_ELSEWHERE: {
-    definite: true,
-    advice: 'do it in the process that opened the folder first',
+    advice: 'Use the same release in all processes that share the directory.',
   },
   /**
-   * The folder, or a file in it, belongs to another cluster, or was made with other `nodes` or
-   * another `seed`. Leave both out: the folder knows its own.
+   * The operation is only available in the host process of a shared data directory, which is the
+   * process that runs the nodes.
+   */
+  RINGLET_ELSEWHERE: {
+    definite: true,
+    advice: 'Call it in the host process, normally the one that opened the directory first.',
+  },
+  /**
+   * The directory, or a file in it, belongs to another cluster or was created with different
+   * `nodes` or a different `seed`.
    */
   RINGLET_DATADIR_FOREIGN: {
     definite: true,
-    advice: 'use the folder that belongs to this cluster',
+    advice:
+      'Check the path. Omit `nodes` and `seed` to use the values that are stored in the directory.',
   },
-  /** A newer Ringlet wrote the folder. Nothing was changed in it. */
-  RINGLET_FORMAT_NEWER: { definite: true, advice: 'use the newer Ringlet that wrote this folder' },
+  /** A newer release of Ringlet wrote the data. Nothing was changed. */
+  RINGLET_FORMAT_NEWER: {
+    definite: true,
+    advice: 'Upgrade Ringlet to the release that wrote the data, or a later one.',
+  },
 
-  // Tables
-
-  /** The [table](tables.md) is missing, is another program's, or refuses this client or its clock. */
-  RINGLET_TABLE: { definite: true, advice: 'correct what the message names' },
-  /** The server of the table has no transactions or no stream, or a package for it is missing. */
-  RINGLET_UNSUPPORTED: { definite: true, advice: 'use a server that has it' },
-
-  // The installation
+  // DynamoDB tables
 
   /**
-   * The installed SQLite has a bug that loses commits. Look for an override of `better-sqlite3` in
-   * your program's package.json.
+   * The [DynamoDB table](migrate-to-dynamodb.md) does not exist, belongs to another application, or
+   * rejects this client's credentials or clock.
    */
+  RINGLET_TABLE: {
+    definite: true,
+    advice: 'Check the table name, region, IAM permissions and system clock.',
+  },
+  /**
+   * The table's server does not support transactions or streams, or a required AWS SDK package is
+   * not installed.
+   */
+  RINGLET_UNSUPPORTED: {
+    definite: true,
+    advice: 'Install the package, enable the stream, or use a server that supports the feature.',
+  },
+
+  // Installation
+
+  /** The installed version of SQLite has a bug that loses commits. */
   RINGLET_SQLITE_VERSION: {
     definite: true,
-    advice: 'install the better-sqlite3 that package.json names',
+    advice:
+      'Remove any override of `better-sqlite3` from your package.json, so that Ringlet gets the version that it depends on.',
   },
-  /** This Node.js is older than 22.20. */
-  RINGLET_NODE_VERSION: { definite: true, advice: 'run on a newer Node.js' },
-  /**
-   * A bundler has put Ringlet into one file, so its threads cannot find theirs. Install it where
-   * the program runs.
-   */
+  /** The running Node.js is older than 22.20. */
+  RINGLET_NODE_VERSION: { definite: true, advice: 'Upgrade to Node.js 22.20 or later.' },
+  /** A bundler inlined Ringlet, so it cannot find the code of its worker threads. */
   RINGLET_BUNDLED: {
     definite: true,
     advice:
-      "leave `ringlet` out of the bundle: `serverExternalPackages: ['ringlet']` for Next.js, the option `external` of other bundlers",
+      "Mark `ringlet` as external (`serverExternalPackages: ['ringlet']` in Next.js), and install it where the application runs.",
   },
-  /**
-   * A tool has copied only some files of the package. With Next.js, `outputFileTracingIncludes`
-   * names others.
-   */
+  /** A deployment tool copied only some of the package's files. */
   RINGLET_FILES_MISSING: {
     definite: true,
-    advice: 'copy the whole folder `node_modules/ringlet`, or install it where the program runs',
+    advice:
+      'Copy all of `node_modules/ringlet` (`outputFileTracingIncludes` in Next.js), or install the package where the application runs.',
   },
 
   // Files and disks
 
   /**
-   * A node's file lacks commits that [no other node can
-   * have](recover.md#several-nodes-files-are-damaged-or-gone).
+   * A node's files are missing commits that [no other node is certain to have](troubleshooting.md).
    */
   RINGLET_STORE_ROLLED_BACK: {
     definite: true,
-    advice: "put the node's files back, logs included, or accept the loss with `ringlet recover`",
+    advice:
+      "Restore the node's files, including its logs, or accept the loss with `ringlet recover`.",
   },
   /**
-   * `cluster.json` is damaged or missing, or a node's file whose data no other node can have: see
-   * [Recover](recover.md).
+   * `cluster.json` is corrupt or missing, or a node's file is corrupt and [no other node is certain
+   * to have its data](troubleshooting.md). Nothing was changed.
    */
   RINGLET_STORE_CORRUPT: {
     definite: true,
-    advice: 'restore the file from a backup, or run `ringlet recover`; nothing was changed',
+    advice: 'Restore the file from a backup, or run `ringlet recover`.',
   },
   /**
-   * The disk refused a node's file, and the node is started again. If the file could not even be
-   * opened, the error is definite.
+   * An I/O error occurred on a node's file, and the node is restarted. If the file could not even
+   * be opened, the error is definite.
    */
   RINGLET_STORE_FAILED: {
     definite: false,
-    advice: 'read again before you write again',
-    adviceIfDefinite: 'remove the cause and open the cluster again; nothing was written',
+    advice:
+      'Fix the disk or permission problem. If `definite` is false, read the key before you retry the write.',
+    adviceIfDefinite: 'Fix the disk or permission problem, then open the cluster again.',
   },
   /**
-   * A line is no line of an export, or this cluster does not take its key or value. The lines
-   * before it are stored.
+   * An imported line is not in the export format, or its key or value exceeds a limit of this
+   * cluster. The lines before it were imported.
    */
   RINGLET_LINE_INVALID: {
     definite: true,
     advice:
-      'correct the line and import all lines again; values that are the same already are not written again',
+      'Correct the line and repeat the import. Values that were already imported are skipped.',
   },
-  /** Too few copies of the key are sound. A smaller `r` may still succeed. */
+  /** Too few replicas of the key passed their checksum. */
   RINGLET_RECORD_CORRUPT: {
     definite: 'reads',
-    advice: 'restore the key from a backup or write it again',
+    advice:
+      'Write the key again or restore it from a backup. In a bucket, a read with a smaller `r` may still succeed.',
   },
-  /** A node, or a new folder, has no space left. Nodes notice by themselves when there is some. */
-  RINGLET_DISK_FULL: { definite: true, advice: 'free disk space; reads go on' },
+  /** The disk of a node or of a new directory is full. Reads still work. */
+  RINGLET_DISK_FULL: {
+    definite: true,
+    advice: 'Free disk space. Nodes resume writing automatically.',
+  },
 
   // Requests
 
-  /** Fewer nodes are up than [must answer](quorums.md), or the ring is just changing. */
+  /**
+   * Fewer nodes are up than the request's [quorum](replication.md) requires, or the ring is
+   * changing.
+   */
   RINGLET_UNAVAILABLE: {
     definite: true,
-    advice: 'see `cluster.events.recent` for why nodes are down; wait for them or lower the quorum',
+    advice:
+      'Retry when the nodes are back. `cluster.events.recent` shows why they are down. A bucket can also use a smaller quorum.',
   },
   /**
-   * Some nodes did what they were asked, the others refused or stopped. A write is on some nodes
-   * and may spread.
+   * Some replicas completed the request, but too many others rejected it or stopped. A partial
+   * write can later spread to the other replicas.
    */
   RINGLET_QUORUM_UNMET: {
     definite: 'reads',
-    advice: 'read again before you write again',
-    adviceIfDefinite: 'wait for nodes to return or lower the quorum',
+    advice:
+      'Retry when the nodes are back. If `definite` is false, read the key before you retry the write.',
+    adviceIfDefinite: 'Retry when the nodes are back.',
   },
   /**
-   * Nodes are slow, paused or cut off, or the thread that asked was busy. If it happens often, look
-   * at `cluster.stats()`, or raise `timeoutMs`.
+   * The request did not complete in time, because nodes are slow, paused or partitioned, or the
+   * calling thread was blocked.
    */
   RINGLET_TIMEOUT: {
     definite: 'reads',
-    advice: 'read again before you write again',
-    adviceIfDefinite: 'try again, or allow more time',
+    advice:
+      'If `definite` is false, read the key before you retry the write. If timeouts are frequent, check `cluster.stats()` or raise `timeoutMs`.',
+    adviceIfDefinite: 'Retry the request, or raise `timeoutMs`.',
   },
   /**
-   * More changes wait for a loop over `map.watch` than `watchBytesMax` allows, or the process that
-   * ran the nodes of a shared folder has ended.
+   * The consumer of `map.watch()` fell more than `limits.watchBytesMax` behind, or the host process
+   * of a shared data directory exited.
    */
   RINGLET_WATCH_BEHIND: {
     definite: true,
-    advice: 'watch again with `initial: true`; with `latestOnly: true` fewer changes wait',
-  },
-  /** The job whose result was asked for is dead, or its result could not be stored. */
-  RINGLET_JOB_FAILED: { definite: true, advice: 'mend the cause, and `retry` a dead job' },
-  /** The queue has no job of this id, and no result of one. Results are only kept with `keepMs`. */
-  RINGLET_JOB_UNKNOWN: { definite: true, advice: 'add the job with `keepMs`' },
-  /** More requests wait than `clientHeldCountMax` or `clientHeldBytesMax` allows. */
-  RINGLET_OVERLOADED: { definite: true, advice: 'slow down and try again' },
-  /** The node that worked on the request was killed, or its thread died. */
-  RINGLET_NODE_STOPPED: {
-    definite: 'reads',
-    advice: 'read again before you write again',
-    adviceIfDefinite: 'try again',
-  },
-  /** The request's `signal` ended it. The error's `name` is `AbortError`. */
-  RINGLET_ABORTED: {
-    definite: 'reads',
-    advice: 'read again before you write again',
-    adviceIfDefinite: 'start it again if you still need it; nothing was changed',
+    advice:
+      'Start a new watch with `initial: true`. Add `latestOnly: true` to buffer only the latest change of each item.',
   },
   /**
-   * The cluster or the client was closed before the call had begun its work: `close` waits for no
-   * request.
+   * The job whose result you requested is in the dead-letter queue, or its result could not be
+   * stored.
+   */
+  RINGLET_JOB_FAILED: { definite: true, advice: 'Fix the cause, then call `queue.retry(id)`.' },
+  /** The queue has neither a job nor a stored result with this ID. */
+  RINGLET_JOB_UNKNOWN: {
+    definite: true,
+    advice: 'Check the ID, and add the job with `keepMs` so that its result is retained.',
+  },
+  /**
+   * Backpressure: more requests are queued in the client than `limits.clientHeldCountMax` or
+   * `limits.clientHeldBytesMax` allows.
+   */
+  RINGLET_OVERLOADED: {
+    definite: true,
+    advice: 'Reduce the number of concurrent requests, and retry with backoff.',
+  },
+  /** The node that was coordinating the request was killed, or its thread or process exited. */
+  RINGLET_NODE_STOPPED: {
+    definite: 'reads',
+    advice: 'Retry the request. If `definite` is false, read the key before you retry the write.',
+    adviceIfDefinite: 'Retry the request.',
+  },
+  /** The request's `signal` was aborted. The error's `name` is `AbortError`. */
+  RINGLET_ABORTED: {
+    definite: 'reads',
+    advice: 'If `definite` is false and you need the outcome, read the key.',
+    adviceIfDefinite: 'Repeat the call if you still need it.',
+  },
+  /**
+   * The cluster or client was closed before the request started. `close()` does not wait for
+   * requests.
    */
   RINGLET_CLOSED: {
     definite: true,
-    advice: 'await requests before you call `close`, or open the cluster again',
+    advice: 'Await your requests before you call `close()`, or open the cluster again.',
   },
-  /** The cluster was closed while the request was under way. */
-  RINGLET_INTERRUPTED: { definite: 'reads', advice: 'await requests before you call `close`' },
+  /** The cluster was closed while the request was in flight. */
+  RINGLET_INTERRUPTED: {
+    definite: 'reads',
+    advice: 'Await your requests before you call `close()`.',
+  },
 } as const satisfies Record<string, CodeEntry>;
 
-/** A stable error code. */
+/** The `code` of a {@link RingletError}, such as `'RINGLET_TIMEOUT'`. */
 export type ErrorCode = keyof typeof errorCodes;
 
 interface RingletErrorOptions {
@@ -405,8 +510,8 @@ export function asSentence(text: string): string {
 }
 
 /**
- * True for a {@link RingletError}, also of another copy of this package, that has `code` if one is
- * given.
+ * Returns true if `error` is a {@link RingletError}, optionally with a specific `code`. Unlike
+ * `instanceof`, it also recognizes errors from another installed copy of Ringlet.
  */
 export function isRingletError(error: unknown, code?: ErrorCode): error is RingletError {
   const isOne =

@@ -1,16 +1,21 @@
 /** Errors: codes, advice, whether they are definite, and how they cross threads. */
 import test from 'ava';
 import {
+  adviceOf,
+  asDefinite,
   decodeError,
   type ErrorCode,
   encodeError,
   errorCodes,
+  indefinite,
   isRingletError,
   messageOf,
   problemOf,
   RingletError,
   typeName,
 } from '../../../lib/errors.ts';
+
+const NOTICE = 'The operation may have been applied, so check before you retry it.';
 
 const codes = Object.keys(errorCodes) as ErrorCode[];
 
@@ -28,18 +33,18 @@ const uncertainForWrites: readonly ErrorCode[] = [
 ];
 
 for (const code of codes) {
-  test(`${code} says what to do, and comes through a thread whole`, (t) => {
-    const { advice } = errorCodes[code];
-    const error = new RingletError(code, 'got 5, max 3');
-    t.is(error.message, `got 5, max 3 (${advice})`);
+  test(`${code} keeps its message, advice and outcome when it crosses threads`, (t) => {
+    const error = new RingletError(code, 'Got 5', { advice: 'Pass 3.' });
+    t.is(error.message, error.definite ? 'Got 5. Pass 3.' : `Got 5. Pass 3. ${NOTICE}`);
     t.is(error.definite, ![...uncertain, ...uncertainForWrites].includes(code));
-    t.regex(advice, /^[a-z].*[^.]$/);
+    t.regex(errorCodes[code].advice, /^[A-Z].*\.$/);
     t.is(error.name, code === 'RINGLET_ABORTED' ? 'AbortError' : 'RingletError');
 
     const decoded = decodeError(structuredClone(encodeError(error)));
     t.true(isRingletError(decoded, code));
     t.like(decoded, { name: error.name, message: error.message, code, definite: error.definite });
     t.is(decoded.stack, error.stack);
+    t.deepEqual([problemOf(decoded), adviceOf(decoded)], ['Got 5', 'Pass 3.']);
   });
 }
 
@@ -47,7 +52,7 @@ test('an error can be made definite, and stays so across threads', (t) => {
   const options = { definite: true, cause: new Error('disk') };
   const error = new RingletError('RINGLET_TIMEOUT', 'get', options);
   t.true(error.definite);
-  t.is(error.message, 'get (try again, or allow more time)');
+  t.is(error.message, 'get.');
   t.is(error.cause, options.cause);
   t.false(Object.hasOwn(new RingletError('RINGLET_TIMEOUT', 'get'), 'cause'));
   t.like(decodeError(encodeError(error)), { code: 'RINGLET_TIMEOUT', definite: true });
@@ -105,4 +110,15 @@ test('errors are told apart by code', (t) => {
   t.false(isRingletError(error, 'RINGLET_TIMEOUT'));
   t.false(isRingletError({ code: 'RINGLET_CLOSED' }));
   t.false(isRingletError(null));
+});
+
+test('a wrapped error gives its advice once, with a notice only while the outcome is unknown', (t) => {
+  const error = new RingletError('RINGLET_UNAVAILABLE', 'Node b is down', {
+    advice: 'Restart it.',
+  });
+  const unknown = indefinite(decodeError(structuredClone(encodeError(error))));
+  const problem = 'Node b is down (other writes of this call may have succeeded)';
+  t.is(messageOf(unknown), `${problem}. Restart it. ${NOTICE}`);
+  const timeout = new RingletError('RINGLET_TIMEOUT', 'Timed out', { advice: 'Wait longer.' });
+  t.is(messageOf(asDefinite(timeout)), 'Timed out. Wait longer.');
 });

@@ -1,0 +1,43 @@
+/** "Did you mean" finds misspellings, reordered words and the names that other libraries use. */
+import test from 'ava';
+import { suggestion } from '../../../lib/base/suggestion.ts';
+
+const known = [
+  'attemptsMax',
+  'retryMs',
+  'dueMs',
+  'delayMs',
+  'valueBytesMax',
+  'replication',
+  'move',
+  '--page',
+  '--stale-reads',
+  'lockTimeoutMs',
+];
+
+const cases = [
+  ['a misspelling', 'replicaton', 'replication'],
+  ['reordered words', 'maxAttempts', 'attemptsMax'],
+  ['reordered words', 'maxValueBytes', 'valueBytesMax'],
+  ['reordered words', '--reads-stale', '--stale-reads'],
+  ['another case style', 'max_attempts', 'attemptsMax'],
+  ["another library's name", 'backoff', 'retryMs'],
+  ["another library's name", 'runAt', 'dueMs'],
+  ["another library's name", 'consistency', 'replication'],
+  ["another library's name", 'migrate', 'move'],
+  ["another library's name", '--ui', '--page'],
+  ['a part of a name', 'lock', 'lockTimeoutMs'],
+] as const;
+
+for (const [kind, given, intended] of cases) {
+  test(`${kind}: ${given} suggests ${intended}`, (t) => {
+    t.is(suggestion(given, known), `Did you mean \`${intended}\`?`);
+  });
+}
+
+test('only names that are valid here are suggested', (t) => {
+  t.is(suggestion('backoff', ['dueMs']), '');
+  for (const name of ['banana', '', '__proto__', 'constructor', 'x'.repeat(100_000), 5, null]) {
+    t.is(suggestion(name, known), '');
+  }
+});
