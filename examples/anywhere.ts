@@ -1,14 +1,17 @@
 /**
- * One program for a folder on this machine, and for a table of DynamoDB that many machines share. The variable TABLE
- * chooses; `AWS_ENDPOINT_URL` leads to another server than AWS, such as `npx ringlet serve`.
+ * Runs the same application on a local data directory or on a DynamoDB table that many machines
+ * share. See `docs/migrate-to-dynamodb.md`.
  *
- * Run it with `npx node examples/anywhere.ts`. It needs the packages `@aws-sdk/client-dynamodb` and
- * `@aws-sdk/client-dynamodb-streams`.
+ * Run it with `npx node examples/anywhere.ts`.
+ * It requires `@aws-sdk/client-dynamodb` and `@aws-sdk/client-dynamodb-streams`.
+ *
+ * By default it uses the directory `./anywhere`. To use DynamoDB, set `TABLE` to a table name. Set
+ * `AWS_ENDPOINT_URL` as well to use a local server such as `npx ringlet serve` instead of AWS.
  */
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { JobQueue } from '../lib/adapters/jobs.ts'; // In a program of your own: from 'ringlet/jobs'.
-import { Cluster, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
-import { openTable } from '../lib/table/table-store.ts'; // In a program of your own: from 'ringlet/dynamodb'.
+import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { Cluster, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
+import { openTable } from '../lib/table/table-store.ts'; // In your application, import from 'ringlet/dynamodb'.
 
 const table = process.env.TABLE;
 const store: MapStore = table
@@ -19,13 +22,13 @@ const stock = store.map<number>('stock');
 const orders = store.map<{ tea: string }>('orders', { indexes: { tea: 'tea' } });
 const mails = new JobQueue<string>(store, 'mails');
 
-/** The stock, the order and its mail change in one step. */
+/** Atomically decrements the stock, records the order and enqueues a confirmation email. */
 async function sell(customer: string, tea: string): Promise<void> {
   const mail = mails.prepare();
   await store.transaction(
     [[stock, tea], [orders, customer], mail.item],
     ([left = 0, order, job]) => {
-      if (left === 0) return [left, order, job]; // Sold out: all stays as it is.
+      if (left === 0) return [left, order, job]; // Sold out: change nothing.
       return [left - 1, { tea }, mail.add(customer, job)];
     },
   );

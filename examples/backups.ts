@@ -1,39 +1,46 @@
 /**
- * Backups on a schedule, while the program runs, of which the last ones are kept. `ringlet backup DATA
- * BACKUPS --keep 7` does the same from a line of crontab.
+ * Backs up a running cluster on a schedule and keeps only the most recent backups. To do the same
+ * from cron, use `ringlet backup DATA BACKUPS --keep 7`. See `docs/backups.md`.
  *
  * Run it with `npx node examples/backups.ts`.
+ * It creates the directories `./data` and `./backups`.
  */
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Cluster } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 interface Schedule {
+  /** The directory that holds the backups, one subdirectory for each. */
   readonly folder: string;
+  /** The delay between the end of one backup and the start of the next, in milliseconds. */
   readonly everyMs: number;
+  /** The number of backups to keep. */
   readonly keep: number;
 }
 
-/** Removes all but the last backups. Whatever else is in the folder stays. */
-async function removeOld(folder: string, last: string, keep: number): Promise<void> {
-  const names = (await fs.readdir(folder)).sort();
-  // If the clock was set back, earlier backups seem to be from the future. They count as the oldest.
-  const fromFuture = names.splice(names.indexOf(last));
+/** Deletes all but the `keep` most recent backups. Other files in the directory are left alone. */
+async function removeOld(directory: string, latest: string, keep: number): Promise<void> {
+  const names = (await fs.readdir(directory)).sort();
+  // If the clock was set back, earlier backups have future timestamps. Treat them as the oldest.
+  const fromFuture = names.splice(names.indexOf(latest));
   let count = 1;
   for (const name of [...fromFuture.slice(1), ...names].reverse()) {
     if (!/^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}Z$/.test(name)) continue;
-    const backup = path.join(folder, name);
-    // This file is written last, so a backup that was broken off has none, and does not count.
-    const isWhole = await fs.access(path.join(backup, 'cluster.json')).then(
+    const backup = path.join(directory, name);
+    // This file is written last. An interrupted backup does not have it and is not counted.
+    const isComplete = await fs.access(path.join(backup, 'cluster.json')).then(
       () => true,
       () => false,
     );
-    if (isWhole && ++count > keep) await fs.rm(backup, { recursive: true });
+    if (isComplete && ++count > keep) await fs.rm(backup, { recursive: true });
   }
 }
 
-/** Makes a backup now and then again, until the signal is aborted. A failure is reported, and the next one tried. */
+/**
+ * Takes a backup immediately and then at every interval, until `signal` is aborted. A failed backup
+ * is logged and does not stop the schedule.
+ */
 export async function backUp(
   cluster: Cluster,
   { folder, everyMs, keep }: Schedule,
@@ -46,9 +53,10 @@ export async function backUp(
       await cluster.backup(path.join(folder, name));
       await removeOld(folder, name, keep);
     } catch (error) {
-      console.error('no backup:', error);
+      console.error('Backup failed:', error);
     }
-    const pauseMs = Math.min(everyMs, 2 ** 31 - 1); // A timer that is longer, 25 days, ends at once.
+    // Node.js fires a timer immediately if its delay exceeds this limit of about 25 days.
+    const pauseMs = Math.min(everyMs, 2 ** 31 - 1);
     await sleep(pauseMs, null, { signal, ref: false }).catch(() => {});
   }
 }

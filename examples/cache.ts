@@ -1,35 +1,38 @@
 /**
- * A cache in front of something slow. What is missing is fetched once, however many ask for it at the
- * same moment. It is on the disk, so a restart of the program does not begin with an empty one.
+ * A read-through cache for a slow service. Concurrent requests for a missing key share one fetch.
+ * The cache is stored on disk, so it survives a restart. See `docs/recipes.md`.
  *
  * Run it with `npx node examples/cache.ts`.
+ * It creates the directory `./cache`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Cluster, type ClusterMap } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ClusterMap } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 /**
- * What is fetched arrives, also if the cache cannot keep it or is out of order.
+ * Returns a function that reads a key from `map` and calls `fetchValue` on a cache miss. If the
+ * cache is unavailable or cannot store the value, the error is logged and the value is still
+ * returned.
  *
- * @param fetchValue Makes the value of a key. If it fails, all who wait get its error, and nothing is kept. Nor is
- * `undefined`; to remember that there is nothing, return `null`.
+ * @param fetchValue Fetches the value for a key. If it throws, every waiting caller gets the error
+ * and nothing is cached. `undefined` is not cached either, so return `null` to cache "not found".
  */
 export function cached<T>(
   map: ClusterMap<T>,
   fetchValue: (key: string) => Promise<T>,
 ): (key: string) => Promise<T> {
-  const fetching = new Map<string, Promise<T>>();
-  const report = (error: unknown) => void console.error('not cached:', error);
-  const fetchAndKeep = async (key: string): Promise<T> => {
-    const known = await map.get(key).catch(report);
-    if (known !== undefined) return known;
+  const inFlight = new Map<string, Promise<T>>();
+  const report = (error: unknown) => void console.error('Cache request failed:', error);
+  const readThrough = async (key: string): Promise<T> => {
+    const hit = await map.get(key).catch(report);
+    if (hit !== undefined) return hit;
     const value = await fetchValue(key);
     if (value !== undefined) await map.set(key, value).catch(report);
     return value;
   };
   return (key) => {
-    const begun = fetching.get(key) ?? fetchAndKeep(key).finally(() => fetching.delete(key));
-    fetching.set(key, begun);
-    return begun;
+    const request = inFlight.get(key) ?? readThrough(key).finally(() => inFlight.delete(key));
+    inFlight.set(key, request);
+    return request;
   };
 }
 
@@ -37,7 +40,7 @@ await using cluster = await Cluster.open({ dataDir: './cache', nodes: 3, durabil
 let count = 0;
 const weather = cached(cluster.map<string>('weather', { ttlMs: 600_000 }), async (city) => {
   count++;
-  await sleep(50); // A request to a slow service.
+  await sleep(50); // Simulates a request to a slow service.
   return `rain in ${city}`;
 });
 await Promise.all([weather('Paris'), weather('Paris'), weather('Oslo')]);

@@ -1,21 +1,22 @@
 /**
- * A shopping cart that survives a network partition. Two browser tabs fill it at the same time,
- * while half of the nodes cannot reach the other half. Nothing that was put in is lost.
+ * A shopping cart that survives a network partition. Two browser tabs update the cart concurrently
+ * while the cluster is split in two. The conflicting writes become siblings, and merging them loses
+ * no item. See `docs/buckets.md`.
  *
  * Run it with `npx node examples/cart.ts`.
  */
-import { Cluster, json } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, json } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 type Cart = readonly string[];
 
-/** The items of all siblings. */
+/** Resolves a conflict by taking the union of the items in all siblings. */
 const mergeCarts = (siblings: readonly Cart[]): Cart => [...new Set(siblings.flat())].sort();
 
 await using cluster = await Cluster.open({ nodes: 5 });
 const carts = cluster.bucket('carts', { codec: json<Cart>(), resolve: mergeCarts });
 await carts.set('ada', ['book']);
 
-// Both tabs show the same cart.
+// Both tabs read the same version of the cart.
 const first = await carts.get('ada');
 const second = await carts.get('ada');
 
@@ -27,13 +28,13 @@ await carts.put('ada', [...first.value!, 'pen'], { context: first.context });
 await carts.put('ada', [...second.value!, 'ink'], { context: second.context });
 await cluster.network.heal();
 
-// Neither write has seen the other, so the key has two siblings. This asks all three copies,
-// because a single one may not have received both yet.
-const everywhere = { r: 3, strict: true };
-const { siblings, value } = await carts.get('ada', everywhere);
+// The writes were concurrent, so the key has two siblings. Read from all three replicas, because
+// a single replica may not have received both writes yet.
+const allReplicas = { r: 3, strict: true };
+const { siblings, value } = await carts.get('ada', allReplicas);
 console.log(siblings.length); // 2
 console.log(value); // [ 'book', 'ink', 'pen' ]
 
-// An update writes the merged value, and the key has a single value again.
-await carts.update('ada', (cart = []) => [...cart, 'lamp'], everywhere);
-console.log((await carts.get('ada', everywhere)).siblings); // [ [ 'book', 'ink', 'pen', 'lamp' ] ]
+// update() writes the merged value back, which replaces both siblings.
+await carts.update('ada', (cart = []) => [...cart, 'lamp'], allReplicas);
+console.log((await carts.get('ada', allReplicas)).siblings); // [ [ 'book', 'ink', 'pen', 'lamp' ] ]

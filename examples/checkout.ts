@@ -1,27 +1,32 @@
 /**
- * A shop: many people check out their carts at the same time, and nothing is sold twice.
+ * A checkout that uses a transaction, so that concurrent customers can never buy more than is in
+ * stock. See `docs/recipes.md` and `docs/transactions.md`.
  *
  * Run it with `npx node examples/checkout.ts`.
  */
-import { Cluster, type ItemOf, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ItemOf, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
-/** How many there are of each product. */
+/** The quantity of each product, by product name. */
 type Cart = Readonly<Record<string, number>>;
 
-/** Takes the products of a cart out of the stock, and empties the cart: all of it or nothing. */
+/**
+ * Atomically subtracts the products in the customer's cart from the stock and deletes the cart.
+ * Throws and changes nothing if a product is out of stock or the cart changed concurrently.
+ */
 export async function checkOut(store: MapStore, customer: string): Promise<void> {
   const [stock, carts] = [store.map<number>('stock'), store.map<Cart>('carts')];
-  // A transaction names its items first, so the cart is read before, and looked at again.
+  // A transaction must list its items up front. Read the cart first to find the products, then
+  // check inside the transaction that the cart still has the same version.
   const { value: cart = {}, version } = await carts.entry(customer);
   const products = Object.keys(cart);
   const items: ItemOf[] = [[carts, customer], ...products.map((name): ItemOf => [stock, name])];
   await store.transaction(
     items,
     ([_, ...counts], entries) => {
-      if (entries[0]!.version !== version) throw new Error('the cart was changed meanwhile');
+      if (entries[0]!.version !== version) throw new Error('The cart changed during checkout');
       const left = counts.map((count = 0, index) => count - cart[products[index]!]!);
       const missing = products.find((_, index) => left[index]! < 0);
-      if (missing !== undefined) throw new Error(`there is not enough ${missing}`);
+      if (missing !== undefined) throw new Error(`Not enough ${missing} in stock`);
       return [undefined, ...left];
     },
     { withEntries: true },
@@ -37,7 +42,7 @@ await stock.setMany([
 ]);
 const customers = Array.from({ length: 8 }, (_, index) => `customer ${index}`);
 await carts.setMany(customers.map((customer) => [customer, { tea: 1, ink: 2 }]));
-const ends = await Promise.allSettled(customers.map((customer) => checkOut(cluster, customer)));
-console.log(ends.filter(({ status }) => status === 'fulfilled').length); // 5
+const results = await Promise.allSettled(customers.map((customer) => checkOut(cluster, customer)));
+console.log(results.filter(({ status }) => status === 'fulfilled').length); // 5
 console.log(await stock.getMany(['tea', 'ink'])); // [ 0, 90 ]
 console.log(await carts.count()); // 3

@@ -1,11 +1,11 @@
 /**
- * Mails that are sent later: jobs that wait for their time, are tried again when they fail, and end among the
- * dead ones.
+ * A job queue that sends emails. It shows delayed jobs, automatic retries, and the dead-letter
+ * queue for jobs that fail on every attempt. See `docs/jobs.md`.
  *
  * Run it with `npx node examples/jobs.ts`.
  */
-import { JobQueue } from '../lib/adapters/jobs.ts'; // In a program of your own: from 'ringlet/jobs'.
-import { Cluster } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { JobQueue } from '../lib/adapters/jobs.ts'; // In your application, import from 'ringlet/jobs'.
+import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 await using cluster = await Cluster.open({ nodes: 3 });
 const mails = new JobQueue<string>(cluster, 'mails', { attemptsMax: 3, retryMs: 10 });
@@ -20,9 +20,9 @@ const work = mails.work(
   { concurrency: 2, signal: done.signal },
 );
 
-const letters = mails.dead.watch();
+const deadLetters = mails.dead.watch();
 await mails.add('nobody', { id: 'first' });
-for await (const { key, value } of letters) {
+for await (const { key, value } of deadLetters) {
   console.log(key, value?.attempts, value?.problem); // first 3 no such address
   break;
 }

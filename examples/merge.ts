@@ -1,31 +1,31 @@
 /**
- * A test of an application's own merge function. The simulator runs it once for each seed, while
- * messages are lost and nodes die. A seed that fails always fails in the same way, on every
- * machine.
+ * Tests an application's merge function in the deterministic simulator. The simulator runs the
+ * workload once per seed while it drops messages and crashes nodes. A failing seed fails in the
+ * same way on every run and every machine. See `docs/simulator.md`.
  *
- * Run it with `npx node examples/merge.ts`. It is a file for `node --test`, and works in other test
- * runners too.
+ * Run it with `npx node examples/merge.ts`.
+ * It uses `node:test`, but `simulate` works with any test runner.
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { describeFailure, json, simulate } from '../lib/simulator.ts'; // In a program of your own: from 'ringlet/simulator'.
+import { describeFailure, json, simulate } from '../lib/simulator.ts'; // In your application, import from 'ringlet/simulator'.
 
-/** Whether each task is done, by its name. */
+/** Maps each task's name to whether the task is done. */
 type Tasks = Readonly<Record<string, boolean>>;
 
-/** The function under test: the tasks of all siblings. A task is done if any sibling says so. */
+/** The function under test. It keeps every task, and a task is done if any sibling says so. */
 function mergeTasks(siblings: readonly Tasks[]): Tasks {
   const merged: Record<string, boolean> = {};
   for (const [task, isDone] of siblings.flatMap(Object.entries)) merged[task] ||= isDone;
   return merged;
 }
 
-test('no task is lost, and what is done stays done', async () => {
+test('no task is lost, and completed tasks stay completed', async () => {
   const options = { codec: json<Tasks>(), resolve: mergeTasks };
   const { failures } = await simulate({
-    seeds: 5, // As many as you have seconds.
+    seeds: 5, // Allow about one second per seed. More seeds find more bugs.
     sessions: 3,
-    // Three people use one list at once. Returns the tasks that are certainly done.
+    // Three users edit one list concurrently. Returns the tasks whose completion was acknowledged.
     workload: async (_cluster, { sessions }) => {
       const done: string[] = [];
       const use = async ({ index, random, bucket, sleep }: (typeof sessions)[number]) => {
@@ -33,11 +33,11 @@ test('no task is lost, and what is done stays done', async () => {
         const task = `task ${index}`;
         try {
           await lists.update('home', (tasks) => ({ ...tasks, [task]: false }));
-          await sleep(random.int(100)); // Virtual milliseconds.
+          await sleep(random.int(100)); // Milliseconds of simulated time.
           await lists.update('home', (tasks) => ({ ...tasks, [task]: true }));
           done.push(task);
         } catch {
-          // The request failed, as some do when nodes die: nothing was promised.
+          // Requests can fail when nodes crash. An unacknowledged write has no guarantee to check.
         }
       };
       await Promise.all(sessions.map(use));

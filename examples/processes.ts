@@ -1,13 +1,15 @@
 /**
- * A web server on several cores, with one cluster. `node:cluster` starts a process for each core, and all of them open
- * the same folder. The first process runs the nodes, because it has nothing else to do.
+ * A multi-process web server that shares one Ringlet cluster. `node:cluster` starts three worker
+ * processes, and all of them open the same data directory. The primary process opens it first, so
+ * it becomes the host process and runs the nodes. See `docs/multiple-processes.md`.
  *
  * Run it with `npx node examples/processes.ts`.
+ * It creates the directory `./data`.
  */
 import processes from 'node:cluster';
 import { once } from 'node:events';
 import http from 'node:http';
-import { Cluster } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 const PROCESS_COUNT = 3;
 
@@ -38,7 +40,7 @@ async function serve(): Promise<void> {
     response.setHeader('connection', 'close').end(String(count));
   });
   server.listen(0, '127.0.0.1');
-  // Requests that have come are answered first.
+  // Graceful shutdown: finish the requests in flight, then close the cluster.
   process.once('SIGTERM', () =>
     server.close(async () => {
       await cluster.close();

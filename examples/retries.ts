@@ -1,8 +1,10 @@
 /**
- * A counter that counts some visits twice. DynamoDB may store a write and still answer with an error.
- * The AWS SDK then sends the write again by itself. Tests against a perfect server never show this bug.
+ * Uses fault injection to expose a counter that is not idempotent. DynamoDB can apply a write and
+ * still respond with an error. The AWS SDK then retries automatically, so some visits are counted
+ * twice. Tests against a fault-free server never reveal this bug. See `docs/fault-injection.md`.
  *
- * Run it with `npx node examples/retries.ts`. It needs the package `@aws-sdk/client-dynamodb`.
+ * Run it with `npx node examples/retries.ts`.
+ * It requires `@aws-sdk/client-dynamodb`.
  */
 import {
   CreateTableCommand,
@@ -10,8 +12,8 @@ import {
   GetItemCommand,
   UpdateItemCommand,
 } from '@aws-sdk/client-dynamodb';
-import { Cluster } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
-import { serve } from '../lib/serve/serve.ts'; // In a program of your own: from 'ringlet/serve'.
+import { Cluster } from '../lib/index.ts'; // In your application, import from 'ringlet'.
+import { serve } from '../lib/serve/serve.ts'; // In your application, import from 'ringlet/serve'.
 
 await using cluster = await Cluster.open({ nodes: 3, limits: { keyBytesMax: 8192 } });
 await using server = await serve(cluster, { port: 0 });
@@ -29,12 +31,13 @@ await client.send(
   }),
 );
 
+// Apply every write, but respond to 10% of them with an error.
 await server.setFaults({ lostAnswers: 0.1 });
 for (let id = 0; id < 50; id++) {
   const update = new UpdateItemCommand({
     TableName,
     Key,
-    // To add to a number again changes it. To add to a set again does not.
+    // Adding to a number is not idempotent, but adding to a set is.
     UpdateExpression: 'ADD visits :one, visitors :visitor',
     ExpressionAttributeValues: { ':one': { N: '1' }, ':visitor': { SS: [`visitor ${id}`] } },
   });

@@ -1,9 +1,10 @@
 /**
- * Web sessions of Express and of Fastify, in one store. They survive the death of a node and a restart of the
- * server.
+ * A session store that works with both Express and Fastify. Sessions survive a node failure and a
+ * server restart. See `docs/recipes.md`.
  *
- * Run it with `npx node examples/sessions.ts`. It needs the packages `express`, `express-session`, `fastify`,
- * `@fastify/cookie` and `@fastify/session`, or those of one of the two.
+ * Run it with `npx node examples/sessions.ts`.
+ * It creates the directory `./sessions` and requires `express`, `express-session`, `fastify`,
+ * `@fastify/cookie` and `@fastify/session`. `SessionStore` itself needs only `express-session`.
  */
 import type { AddressInfo } from 'node:net';
 import cookie from '@fastify/cookie';
@@ -11,7 +12,7 @@ import fastifySession from '@fastify/session';
 import express from 'express';
 import session, { type SessionData, Store } from 'express-session';
 import fastify from 'fastify';
-import { Cluster, type ClusterMap, type MapStore } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, type ClusterMap, type MapStore } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 declare module 'express-session' {
   interface SessionData {
@@ -22,8 +23,9 @@ declare module 'express-session' {
 const DAY_MS = 86_400_000;
 
 /**
- * A session ends with its cookie. Without `maxAge` the cookie lasts until the browser is closed, and the session for a day
- * after its last request. Of two requests at the same time the later one has the last word.
+ * Stores sessions in a map. A session expires when its cookie does. If the cookie has no `maxAge`,
+ * the session expires `ttlMs` (one day by default) after its last request. If two requests change a
+ * session concurrently, the last write wins.
  */
 export class SessionStore extends Store {
   private readonly sessions: ClusterMap<SessionData>;
@@ -38,21 +40,21 @@ export class SessionStore extends Store {
   }
 
   set(id: string, data: SessionData, onDone: (error?: unknown) => void = () => {}): void {
-    // Sessions have methods, and JSON leaves them out.
+    // Session objects have methods. A JSON round trip keeps only the data.
     const value = JSON.parse(JSON.stringify(data));
-    const end = this.endOf(data);
-    this.request(() => this.sessions.set(id, value, end)).then(() => onDone(), onDone);
+    const expiry = this.expiryOf(data);
+    this.request(() => this.sessions.set(id, value, expiry)).then(() => onDone(), onDone);
   }
 
-  /** Express calls it after a request that has changed nothing. */
+  /** Extends the session's expiry. Express calls it after a request that changed no data. */
   override touch(id: string, data: SessionData, onDone: () => void = () => {}): void {
     const cookie = JSON.parse(JSON.stringify(data.cookie));
     const renew = (found: SessionData | undefined) => {
-      if (found === undefined) throw new Error('the session has ended');
+      if (found === undefined) throw new Error('The session no longer exists');
       return { ...found, cookie };
     };
-    // Somebody may have logged out meanwhile.
-    this.request(() => this.sessions.update(id, renew, this.endOf(data))).then(
+    // Use update(), not set(), so that a concurrent logout is not undone.
+    this.request(() => this.sessions.update(id, renew, this.expiryOf(data))).then(
       () => onDone(),
       () => onDone(),
     );
@@ -62,23 +64,23 @@ export class SessionStore extends Store {
     this.request(() => this.sessions.delete(id)).then(() => onDone(), onDone);
   }
 
-  private endOf({ cookie }: SessionData): { expiresMs?: number } {
+  private expiryOf({ cookie }: SessionData): { expiresMs?: number } {
     const { expires } = cookie;
     return expires ? { expiresMs: Math.max(Date.now(), new Date(expires).getTime()) } : {};
   }
 
-  /** If another process takes over the nodes, requests under way fail. These can be made again. */
-  private async request<T>(make: () => Promise<T>): Promise<T> {
+  /** Retries once after a failover, which fails requests in flight. All requests are idempotent. */
+  private async request<T>(send: () => Promise<T>): Promise<T> {
     try {
-      return await make();
+      return await send();
     } catch (error) {
       if ((error as { code?: string }).code !== 'RINGLET_NODE_STOPPED') throw error;
-      return make();
+      return send();
     }
   }
 }
 
-const secret = 'a secret that at least 32 letters make';
+const secret = 'replace this with a random secret of 32+ characters';
 
 async function openExpress(cluster: Cluster) {
   const app = express();
@@ -98,7 +100,7 @@ async function openFastify(cluster: Cluster) {
   const app = fastify({ forceCloseConnections: true });
   await app.register(cookie);
   await app.register(fastifySession, {
-    // It makes the same calls, and has other types for them.
+    // Fastify calls the same store methods as Express, but declares different types for them.
     store: new SessionStore(cluster, 'fastify sessions') as unknown as fastifySession.SessionStore,
     secret,
     cookie: { secure: false },
@@ -111,6 +113,8 @@ async function openFastify(cluster: Cluster) {
   return { url: await app.listen({ port: 0, host: '127.0.0.1' }), close: () => app.close() };
 }
 
+// For each framework: send a request, restart the server and the cluster, and send another one.
+// The second request finds the session, so it prints "visit 2".
 for (const open of [openExpress, openFastify]) {
   let header = '';
   for (let round = 0; round < 2; round++) {
@@ -119,7 +123,6 @@ for (const open of [openExpress, openFastify]) {
     const response = await fetch(server.url, { headers: { cookie: header, connection: 'close' } });
     header = response.headers.get('set-cookie') ?? header;
     console.log(await response.text()); // visit 1
-    // visit 2
     await server.close();
   }
 }

@@ -1,12 +1,13 @@
 /**
- * A worker thread with a client of its own. The client talks to the nodes directly, so it works
- * even while the main thread is busy. This file is both the program and what its worker runs.
+ * Uses the cluster from a worker thread. The worker has its own client, which talks to the nodes
+ * directly and does not depend on the main thread's event loop. This file contains the code for
+ * both threads.
  *
  * Run it with `npx node examples/worker.ts`.
  */
 import { once } from 'node:events';
 import { isMainThread, type MessagePort, Worker, workerData } from 'node:worker_threads';
-import { Cluster, connect } from '../lib/index.ts'; // In a program of your own: from 'ringlet'.
+import { Cluster, connect } from '../lib/index.ts'; // In your application, import from 'ringlet'.
 
 async function main(): Promise<void> {
   await using cluster = await Cluster.open({ nodes: 3 });

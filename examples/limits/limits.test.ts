@@ -1,4 +1,10 @@
-/** The tests of the rate limit and the lock. `LIMITS=./mended.ts` takes those without bugs. */
+/**
+ * Tests for the rate limiter and lock in `limits.ts`. They pass normally and fail when faults are
+ * injected.
+ *
+ * Run them with `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`). Set
+ * `LIMITS=./mended.ts` to test the fixed version.
+ */
 import assert from 'node:assert/strict';
 import test, { after } from 'node:test';
 
@@ -6,13 +12,13 @@ const limits: typeof import('./limits.ts') = await import(process.env.LIMITS ?? 
 
 after(() => limits.redis.disconnect());
 
-test('a customer may order three times a minute', async () => {
-  const answers: boolean[] = [];
-  for (let order = 0; order < 4; order++) answers.push(await limits.mayOrder('ann'));
-  assert.deepEqual(answers, [true, true, true, false]);
+test('a customer can place three orders per minute', async () => {
+  const results: boolean[] = [];
+  for (let order = 0; order < 4; order++) results.push(await limits.mayOrder('ann'));
+  assert.deepEqual(results, [true, true, true, false]);
 });
 
-test('one at a time has the lock', async () => {
+test('only one caller holds the lock at a time', async () => {
   const owner = await limits.lock('report');
   assert.ok(owner);
   assert.equal(await limits.lock('report'), null);

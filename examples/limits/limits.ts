@@ -1,6 +1,6 @@
 /**
- * A rate limit and a lock in Redis, each with a bug that its test does not show, and production does. `docs/try.md` finds
- * them; `mended.ts` has the same without them.
+ * A Redis rate limiter and lock, each with a bug that its test misses. `mended.ts` fixes both.
+ * To find them, run `npx ringlet try -- node --test limits/limits.test.ts` (see `docs/try.md`).
  */
 import { randomUUID } from 'node:crypto';
 import { Redis } from 'ioredis';
@@ -9,7 +9,7 @@ export const redis = new Redis(process.env.REDIS_URL ?? 'redis://127.0.0.1:6379'
 
 const ORDER_COUNT_MAX = 3;
 
-/** A customer may order three times a minute. */
+/** Counts an order and returns whether the customer is within the limit of three per minute. */
 export async function mayOrder(customer: string): Promise<boolean> {
   const script = `
     local count = redis.call('INCR', KEYS[1])
@@ -19,14 +19,14 @@ export async function mayOrder(customer: string): Promise<boolean> {
   return Number(count) <= ORDER_COUNT_MAX;
 }
 
-/** Takes a lock for up to ten seconds. @returns the owner, for {@link unlock}; `null` if somebody else has it */
+/** Acquires a 10-second lock. Returns the token for {@link unlock}, or `null` if it is held. */
 export async function lock(name: string): Promise<string | null> {
   const owner = randomUUID();
   const reply = await redis.set(name, owner, 'PX', 10_000, 'NX');
   return reply === 'OK' ? owner : null;
 }
 
-/** Gives a lock back, unless it has gone to somebody else meanwhile. */
+/** Releases the lock, unless it has expired and another caller now holds it. */
 export async function unlock(name: string, owner: string): Promise<void> {
   const script = `
     if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end`;

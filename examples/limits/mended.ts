@@ -1,4 +1,8 @@
-/** The rate limit and the lock of `limits.ts` without their bugs. `docs/try.md` explains each cure. */
+/**
+ * The rate limiter and lock from `limits.ts` with their bugs fixed, as `docs/try.md` explains.
+ *
+ * To check them, run `LIMITS=./mended.ts npx ringlet try -- node --test limits/limits.test.ts`.
+ */
 import { randomUUID } from 'node:crypto';
 import { redis, unlock } from './limits.ts';
 
@@ -6,7 +10,10 @@ export { redis, unlock };
 
 const ORDER_COUNT_MAX = 3;
 
-/** A customer may order three times a minute. Each order has an id, so it counts once if it comes twice. */
+/**
+ * Counts an order and returns whether the customer is within the limit of three per minute. Each
+ * order has a unique ID, so the script is idempotent: a retried command counts only once.
+ */
 export async function mayOrder(customer: string): Promise<boolean> {
   const script = `
     redis.call('ZADD', KEYS[1], 0, ARGV[1])
@@ -17,10 +24,10 @@ export async function mayOrder(customer: string): Promise<boolean> {
   return Number(count) <= ORDER_COUNT_MAX;
 }
 
-/** Takes a lock for up to ten seconds. @returns the owner, for {@link unlock}; `null` if somebody else has it */
+/** Acquires a 10-second lock. Returns the token for {@link unlock}, or `null` if it is held. */
 export async function lock(name: string): Promise<string | null> {
   const owner = randomUUID();
   const reply = await redis.set(name, owner, 'PX', 10_000, 'NX');
-  // The first answer may have got lost, and the lock is there.
+  // If a response was lost, the client's retry finds our own lock and fails, so check who holds it.
   return reply === 'OK' || (await redis.get(name)) === owner ? owner : null;
 }

@@ -1,4 +1,8 @@
-/** The shop of `shop.ts` without its five bugs. `docs/try.md` explains each cure. */
+/**
+ * The bookshop from `shop.ts` with its five bugs fixed. `docs/try.md` explains each fix.
+ *
+ * To check it, run `SHOP=./mended.ts npx ringlet try -- node --test shop/shop.test.ts`.
+ */
 import { TransactionCanceledException } from '@aws-sdk/client-dynamodb';
 import {
   BatchWriteCommand,
@@ -13,7 +17,10 @@ import { createTables, db } from './shop.ts';
 
 export { createTables, db };
 
-/** Puts a book into a cart, and returns what the cart has now. */
+/**
+ * Adds a book to the customer's cart and returns all books in the cart. The update itself returns
+ * the new cart, so there is no separate read that could be stale.
+ */
 export async function addToCart(customer: string, book: string): Promise<string[]> {
   const { Attributes: cart } = await db.send(
     new UpdateCommand({
@@ -27,7 +34,10 @@ export async function addToCart(customer: string, book: string): Promise<string[
   return [...(cart?.books ?? [])];
 }
 
-/** The SDK gives each transaction a token, by which DynamoDB knows it when it comes again. */
+/**
+ * Counts a visit exactly once. The SDK adds an idempotency token to each transaction, so DynamoDB
+ * does not apply it again when the SDK retries after a lost response.
+ */
 export async function countVisit(page: string): Promise<void> {
   await transact([
     {
@@ -41,18 +51,18 @@ export async function countVisit(page: string): Promise<void> {
   ]);
 }
 
-/** Up to 25 at a time. */
+/** Adds up to 25 books, the limit of one batch, and retries any unprocessed items. */
 export async function addBooks(books: readonly string[]): Promise<void> {
   const puts = books.map((id) => ({ PutRequest: { Item: { id, count: 5 } } }));
-  let left: BatchWriteCommandInput['RequestItems'] = { books: puts };
-  while (left !== undefined && Object.keys(left).length > 0) {
-    const batch = new BatchWriteCommand({ RequestItems: left });
-    const answer: BatchWriteCommandOutput = await db.send(batch);
-    left = answer.UnprocessedItems;
+  let pending: BatchWriteCommandInput['RequestItems'] = { books: puts };
+  while (pending !== undefined && Object.keys(pending).length > 0) {
+    const batch = new BatchWriteCommand({ RequestItems: pending });
+    const response: BatchWriteCommandOutput = await db.send(batch);
+    pending = response.UnprocessedItems;
   }
 }
 
-/** Takes a book from the shelf and notes who gets it, or does nothing if there is none left. */
+/** Atomically decrements the stock and records the order. Throws if the book is out of stock. */
 export async function order(customer: string, book: string): Promise<void> {
   await transact([
     {
@@ -69,7 +79,7 @@ export async function order(customer: string, book: string): Promise<void> {
   ]);
 }
 
-/** Tries again while other transactions are in the way. The SDK does not. */
+/** Runs a transaction with up to five attempts, because the SDK does not retry conflicts. */
 async function transact(TransactItems: TransactWriteCommandInput['TransactItems']): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -84,13 +94,16 @@ async function transact(TransactItems: TransactWriteCommandInput['TransactItems'
   }
 }
 
-/** Orders a book, and returns what the customer waits for now. */
+/** Orders a book and returns the customer's open orders, including the new one. */
 export async function checkOut(customer: string, book: string): Promise<string[]> {
   await order(customer, book);
   return openOrders(customer);
 }
 
-/** The books that a customer waits for. Only the table itself can be asked for the last writes, and no global index. */
+/**
+ * Returns the books in the customer's open orders. It queries the table, because a global secondary
+ * index does not support strongly consistent reads.
+ */
 export async function openOrders(customer: string): Promise<string[]> {
   const { Items: orders = [] } = await db.send(
     new QueryCommand({

@@ -1,4 +1,9 @@
-/** The tests of the shop. `SHOP=./mended.ts` takes the one without bugs. */
+/**
+ * Tests for the bookshop in `shop.ts`. They pass normally and fail when faults are injected.
+ *
+ * Run them with `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/try.md`). Set
+ * `SHOP=./mended.ts` to test the fixed version.
+ */
 import assert from 'node:assert/strict';
 import test, { after, before } from 'node:test';
 import { GetCommand, ScanCommand } from '@aws-sdk/lib-dynamodb';
@@ -9,7 +14,7 @@ const { db } = shop;
 before(() => shop.createTables());
 after(() => db.destroy());
 
-test('a cart shows the book that was put into it', async () => {
+test('the cart contains the book that was added', async () => {
   assert.deepEqual(await shop.addToCart('ann', 'Emma'), ['Emma']);
 });
 
@@ -22,7 +27,7 @@ test('each visit counts once', async () => {
   assert.equal(page?.visits, 3);
 });
 
-test('all new books are on the shelf', async () => {
+test('all added books are stored', async () => {
   await shop.addBooks(['Emma', 'Middlemarch', 'Ulysses']);
   const { Count } = await db.send(new ScanCommand({ TableName: 'books', ConsistentRead: true }));
   assert.equal(Count, 3);
@@ -33,7 +38,7 @@ test('a book can be ordered', async () => {
   await shop.order('bob', 'Persuasion');
 });
 
-test('a new order is among the open ones', async () => {
+test('a new order appears in the open orders', async () => {
   await shop.addBooks(['Walden']);
   assert.deepEqual(await shop.checkOut('eve', 'Walden'), ['Walden']);
 });

@@ -1,6 +1,6 @@
 /**
- * A small book shop on DynamoDB, with five bugs that its tests do not show, and production does. `docs/try.md` finds
- * them; `mended.ts` is the same shop without them.
+ * A DynamoDB bookshop with five bugs that pass its tests but fail in production. To find them, run
+ * `npx ringlet try -- node --test shop/shop.test.ts` (see `docs/try.md`). `mended.ts` fixes them.
  */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import {
@@ -15,13 +15,13 @@ import {
 export const db = DynamoDBDocumentClient.from(new DynamoDBClient());
 
 export async function createTables(): Promise<void> {
-  const text = (AttributeName: string) => ({ AttributeName, AttributeType: 'S' }) as const;
+  const attribute = (AttributeName: string) => ({ AttributeName, AttributeType: 'S' }) as const;
   const key = (AttributeName: string, KeyType: 'HASH' | 'RANGE' = 'HASH') => ({
     AttributeName,
     KeyType,
   });
   for (const TableName of ['carts', 'pages', 'books']) {
-    const AttributeDefinitions = [text('id')];
+    const AttributeDefinitions = [attribute('id')];
     const KeySchema = [key('id')];
     const BillingMode = 'PAY_PER_REQUEST';
     await db.send(
@@ -32,7 +32,7 @@ export async function createTables(): Promise<void> {
     new CreateTableCommand({
       TableName: 'orders',
       BillingMode: 'PAY_PER_REQUEST',
-      AttributeDefinitions: [text('customer'), text('book'), text('state')],
+      AttributeDefinitions: [attribute('customer'), attribute('book'), attribute('state')],
       KeySchema: [key('customer'), key('book', 'RANGE')],
       GlobalSecondaryIndexes: [
         {
@@ -45,7 +45,7 @@ export async function createTables(): Promise<void> {
   );
 }
 
-/** Puts a book into a cart, and returns what the cart has now. */
+/** Adds a book to the customer's cart and returns all books in the cart. */
 export async function addToCart(customer: string, book: string): Promise<string[]> {
   const Key = { id: customer };
   await db.send(
@@ -71,13 +71,13 @@ export async function countVisit(page: string): Promise<void> {
   );
 }
 
-/** Up to 25 at a time. */
+/** Adds up to 25 books, the limit of one batch, with a stock of 5 each. */
 export async function addBooks(books: readonly string[]): Promise<void> {
   const puts = books.map((id) => ({ PutRequest: { Item: { id, count: 5 } } }));
   await db.send(new BatchWriteCommand({ RequestItems: { books: puts } }));
 }
 
-/** Takes a book from the shelf and notes who gets it, or does nothing if there is none left. */
+/** Atomically decrements the stock and records the order. Throws if the book is out of stock. */
 export async function order(customer: string, book: string): Promise<void> {
   await db.send(
     new TransactWriteCommand({
@@ -98,13 +98,13 @@ export async function order(customer: string, book: string): Promise<void> {
   );
 }
 
-/** Orders a book, and returns what the customer waits for now. */
+/** Orders a book and returns the customer's open orders, including the new one. */
 export async function checkOut(customer: string, book: string): Promise<string[]> {
   await order(customer, book);
   return openOrders(customer);
 }
 
-/** The books that a customer waits for. */
+/** Returns the books in the customer's open orders. */
 export async function openOrders(customer: string): Promise<string[]> {
   const { Items: orders = [] } = await db.send(
     new QueryCommand({
