@@ -52,7 +52,7 @@ const otherNames: Readonly<Record<string, string>> = {
   cron: 'pattern schedule',
   everyMs: 'every interval',
   timeZone: 'tz',
-  // Commands and flags
+  // Commands
   move: 'migrate copy sync',
   start: 'repl shell cli console cluster',
   serve: 'server listen',
@@ -66,6 +66,16 @@ const otherNames: Readonly<Record<string, string>> = {
   tour: 'demo',
   sim: 'simulate',
   page: 'ui web dashboard gui',
+  // REPL commands
+  delete: 'del rm',
+  keys: 'ls list scan',
+  kill: 'stop crash',
+  join: 'add',
+  status: 'nodes info ps',
+  verify: 'check',
+  help: '? h man',
+  quit: 'q',
+  // Flags
   '--page': '--ui --web --dashboard --gui',
   '--data': '--data-dir --db-path --dir --directory --path',
   '--memory': '--in-memory',

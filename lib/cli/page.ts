@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { messageOf, quote } from '../errors.ts';
+import { quote } from '../errors.ts';
 import { staticFiles } from '../page/files.ts';
 import { LocalPages } from '../page/local-pages.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
+import { ExitStatus, InputError, inputErrorOf } from './terminal/exit.ts';
 import type { Terminal } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
@@ -25,11 +25,13 @@ export async function page(
 ): Promise<ExitStatus> {
   if (out !== undefined) {
     await writePages(out);
-    output.say(`Open ${path.resolve(out, INDEX)}, or let any server of files show the folder.`);
+    output.say(
+      `Wrote the web UI. Open ${path.resolve(out, INDEX)} in a browser, or publish the directory with any static file server.`,
+    );
     return ExitStatus.Ok;
   }
   await using pages = await listen(port);
-  output.say(`The page is at ${pages.url}. Ctrl-C ends it.`);
+  output.say(`The web UI is at ${pages.url}. Press Ctrl-C to stop the server.`);
   if (!signal.aborted) await once(signal, 'abort');
   return ExitStatus.Ok;
 }
@@ -43,7 +45,7 @@ async function listen(port: number): Promise<LocalPages> {
     if (syscall !== 'listen') throw error;
     const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
     throw new InputError(
-      `port ${port} ${reason}: if no other \`ringlet page\` runs there, choose another with --port`,
+      `Port ${port} ${reason}. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`,
     );
   }
 }
@@ -55,13 +57,19 @@ async function writePages(folder: string): Promise<void> {
     .map(([url, file]) => ({ target: path.join(folder, url), file }));
   const present = files.find(({ target }) => fs.existsSync(target));
   if (present !== undefined && !hasPages(folder)) {
-    throw new InputError(`${quote(present.target)} is not from Ringlet: choose another folder`);
+    throw new InputError(
+      `${quote(present.target)} already exists and was not written by Ringlet. Choose another directory with --out.`,
+    );
   }
   try {
     fs.mkdirSync(folder, { recursive: true });
     for (const { target, file } of files) fs.writeFileSync(target, await file.read());
   } catch (error) {
-    throw new InputError(`cannot write to ${quote(folder)}: ${messageOf(error)}`);
+    throw inputErrorOf(
+      `Cannot write to ${quote(folder)}`,
+      error,
+      'Choose a writable directory with --out.',
+    );
   }
 }
 

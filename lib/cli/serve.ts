@@ -53,10 +53,13 @@ export async function serveCluster(
   });
   output.say(`DynamoDB ${server.url}  Redis ${server.redisUrl}`);
   if (redisPort === undefined && port !== 0 && !server.redisUrl.endsWith(`:${REDIS_PORT}`)) {
-    output.remark(`port ${REDIS_PORT} is in use, so Redis's clients need the address above`);
+    output.remark(
+      `Port ${REDIS_PORT} is in use, so point your Redis clients at the address above.`,
+    );
   }
   await using _page = await openPage(pagePort, cluster, output, server);
-  output.say(`Tables are ${data === undefined ? 'temporary' : `in ${data}`}. Ctrl-C ends it.`);
+  const storage = data === undefined ? 'temporary and is deleted on exit' : `stored in ${data}`;
+  output.say(`Data is ${storage}. Press Ctrl-C to stop the server.`);
   if (!signal.aborted) await once(signal, 'abort');
   return ExitStatus.Ok;
 }

@@ -55,7 +55,9 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
         ? [[], []]
         : await Promise.all([cluster.maps({ r }), cluster.buckets({ r })]).catch((error) => {
             // The prompt may be needed to start the nodes that are missing.
-            output.remark(`cannot tell maps from buckets now: ${messageOf(error)}`);
+            output.remark(
+              `Warning: the existing maps and buckets cannot be listed. ${messageOf(error)}`,
+            );
             return [[], []];
           });
     const place = firstPlace(given, { maps, buckets }, isPrompt);
@@ -80,15 +82,15 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       backup: (folder) => cluster.backup(folder),
     };
     await using _page = await openPage(given.page, cluster, output);
-    const files = given.data === undefined ? 'temporary files' : 'files';
+    const files = given.data === undefined ? 'temporary data directory' : 'data directory';
     const isAsTyped = place.kind === firstPlace(given, { maps, buckets }, true).kind;
     const difference = isAsTyped
       ? ''
-      : 'a script writes to the bucket entries, and with `--map entries` to the map that a person gets; ';
-    output.say(`${clusterLine(cluster.config)}; ${difference}${files} in ${cluster.dataDir}`);
+      : 'scripts use the bucket "entries" (pass `--map entries` for the map that the interactive REPL uses); ';
+    output.say(`${clusterLine(cluster.config)}; ${difference}${files} ${cluster.dataDir}`);
     if (isPrompt) {
       output.say(
-        `\`set tea green\` writes to the ${place.kind} ${place.name}, \`get tea\` reads it.`,
+        `Using the ${place.kind} "${place.name}". Try \`set tea green\`, then \`get tea\`.`,
       );
       const others = [
         ...maps.map((name) => `map ${name}`),
@@ -96,8 +98,9 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       ]
         .filter((name) => name !== `${place.kind} ${place.name}`)
         .slice(0, SHOWN_COUNT_MAX);
-      if (others.length > 0) output.say(`Also here: ${others.join(', ')}. \`use NAME\` opens one.`);
-      output.say('`help` lists the commands, `quit` ends.');
+      if (others.length > 0)
+        output.say(`This cluster also has: ${others.join(', ')}. Switch with \`use NAME\`.`);
+      output.say('Type `help` to list the commands, or `quit` to exit.');
     }
     const records = await readCommands(target, script, terminal);
     output.result({ commands: records });

@@ -12,7 +12,7 @@ import { inParallel } from '../base/parallel.ts';
 import { Prng } from '../base/prng.ts';
 import { runOperations } from '../base/runner.ts';
 import { isRingletError } from '../errors.ts';
-import { Faults } from './chaos/faults.ts';
+import { Faults, halves } from './chaos/faults.ts';
 import { ExitStatus } from './terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from './terminal/latencies.ts';
 import { type ClusterArguments, clusterOptionsOf, clusterSettings } from './terminal/options.ts';
@@ -58,25 +58,9 @@ const REQUEST_TIMEOUT_MS = 1000;
 
 /** Explanations of the usual errors. Others are shown by their codes. */
 const errorTexts: Readonly<Record<string, string>> = {
-  RINGLET_TIMEOUT: `got no answer within ${REQUEST_TIMEOUT_MS} ms`,
-  RINGLET_QUORUM_UNMET: `reached too few copies within ${REQUEST_TIMEOUT_MS} ms`,
+  RINGLET_TIMEOUT: `timed out after ${REQUEST_TIMEOUT_MS} ms`,
+  RINGLET_QUORUM_UNMET: `did not reach a quorum of replicas within ${REQUEST_TIMEOUT_MS} ms`,
 };
-
-/** Explanations of the tour's events. The first that fits an event counts. */
-const explanations: readonly (readonly [event: RegExp, ...lines: string[]])[] = [
-  [
-    /^links cut/,
-    'The two sides cannot hear each other. Clients reach both, and both take items.',
-    'A basket that is changed on both sides has two versions then.',
-  ],
-  [
-    /^links healed/,
-    'The sides tell each other what they missed.',
-    'Whoever reads a basket with two versions puts them together.',
-  ],
-  [/restarted$/, 'It gets what it has missed.'],
-  [/^node/, 'The other nodes take its work, and note what it misses.'],
-];
 
 /** Clients choose among this many baskets. A basket with {@link ITEMS_PER_BASKET} items is replaced by a new one. */
 const OPEN_BASKETS = 128;
@@ -88,23 +72,88 @@ const CHECK_CLIENTS = 64;
 const PAUSE_MS = 50;
 
 interface Phase {
+  /** The key of the phase in the output of `--json`. */
   readonly name: string;
+  /** The label of the phase in the table of results. */
+  readonly title: string;
+  /** A headline and an explanation, which are printed when the phase begins. */
+  readonly narration: readonly string[];
   /** The share of the tour's time that the phase takes. */
   readonly share: number;
   /** Starts or ends a fault. */
   readonly enter?: (faults: Faults, forMs: number) => Promise<void>;
 }
 
-const phases: readonly Phase[] = [
-  { name: 'all is well', share: 0.2 },
-  { name: 'links cut', share: 0.2, enter: (faults, forMs) => faults.cut(forMs) },
-  { name: 'healed', share: 0.15, enter: (faults) => faults.heal() },
-  { name: 'a node down', share: 0.25, enter: (faults, forMs) => faults.kill(forMs) },
-  { name: 'restarted', share: 0.2, enter: (faults) => faults.restart() },
-];
+function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
+  const cut = halves(nodeIds);
+  const sides = cut?.type === 'groups' ? cut.groups.map((ids) => ids.join(', ')) : null;
+  const node = nodeIds[Math.floor(nodeIds.length / 2)]!;
+  return [
+    {
+      name: 'all is well',
+      title: 'healthy',
+      narration: ['All nodes are healthy.'],
+      share: 0.2,
+    },
+    {
+      name: 'links cut',
+      title: 'network partitioned',
+      narration:
+        sides === null
+          ? ['A single node cannot be partitioned, so the network stays healthy.']
+          : [
+              `Network partition: ${sides.join(' cannot reach ')}.`,
+              'Clients still reach both sides, and both sides accept writes. A cart',
+              'that changes on both sides now has two versions, called siblings.',
+            ],
+      share: 0.2,
+      enter: (faults, forMs) => faults.cut(forMs, cut),
+    },
+    {
+      name: 'healed',
+      title: 'network healed',
+      narration:
+        sides === null
+          ? []
+          : [
+              'The network is healed.',
+              'The two sides exchange the writes that they missed. A client that',
+              'reads a cart with siblings merges them, so that no item is dropped.',
+            ],
+      share: 0.15,
+      enter: (faults) => faults.heal(),
+    },
+    {
+      name: 'a node down',
+      title: `node ${node} down`,
+      narration: [
+        `Node ${node} is killed.`,
+        ...(sides === null
+          ? ['There is no other node, so requests fail.']
+          : [
+              'The other nodes serve its keys and store the writes that it misses',
+              'as hints (hinted handoff).',
+            ]),
+      ],
+      share: 0.25,
+      enter: (faults, forMs) => faults.kill(forMs, { node, damage: null }),
+    },
+    {
+      name: 'restarted',
+      title: `node ${node} restarted`,
+      narration: [
+        `Node ${node} is restarted.`,
+        ...(sides === null ? [] : ['The other nodes deliver their hints, and it catches up.']),
+      ],
+      share: 0.2,
+      enter: (faults) => faults.restart(),
+    },
+  ];
+}
 
 interface PhaseResult {
   readonly name: string;
+  readonly title: string;
   readonly total: OperationSummary;
   /** Number of errors of each code. */
   readonly errorsByCode: Readonly<Record<string, number>>;
@@ -132,23 +181,21 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
   return withCluster(options, terminal, async (cluster) => {
     const { config } = cluster;
     const { n, w } = config.replication;
-    const nodes = `${plural(config.nodes.length, 'node')} (${cluster.nodeIds.join(' ')})`;
-    output.say(`${nodes} keep shopping baskets, ${plural(n, 'copy', 'copies')} of each.`);
-    output.say(`An item is in its basket for good once ${w} of the copies have it.`);
+    const nodes = `${plural(config.nodes.length, 'node')} (${cluster.nodeIds.join(', ')})`;
+    output.say(`Ringlet is running a cluster of ${nodes} in this process.`);
+    output.say(`It stores shopping carts, with ${plural(n, 'replica')} of each cart. A write is`);
+    output.say(`acknowledged as soon as it is stored on ${plural(w, 'node')}.`);
+    output.say();
     output.say(
-      `${given.clients} clients add items for ${given.seconds} seconds. Will any be lost?`,
+      `For ${plural(given.seconds, 'second')}, ${plural(given.clients, 'client')} will read carts and add items while the tour`,
     );
+    output.say('injects failures. Then it checks that no acknowledged write was lost.');
     output.say();
     const store = cluster.bucket('baskets', { codec: basketCodec, resolve: mergeBaskets });
     const shoppers = new Shoppers(store, config.seed, terminal.signal);
-    const started = performance.now();
-    const faults = new Faults(cluster, (event) => {
-      const second = (performance.now() - started) / 1000;
-      output.say(`${second.toFixed(1).padStart(6)} s  ${event}`);
-      const [, ...lines] = explanations.find(([start]) => start.test(event)) ?? [''];
-      for (const line of lines) output.say(`          ${line}`);
-    });
-    const results = await runPhases(given, shoppers, faults);
+    // The phases narrate the faults themselves.
+    const faults = new Faults(cluster, () => {});
+    const results = await runPhases(phasesOf(cluster.nodeIds), given, shoppers, faults, output);
     const { siblingsResolved, indefinite, writes: acknowledged } = shoppers.store.counts;
     const outcome: Outcome = {
       phases: Object.fromEntries(results.map(({ name, total }) => [name, total])),
@@ -160,7 +207,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
       acknowledged,
       lost: await shoppers.countLost(),
     };
-    report(outcome, output);
+    report(results, outcome, output);
     output.result({ ...outcome, settings: clusterSettings(config) });
     return outcome.lost === 0 && acknowledged > 0 ? ExitStatus.Ok : ExitStatus.Failed;
   });
@@ -168,9 +215,11 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
 
 /** Runs the clients through all phases, and ends all faults. */
 async function runPhases(
+  phases: readonly Phase[],
   given: TourArguments,
   shoppers: Shoppers,
   faults: Faults,
+  output: Output,
 ): Promise<PhaseResult[]> {
   const results: PhaseResult[] = [];
   const totalMs = given.seconds * 1000;
@@ -180,14 +229,18 @@ async function runPhases(
   );
   const shopping = shoppers.shop(given.clients);
   try {
-    for (const { name, share, enter } of phases) {
+    for (const { name, title, narration, share, enter } of phases) {
       await enter?.(faults, totalMs);
       const startMs = performance.now();
+      const time = `${((startMs - started) / 1000).toFixed(1)} s`;
+      for (const [index, line] of narration.entries()) {
+        output.say(`${(index === 0 ? time : '').padStart(8)}  ${line}`);
+      }
       const latencies = new Latencies();
       shoppers.latencies = latencies;
       await Promise.race([hostTime.sleep(totalMs * share), shopping]);
       const total = latencies.total((performance.now() - startMs) / 1000);
-      results.push({ name, total, errorsByCode: latencies.errorsByCode() });
+      results.push({ name, title, total, errorsByCode: latencies.errorsByCode() });
     }
   } finally {
     shoppers.stop();
@@ -293,12 +346,12 @@ function keyOf(basket: number): string {
   return `basket:${basket}`;
 }
 
-function report(outcome: Outcome, output: Output): void {
-  const { phases, errorsByCode, siblingsResolved, acknowledged, lost } = outcome;
+function report(results: readonly PhaseResult[], outcome: Outcome, output: Output): void {
+  const { errorsByCode, siblingsResolved, acknowledged, lost } = outcome;
   const rows = [
-    ['', 'requests', 'a second', 'half within', '99 of 100 within', 'failed'],
-    ...Object.entries(phases).map(([name, total]) => [
-      name,
+    ['phase', 'operations', 'ops/s', 'p50', 'p99', 'errors'],
+    ...results.map(({ title, total }) => [
+      title,
       formatCount(total.operations),
       formatCount(total.opsPerSecond),
       `${formatMs(total.p50)} ms`,
@@ -308,16 +361,22 @@ function report(outcome: Outcome, output: Output): void {
   ];
   output.say();
   for (const line of formatTable(rows)) output.say(line);
+  output.say('(p50 is the median latency, and p99 is the 99th percentile.)');
   output.say();
   for (const [code, count] of Object.entries(errorsByCode)) {
-    output.say(`${plural(count, 'request')} ${errorTexts[code] ?? `failed with ${code}`}.`);
+    output.say(`${plural(count, 'operation')} ${errorTexts[code] ?? `failed with ${code}`}.`);
+  }
+  if (outcome.errors > 0) {
+    output.say('Such errors are expected during a failure. An application would retry.');
   }
   if (siblingsResolved > 0) {
     output.say(
-      `${plural(siblingsResolved, 'time')} clients had changed a basket at the same moment, and a reader put the versions together.`,
+      `${plural(siblingsResolved, 'read')} found siblings from concurrent writes and merged them.`,
     );
   }
-  const verdict = lost === 0 ? 'None is lost.' : `${formatCount(lost)} are LOST.`;
-  output.say(`${plural(acknowledged, 'item')} went into baskets for good. ${verdict}`);
-  output.say('To break a cluster yourself: `npx ringlet start --page`');
+  const verdict = lost === 0 ? 'none lost' : `${formatCount(lost)} LOST`;
+  output.say(`Result: ${plural(acknowledged, 'acknowledged write')}, ${verdict}.`);
+  output.say();
+  output.say('Next, run `npx ringlet start --page` to break a cluster yourself in the REPL');
+  output.say('and the web UI.');
 }

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { experiments } from '../../lib/cli/paper/experiments.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 /**
@@ -35,31 +36,48 @@ function invoices(cartCount: number, linesPerCart: number): string[] {
   });
 }
 
-for (const args of [[], ['start'], ['bench'], ['replay'], ['replay', 'carts'], ['tour']]) {
+const commands = [
+  ...'tour start bench page serve try backup export import move inspect recover sim'.split(' '),
+  ...['replay', 'replay carts', 'paper', ...experiments.map(({ name }) => `paper ${name}`)],
+];
+
+for (const args of [[], ...commands.map((command) => command.split(' '))]) {
   test.serial(`help of ${JSON.stringify(args.join(' '))}`, async (t) => {
     const { status, stdout, stderr } = await runBriefly([...args, '--help']);
     t.notRegex(stdout, /default: \[\]/);
     t.is(status, 0);
     t.true(stdout.startsWith(`Usage: ringlet ${args.join(' ')}`.trimEnd()));
+    t.regex(stdout, /^Examples?:\n/m);
+    t.regex(stdout, /^Exit status:\n {2}0 +\w/m);
+    t.notRegex(stdout, /^.{81}/m);
     t.is(stderr, '');
   });
 }
 
 const badInput: [args: string[], message: RegExp][] = [
-  [['bnech'], /unknown command 'bnech'.*bench/],
-  [['bakcup', '--help'], /unknown command 'bakcup'.*backup/],
-  [['help', 'replya'], /unknown command 'replya'.*Did you mean replay\?/],
-  [['replay', 'card', '--help'], /unknown command 'card'.*Did you mean carts\?/],
-  [['bench', '--clinets', '3'], /unknown option '--clinets'.*--clients/],
-  [['bench', '--clients', '0'], /whole number from 1/],
-  [['bench', '--nodes', '0'], /whole number from 1/],
+  [['bnech'], /Unknown command 'bnech'.*bench/],
+  [['bakcup', '--help'], /Unknown command 'bakcup'.*backup/],
+  [['help', 'replya'], /Unknown command 'replya'.*Did you mean `replay`\?/],
+  [['replay', 'card', '--help'], /Unknown command 'card'.*Did you mean `carts`\?/],
+  [['migrate'], /^ringlet: Unknown command 'migrate'\. Did you mean `move`\?$/m],
+  [['zzz'], /Unknown command 'zzz'\. Run `ringlet --help` to list the commands\.$/m],
+  [['start', '--ui'], /^ringlet: Unknown option '--ui'\. Did you mean `--page`\?$/m],
+  [['start', '-page'], /Did you mean `--page`\?/],
+  [['start', '--workers', '2'], /Did you mean `--threads`\?/],
+  [['serve', '--reads-stale', '0.5'], /Did you mean `--stale-reads`\?/],
+  [['serve', '--reads-stale=0.5'], /Did you mean `--stale-reads`\?/],
+  [['move', '--to', 'x', '--foo'], /'--foo'\. Run `ringlet move --help` to list the options\.$/m],
+  [['replay', 'carts', 'x.csv', '--ui'], /Run `ringlet replay carts --help`/],
+  [['bench', '--clinets', '3'], /Unknown option '--clinets'.*--clients/],
+  [['bench', '--clients', '0'], /an integer from 1/],
+  [['bench', '--nodes', '0'], /an integer from 1/],
   [['bench', '--nodes', '2', '--threads', '3'], /threads/],
   [['bench', '--replication', '3,2'], /3,2,2/],
   [['bench', '--replication', '3,4,2'], /R=4 > N=3/],
   [['bench', '--durability', 'some'], /full, normal, memory/],
   [['bench', '-P', '/nowhere/workload'], /cannot read the workload file/],
   [['bench', '-p', 'recordcount'], /name=value/],
-  [['bench', '-p', 'recordcuont=5'], /`recordcuont`, did you mean `recordcount`/],
+  [['bench', '-p', 'recordcuont=5'], /`recordcuont`, Did you mean `recordcount`/],
   [['bench', '-P', 'workloade', '-p', 'maxscanlength=0'], /maxscanlength: got "0"/],
   [['bench', '--no-load'], /--no-load needs --data/],
   [['bench', '--data', '/dev/null/x'], /dev\/null/],
@@ -73,11 +91,11 @@ const badInput: [args: string[], message: RegExp][] = [
   [['bench', '--compare', '3,1,1 3,2,2', '-p', 'operationcount=0'], /operationcount=0/],
   [['bench', '--out', '/nowhere/report.html'], /cannot write the report/],
   [['bench', '--out', 'reports/'], /no name of a file/],
-  [['replay', 'carts'], /missing required argument 'file'/],
+  [['replay', 'carts'], /Missing required argument 'file'/],
   [['replay', 'carts', '/nowhere/x.csv'], /cannot read the file/],
   [['replay', 'carts', 'x.csv', '--kill-at', 'noon'], /percentage/],
   [['replay', 'carts', 'x.csv', '--chaos', '--kill-at', '10%'], /--chaos.*--kill-at/],
-  [['tour', '--seconds', 'ten'], /whole number/],
+  [['tour', '--seconds', 'ten'], /an integer/],
 ];
 
 for (const [args, message] of badInput) {
@@ -269,12 +287,12 @@ test.serial('start: a script from a pipe', async (t) => {
   t.is(status, 0, stderr);
   t.is(stderr, '');
   const [head, ...answers] = stdout.trimEnd().split('\n');
-  t.regex(head!, /; a script writes to the bucket entries, .*--map entries.*; temporary files in /);
+  t.regex(head!, /; scripts use the bucket "entries" .*--map entries.*; temporary data directory /);
   t.deepEqual(answers, [
     'stored',
     'one',
-    'links cut',
-    'links healed',
+    'network partitioned',
+    'network healed',
     'a killed',
     'one',
     'a restarted',
@@ -290,7 +308,7 @@ test.serial('start: --json, and the status of a script that fails', async (t) =>
   const { commands } = JSON.parse(stdout);
   t.deepEqual(commands[1], { command: 'get k', result: ['one'] });
   t.regex(commands[2].error, /no node "z"/);
-  t.regex(commands[3].error, /unknown command `fly`/);
+  t.regex(commands[3].error, /Unknown command `fly`/);
   t.is(stderr.trimEnd().split('\n').length, 2);
 });
 
@@ -336,7 +354,13 @@ test.serial('tour: nothing acknowledged is lost', async (t) => {
     const result = JSON.parse(stdout);
     t.is(result.lost, 0);
     t.true(result.acknowledged > 0);
-    t.is(Object.keys(result.phases).length, 5);
+    t.deepEqual(Object.keys(result.phases), [
+      'all is well',
+      'links cut',
+      'healed',
+      'a node down',
+      'restarted',
+    ]);
     const counts = Object.values(result.errorsByCode as Record<string, number>);
     t.is(
       counts.reduce((sum, count) => sum + count, 0),
@@ -358,7 +382,7 @@ test.serial('start: a folder keeps its nodes, however many are the default', asy
   t.is(again.status, 0, again.stderr);
   t.regex(
     again.stdout,
-    /^3 nodes on .*; files in .*\nv\nring 1, .*\na +member .*\nb +member .*\nc +member /,
+    /^3 nodes on .*; data directory .*\nv\nring epoch 1, .*\na +member .*\nb +member .*\nc +member /,
   );
   t.regex((await runBriefly(['inspect', data[1]!])).stdout, /^to come +join d$/m);
   const other = await runBriefly(['start', ...data, '--nodes', '5']);

@@ -32,19 +32,22 @@ test.serial('jobs are shown and changed at the prompt, also from another process
   );
   t.regex(await run('job mails failed'), /^error +<img src=x> \\u001b\[2J\n +(long )+end$/m);
 
-  await refuses('jobs mail', /did you mean mails\?/);
-  await refuses('jobs ""', /no queue "".* such as mails/);
-  await refuses('jobs mails ded', /none of the states waiting, /);
+  await refuses('jobs mail', /Did you mean `mails`\?/);
+  await refuses('jobs ""', /no queue "".* which include mails/);
+  await refuses('jobs mails ded', /Unknown job state ded\. Use one of waiting, /);
   await refuses('job mails nobody', /has no job nobody/);
-  await refuses('job-remove mails waiting state=dead', /^usage/);
-  await refuses('job-retry mails state=running', /delayed, failed, dead$/);
-  await refuses('job-cancel mails dead', /`state=dead` means all/);
+  await refuses('job-remove mails waiting state=dead', /^Invalid arguments\. Usage: job-remove /);
+  await refuses('job-retry mails state=running', /delayed, failed, dead\.$/);
+  await refuses('job-cancel mails dead', /all dead jobs, use `state=dead`/);
 
   await queue.add('', { id: 'welcome ann' });
   await queue.add('', { id: 'state=dead' });
   t.regex(await run('jobs mails waiting'), /^"state=dead" .*^"welcome ann" /ms);
   t.is(await run('job-remove mails "state=dead"'), '1 job removed');
-  t.regex(await run(`job-cancel mails 'welcome ann' nobody`), /^1 job cancelled\nnobody: /);
+  t.regex(
+    await run(`job-cancel mails 'welcome ann' nobody`),
+    /^1 job cancell?ed\nCannot cancel nobody: /,
+  );
 
   const input = 'jobs\njob mails failed\njob-retry mails state=dead\n';
   const { status, stdout } = await runCommand(['start', '--data', dataDir, '--json'], { input });

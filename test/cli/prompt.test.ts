@@ -57,10 +57,10 @@ testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
     ['ki\t', 'kill '],
     ['b\r', 'b killed'],
     ['get greeting\r', 'hello'],
-    ['heal\r', 'links healed'],
+    ['heal\r', 'network healed'],
     ['restart b\r', 'b restarted'],
     ['plan\r', '`commit`'],
-    ['fly\r', 'unknown command `fly`'],
+    ['fly\r', 'Unknown command `fly`'],
     ['help\r', 'close the cluster'],
     ['ring watch\r', 'member'],
   ];
@@ -100,7 +100,7 @@ testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
 testWithTerminal('lines stay above a progress bar, and when it goes', async (t) => {
   const printed = await text(spawnTerminal(['tour', '--seconds', '3', '--threads', '1']).stdout);
   t.regex(printed, /`npx ringlet start --page`/, 'it says how to go on');
-  const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:links|node)/gs)];
+  const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:Network|The network|Node)/gs)];
   t.is(events.length, 4);
   t.true(
     events.some(([, before]) => before === '\x1b[2K'),

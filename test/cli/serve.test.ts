@@ -121,12 +121,12 @@ test('serve: help has an example of each fault', async (t) => {
     const flag = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
     t.regex(stdout, new RegExp(`^  --${flag}(?: [\\w.,]+)?  `, 'm'), name);
   }
-  t.regex(stdout, /There is no protection then/);
+  t.regex(stdout, /no authentication or encryption/);
 });
 
 const badInput: [args: string[], message: RegExp][] = [
   [['--stale-reads', '2'], /--stale-reads.* number from 0 to 1/],
-  [['--port', '70000'], /whole number from 0 to 65535/],
+  [['--port', '70000'], /an integer from 0 to 65535/],
   [['--killed', 'z'], /no node "z"/],
   [['--host', ''], /host: got "", expected an address/],
   [['--request-timeout-ms', '0'], /requestTimeoutMs: got 0/],

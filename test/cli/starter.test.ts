@@ -44,7 +44,7 @@ for (const shell of process.platform === 'win32' ? [] : shells) {
     });
     const signal = AbortSignal.timeout(END_MS_MAX);
     const [line] = await once(starter.stdout, 'data', { signal });
-    t.regex(String(line), /The page is at/);
+    t.regex(String(line), /The web UI is at/);
     starter.kill('SIGKILL');
     // The command has the other end of the pipe.
     await once(starter.stdout.resume(), 'end', { signal });

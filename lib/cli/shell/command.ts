@@ -9,6 +9,7 @@ import type {
   Trace,
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
+import { InputError } from '../terminal/exit.ts';
 
 /** A map or bucket with text for values. */
 export interface Entries {
@@ -102,6 +103,12 @@ export interface ShellCommand {
 /** Commands by their names, in the order in which `help` lists them. */
 export type ShellCommands = Readonly<Record<string, ShellCommand>>;
 
-export function done(text: string): Answer {
-  return { text: [text], result: text };
+/** @param result The value for `--json`, if scripts rely on one that differs from the text. */
+export function done(text: string, result = text): Answer {
+  return { text: [text], result };
+}
+
+/** The error for a command that has the wrong arguments. */
+export function usageError(name: string, usage = ''): InputError {
+  return new InputError(`Invalid arguments. Usage: ${name} ${usage}`.trimEnd());
 }

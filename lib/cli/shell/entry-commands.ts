@@ -11,6 +11,7 @@ import {
   type ShellCommand,
   type ShellCommands,
   type ShellTarget,
+  usageError,
 } from './command.ts';
 
 /** The prompt remembers the contexts of this many keys, the latest ones. */
@@ -35,7 +36,7 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
   return {
     set: {
       usage: 'KEY VALUE',
-      about: 'write a key, such as tea or "green tea", and replace all its values',
+      about: 'write a value, replacing whatever the key has',
       async run(key, value) {
         const { context } = await entries.set(key!, value!);
         remember(key!, context);
@@ -44,7 +45,7 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
     },
     get: {
       usage: 'KEY',
-      about: 'read a key: one line for each concurrent value (sibling)',
+      about: 'read a key; in a bucket, concurrent values (siblings) are printed one per line',
       async run(key) {
         const { siblings, context } = await entries.get(key!);
         remember(key!, context);
@@ -53,14 +54,17 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
     },
     put: {
       usage: 'KEY VALUE',
-      about: 'write a key, and replace only the values that were last read here',
+      about:
+        'replace only the value that this session last read; after a concurrent write, a map rejects the put and a bucket keeps both values',
       async run(key, value) {
         const { context } = await entries.put(key!, value!, { context: contexts.get(key!) });
         remember(key!, context);
         const hasSiblings = context === undefined;
         return {
           text: [
-            hasSiblings ? 'stored; the key also has siblings that were not read here' : 'stored',
+            hasSiblings
+              ? 'stored; the key also has concurrent values (siblings), which `get` shows'
+              : 'stored',
           ],
           result: { stored: true, hasSiblings },
         };
@@ -77,37 +81,43 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
     },
     keys: {
       usage: '[PREFIX]',
-      about: 'list the keys, or those that begin with a prefix',
+      about: 'list up to 1,000 keys, optionally only those with a prefix',
       async run(prefix = '') {
         const keys = entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
-        return list(keys, 'there are more: `keys PREFIX` lists some of them');
+        return list(keys, '(more keys not shown; use `keys PREFIX` to narrow the list)');
       },
     },
     find: {
       usage: 'INDEX [VALUE]',
-      about: 'list the keys of a map by one of its indexes',
+      about:
+        'list the keys of a map in the order of a secondary index, optionally only those with this index value',
       async run(index, value) {
-        if (entries.find === undefined) throw new InputError('a bucket has no indexes');
-        return list(entries.find(index!, value, KEY_COUNT_MAX + 1), 'there are more');
+        if (entries.find === undefined)
+          throw new InputError('Buckets have no indexes. Switch to a map with `use map NAME`.');
+        return list(entries.find(index!, value, KEY_COUNT_MAX + 1), '(more keys not shown)');
       },
     },
     watch: {
       usage: '[PREFIX]',
-      about: 'show the changes of a map as they happen',
+      about: 'show changes to a map live, until you press Enter',
       async run(prefix = '') {
-        if (entries.watch === undefined) throw new InputError('a bucket tells nobody of changes');
-        if (screen === null) throw new InputError('`watch` needs a terminal');
+        if (entries.watch === undefined)
+          throw new InputError('Buckets cannot be watched. Switch to a map with `use map NAME`.');
+        if (screen === null)
+          throw new InputError(
+            '`watch` needs an interactive terminal, so it cannot be used in a script or with --json.',
+          );
         return showChanges(entries.watch(prefix), screen);
       },
     },
     use: {
       usage: '[map|bucket] NAME',
-      about: 'read and write another map, or a bucket',
+      about: 'switch to another map or bucket',
       async run(first = '', second) {
         const { place, isNew } = await findPlace(first, second, target);
         entries = target.open(place);
         contexts.clear();
-        const text = `${place.kind} ${place.name}${isNew ? ' (nothing is in it yet)' : ''}`;
+        const text = `${place.kind} ${place.name}${isNew ? ' (empty)' : ''}`;
         return { text: [text], result: place };
       },
     },
@@ -124,7 +134,7 @@ async function showChanges(
   const seen: SeenChange[] = [];
   const textOf = () =>
     seen.length === 0
-      ? ['nothing has changed yet']
+      ? ['(no changes yet)']
       : seen.map(({ key, value }) => `${key} ${value ?? '(deleted)'}`);
   let failure: unknown = null;
   const read = async () => {
@@ -163,7 +173,7 @@ async function findPlace(
   const lists = { map: maps, bucket: buckets } as const;
   const isKind = (word: string): word is EntryPlace['kind'] => Object.hasOwn(lists, word);
   if (second !== undefined && !isKind(first)) {
-    throw new InputError('usage: use [map|bucket] NAME');
+    throw usageError('use', '[map|bucket] NAME');
   }
   const name = second ?? first;
   const kinds = second !== undefined && isKind(first) ? [first] : (['map', 'bucket'] as const);

@@ -17,28 +17,31 @@ export function faultCommands({ network, node }: ShellTarget): ShellCommands {
     },
   });
   return {
-    kill: nodeCommand('stop a node at once, like a crash', 'killed', (id) => node(id).kill()),
-    restart: nodeCommand('start a node again', 'restarted', (id) => node(id).restart()),
-    wipe: nodeCommand('kill a node and remove its files', 'wiped', (id) => node(id).wipe()),
+    kill: nodeCommand('stop a node abruptly, as in a crash', 'killed', (id) => node(id).kill()),
+    restart: nodeCommand('restart a node', 'restarted', (id) => node(id).restart()),
+    wipe: nodeCommand('kill a node and delete its files, as in a disk failure', 'wiped', (id) =>
+      node(id).wipe(),
+    ),
     partition: {
       usage: 'a,b|c,d',
-      about: 'cut the links between groups of nodes',
+      about: 'partition the network into groups of nodes that cannot reach each other',
       async run(text) {
         const groups = text!.split('|').map((group) => group.split(',').map((id) => id.trim()));
         await network.partition(groups);
-        return done('links cut');
+        return done('network partitioned', 'links cut');
       },
     },
     heal: {
-      about: 'end all faults of links',
+      about: 'remove all network partitions and link faults',
       async run() {
         await network.heal();
-        return done('links healed');
+        return done('network healed', 'links healed');
       },
     },
     link: {
       usage: 'FROM TO NAME=NUMBER …',
-      about: 'change the link between two nodes: latencyMs, jitterMs, loss, …',
+      about:
+        'inject faults into the link from one node to another, such as latencyMs=40 jitterMs=10 loss=0.01',
       async run(from, to, settings) {
         await network.link(from!, to!).set(parseSettings(settings!));
         return done('set');

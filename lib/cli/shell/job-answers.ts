@@ -4,7 +4,7 @@
  * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
  */
 import { shorten } from '../../base/check.ts';
-import { nearestName } from '../../base/suggestion.ts';
+import { intendedName } from '../../base/suggestion.ts';
 import { isRingletError } from '../../errors.ts';
 import { findQueues, isQueue, type QueueSource } from '../../jobs/find-queues.ts';
 import { type JobState, jobStates } from '../../jobs/job.ts';
@@ -33,13 +33,11 @@ const TEXT_LENGTH = 100;
 /** Queues that an error names. */
 const NAMED_COUNT_MAX = 10;
 
-const NO_QUEUES = 'no queue has jobs or workers';
-
 /** Why a change may leave a job as it is. */
 const exceptions: Readonly<Record<JobChange, string>> = {
-  retry: 'there is no such job, or it runs or is done',
-  cancel: 'there is no such job, or it is dead or done',
-  remove: 'there is no such job',
+  retry: 'the job does not exist, is running, or is done',
+  cancel: 'the job does not exist, or is already dead or done',
+  remove: 'the job does not exist',
 };
 
 export async function showQueues(source: QueueSource): Promise<Answer> {
@@ -48,7 +46,7 @@ export async function showQueues(source: QueueSource): Promise<Answer> {
     surveys.push([name, await surveyQueue(source, name, { states: [], listedMax: 0 })]);
   }
   return {
-    text: surveys.length === 0 ? [`(${NO_QUEUES})`] : formatQueues(surveys),
+    text: surveys.length === 0 ? ['(no queue has jobs or workers)'] : formatQueues(surveys),
     result: surveys.map(([name, { stats, cutStates }]) => ({ name, ...stats, cutStates })),
   };
 }
@@ -60,7 +58,8 @@ export async function showQueue(source: QueueSource, name: string): Promise<Answ
   const lists = jobStates.flatMap((state) => {
     const listed = jobs.filter((job) => job.state === state);
     if (listed.length === 0) return [];
-    const more = stats[state] > listed.length ? `; \`jobs ${wordOf(name)} ${state}\` has more` : '';
+    const more =
+      stats[state] > listed.length ? ` (\`jobs ${wordOf(name)} ${state}\` lists more)` : '';
     return ['', `${state}${more}:`, ...listed.flatMap((job) => formatJob(job, wallMs))];
   });
   return {
@@ -81,7 +80,7 @@ export async function showState(source: QueueSource, name: string, word: string)
   const jobs = found.slice(0, MANY_COUNT);
   const hasMore = found.length > jobs.length;
   const lines = jobs.flatMap((job) => formatJob(job, time.wallMs));
-  if (hasMore) lines.push(`there are more than these ${MANY_COUNT}`);
+  if (hasMore) lines.push(`(only the first ${MANY_COUNT} jobs are shown)`);
   return { text: jobs.length === 0 ? ['(none)'] : lines, result: { jobs, hasMore } };
 }
 
@@ -90,7 +89,7 @@ export async function showJob(source: QueueSource, name: string, id: string): Pr
   const job = await queue.get(id);
   if (job === undefined) {
     throw new InputError(
-      `${wordOf(name)} has no job ${wordOf(id)}; one that has succeeded is kept only for its keepMs`,
+      `The queue ${wordOf(name)} has no job ${wordOf(id)}. A job that has succeeded is deleted after its keepMs. Use \`jobs ${wordOf(name)}\` to list the jobs.`,
     );
   }
   const { wallMs } = surroundingsOf(queue.jobs).time;
@@ -113,7 +112,9 @@ export async function changeJobs(
     const state = checkState(selection.state);
     if (!changesOf[state].includes(change)) {
       const states = jobStates.filter((one) => changesOf[one].includes(change));
-      throw new InputError(`job-${change} is for these states: ${states.join(', ')}`);
+      throw new InputError(
+        `job-${change} cannot be applied to ${state} jobs. Use one of these states: ${states.join(', ')}.`,
+      );
     }
     const count = await queue[change]({ state });
     return { text: [report(count)], result: { count, unchanged: [] } };
@@ -123,8 +124,8 @@ export async function changeJobs(
   for (const id of ids) if ((await queue[change](id)) === 0) unchanged.push(id);
   const count = ids.length - unchanged.length;
   const state = jobStates.find((one) => unchanged.includes(one));
-  const hint = state === undefined ? '' : `; \`state=${state}\` means all ${state} jobs`;
-  const problem = `${unchanged.map(wordOf).join(', ')}: ${exceptions[change]}${hint}`;
+  const hint = state === undefined ? '' : ` To select all ${state} jobs, use \`state=${state}\`.`;
+  const problem = `Cannot ${change} ${unchanged.map(wordOf).join(', ')}: ${exceptions[change]}.${hint}`;
   if (count === 0) throw new InputError(problem);
   const text = [report(count), ...(unchanged.length === 0 ? [] : [problem])];
   return { text, result: { count, unchanged } };
@@ -146,11 +147,14 @@ async function checkQueue(source: QueueSource, name: string): Promise<void> {
     if (!isRingletError(error, 'RINGLET_OPTION_INVALID')) throw error;
   }
   const names = await findQueues(source);
-  const near = nearestName(name, names);
+  const near = intendedName(name, names);
   const shown = names.slice(0, NAMED_COUNT_MAX).map(wordOf).join(', ');
-  const all = names.length === 0 ? NO_QUEUES : `\`jobs\` lists the queues, such as ${shown}`;
-  const hint = near === null ? all : `did you mean ${wordOf(near)}?`;
-  throw new InputError(`there is no queue ${wordOf(shorten(name))}; ${hint}`);
+  const all =
+    names.length === 0
+      ? 'No queue has jobs or workers.'
+      : `Use \`jobs\` to list the queues, which include ${shown}.`;
+  const hint = near === null ? all : `Did you mean \`${wordOf(near)}\`?`;
+  throw new InputError(`There is no queue ${wordOf(shorten(name))}. ${hint}`);
 }
 
 /** @throws {InputError} */
@@ -159,7 +163,7 @@ function checkState(word: string): JobState {
   if (state !== undefined) return state;
   const states = jobStates.join(', ');
   throw new InputError(
-    `${wordOf(shorten(word))} is none of the states ${states}; \`job QUEUE ID\` shows one job`,
+    `Unknown job state ${wordOf(shorten(word))}. Use one of ${states}. To show a single job, use \`job QUEUE ID\`.`,
   );
 }
 
@@ -181,7 +185,7 @@ function formatQueues(surveys: readonly (readonly [name: string, survey: Survey]
   const isCut = surveys.some(([, { cutStates }]) => cutStates.length > 0);
   return [
     ...formatTable([['queue', ...jobStates, 'workers', 'longest wait', 'longest run'], ...rows]),
-    ...(isCut ? ['+ means at least: of a long queue only the first jobs are read'] : []),
+    ...(isCut ? ['+ marks a lower bound: only the first jobs of a long queue are counted'] : []),
   ];
 }
 

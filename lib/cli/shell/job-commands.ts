@@ -1,7 +1,7 @@
 /** Commands of the prompt for job queues. The first one that runs loads the code of queues, so the prompt starts without it. */
 import type { JobChange } from '../../jobs/job-text.ts';
 import { InputError } from '../terminal/exit.ts';
-import type { ShellCommand, ShellCommands, ShellTarget } from './command.ts';
+import { type ShellCommand, type ShellCommands, type ShellTarget, usageError } from './command.ts';
 
 /** `jobs`, `job`, `job-retry`, `job-cancel` and `job-remove`. */
 export function jobCommands({ queues }: ShellTarget): ShellCommands {
@@ -14,7 +14,7 @@ export function jobCommands({ queues }: ShellTarget): ShellCommands {
       const [, state] = /^state=(.*)$/.exec(words[0] ?? '') ?? [];
       const hasState = words.some((word) => word.startsWith('state='));
       if (words.length === 0 || (hasState && words.length > 1)) {
-        throw new InputError(`usage: job-${change} QUEUE IDS|state=STATE`);
+        throw usageError(`job-${change}`, 'QUEUE IDS|state=STATE');
       }
       const selection = state === undefined ? words.map(unquote) : { state };
       return (await load()).changeJobs(queues, unquote(name!), change, selection);
@@ -23,10 +23,11 @@ export function jobCommands({ queues }: ShellTarget): ShellCommands {
   return {
     jobs: {
       usage: '[QUEUE] [STATE]',
-      about: 'list the job queues, or the jobs of one, such as the dead ones',
+      about:
+        'list the queues, or the jobs of one queue; STATE is waiting, delayed, running, failed, dead or done',
       async run(...given) {
         const [name, state, ...others] = splitNames(given).map(unquote);
-        if (others.length > 0) throw new InputError('usage: jobs [QUEUE] [STATE]');
+        if (others.length > 0) throw usageError('jobs', '[QUEUE] [STATE]');
         const { showQueues, showQueue, showState } = await load();
         if (name === undefined) return showQueues(queues);
         return state === undefined ? showQueue(queues, name) : showState(queues, name, state);
@@ -34,15 +35,18 @@ export function jobCommands({ queues }: ShellTarget): ShellCommands {
     },
     job: {
       usage: 'QUEUE ID',
-      about: 'show a job in full, with its task and its error',
+      about: 'show all details of a job, including its task and last error',
       async run(...given) {
         const [name, ...words] = splitNames(given).map(unquote);
-        if (words.length === 0) throw new InputError('usage: job QUEUE ID');
+        if (words.length === 0) throw usageError('job', 'QUEUE ID');
         return (await load()).showJob(queues, name!, words.join(' '));
       },
     },
-    'job-retry': changing('retry', 'make delayed, failed or dead jobs due now'),
-    'job-cancel': changing('cancel', 'make jobs dead that wait or run'),
+    'job-retry': changing(
+      'retry',
+      'run delayed, failed or dead jobs now, selected by ID or by state',
+    ),
+    'job-cancel': changing('cancel', 'move unfinished jobs to the dead-letter queue'),
     'job-remove': changing('remove', 'delete jobs'),
   };
 }
@@ -59,6 +63,8 @@ function unquote(word: string): string {
   try {
     return JSON.parse(word) as string;
   } catch {
-    throw new InputError(`${word} is no JSON; in single quotes it is taken as it is`);
+    throw new InputError(
+      `${word} is not a valid JSON string. Fix its escapes, or use single quotes to pass it literally.`,
+    );
   }
 }

@@ -30,7 +30,9 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       const key = itemOfName(name);
       const { value: present, version } = await map.entry(key);
       if (context === undefined && present !== undefined) {
-        throw new InputError('the key has a value that was not read here: `get` it, or use `set`');
+        throw new InputError(
+          'The key has a value that this session has not read. Read it with `get` before you `put`, or overwrite it with `set`.',
+        );
       }
       const value = await encode(text);
       return { context: await map.set(key, value, { ifVersion: context ?? version }) };
@@ -81,7 +83,9 @@ function itemOfName(name: string): ItemKey {
   try {
     return parseItemKey(JSON.parse(name));
   } catch {
-    throw new InputError(`the key ${name} is no JSON: does it lack a quote or a bracket?`);
+    throw new InputError(
+      `The key ${name} starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and write a space inside brackets as \\u0020.`,
+    );
   }
 }
 

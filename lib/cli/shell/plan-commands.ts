@@ -29,7 +29,7 @@ export function planCommands(
   const planOf = (some: readonly PlanStep[]): RingPlan =>
     some.reduce((plan, step) => step(plan), target.plan());
   const stepsBegun = (): readonly PlanStep[] => {
-    if (steps === null) throw new InputError('there is no plan; `plan` begins one');
+    if (steps === null) throw new InputError('There is no plan. Start one with `plan`.');
     return steps;
   };
   const showPlan = async (): Promise<Answer> => {
@@ -44,7 +44,7 @@ export function planCommands(
     onCommit(await plan.commit());
     const text = [
       ...describePreview(preview),
-      'started; `transfers` shows the progress, `wait` waits for the end',
+      'Ring change started. Use `transfers` to see its progress, or `wait` to wait for it.',
     ];
     return { text, result: preview };
   };
@@ -62,66 +62,75 @@ export function planCommands(
       // Check the change now, before it becomes part of the plan.
       planOf(more);
       steps = more;
-      return done('planned; `preview` shows the effect of the plan, `commit` starts it');
+      return done('Added to the plan. Use `preview` to see its effect, or `commit` to start it.');
     },
   });
   return {
     join: change(
       'ID [weight=NUMBER] [rack=NAME]',
-      'start a node and let it join',
+      'add a new node to the cluster and move data to it',
       (plan, id, options) => plan.join(id!, parseJoinOptions(options ?? '')),
     ),
-    leave: change('NODE', 'move the data of a node to the others, and stop it', (plan, id) =>
-      plan.leave(id!),
+    leave: change(
+      'NODE',
+      'decommission a node: move its data to the other nodes, then stop it',
+      (plan, id) => plan.leave(id!),
     ),
-    replace: change('OLD NEW', 'start a new node in the place of another', (plan, old, id) =>
+    replace: change('OLD NEW', 'replace a node with a new one', (plan, old, id) =>
       plan.replace(old!, id!),
     ),
-    remove: change('NODE', 'remove a node that is down for good, without its data', (plan, id) => {
-      if (target.nodeIds.includes(id!) && target.node(id!).isUp) {
-        const hint = `\`leave ${id}\` moves its data to other nodes first, \`kill ${id}\` stops it at once`;
-        throw new InputError(`${id} is running: ${hint}`);
-      }
-      return plan.remove(id!);
-    }),
+    remove: change(
+      'NODE',
+      'remove a node that is permanently down; its replicas are rebuilt from the other nodes',
+      (plan, id) => {
+        if (target.nodeIds.includes(id!) && target.node(id!).isUp) {
+          const hint = `Use \`leave ${id}\` to move its data to the other nodes, or \`kill ${id}\` before you remove it.`;
+          throw new InputError(`Node ${id} is still running. ${hint}`);
+        }
+        return plan.remove(id!);
+      },
+    ),
     weight: change(
       'NODE NUMBER',
-      'set how much of the data a node gets, relative to the others',
+      'set how much data a node stores, relative to the other nodes',
       (plan, id, weight) => plan.setWeight(id!, parseValue(weight!) as number),
     ),
     rack: change(
       'NODE NAME',
-      'name the rack of a node, or `none`; copies of a key are spread over racks',
+      'assign a node to a rack, or to `none`; the replicas of a key are spread across racks',
       (plan, id, rack) => plan.setRack(id!, parseRack(rack!)),
     ),
     plan: {
-      about: 'begin a plan: further changes of the ring wait for `commit`',
+      about: 'start a plan, which collects the ring changes above until you `commit` them',
       async run() {
         if (steps !== null) return showPlan();
         steps = [];
-        return done('changes of the ring now wait for `commit`; `discard` drops them');
+        return done('Ring changes are now collected until you `commit` or `discard` them.');
       },
     },
     preview: {
-      about: 'show the effect of the plan',
+      about: 'show how much data the plan would move',
       run: showPlan,
     },
     commit: {
-      about: 'start all changes of the plan together',
+      about: 'start all planned changes together',
       async run() {
         const begun = stepsBegun();
-        if (begun.length === 0) throw new InputError('the plan is empty');
+        if (begun.length === 0)
+          throw new InputError(
+            'The plan is empty. Add a change such as `join f`, or `discard` the plan.',
+          );
         const answer = await commit(begun);
         steps = null;
         return answer;
       },
     },
     discard: {
-      about: 'drop the plan',
+      about: 'discard the plan',
       async run() {
         stepsBegun();
         steps = null;
-        return done('plan dropped');
+        return done('plan discarded', 'plan dropped');
       },
     },
   };
@@ -144,16 +153,16 @@ function describePreview(preview: RingPreview): string[] {
   const rows = members.map(({ id, before, after }) => [id, String(before), String(after)]);
   const size = `about ${plural(recordCount, 'record')}, ${plural(recordBytes, 'byte')}`;
   return [
-    ...formatTable([['copies of partitions', 'before', 'after'], ...rows]),
-    `${plural(moves.length, 'copy', 'copies')} move (at least ${moveCountMin}): ${size}`,
+    ...formatTable([['partition replicas', 'before', 'after'], ...rows]),
+    `${plural(moves.length, 'replica')} to move (minimum possible: ${moveCountMin}): ${size}`,
     `balance ${round(balance.before, 2)} -> ${round(balance.after, 2)} (1 is perfect)`,
     `rack spread ${percent(rackSpread.before)} -> ${percent(rackSpread.after)}`,
-    ...waitsFor.map((id) => `waits for ${id}, which is down`),
+    ...waitsFor.map((id) => `The change will wait for node ${id}, which is down.`),
     ...problems,
   ];
 }
 
-/** Rounds down, so that only a perfect share is shown as 100 %. */
+/** Rounds down, so that only a perfect share is shown as 100%. */
 function percent(share: number): string {
-  return `${Math.floor(share * 1000) / 10} %`;
+  return `${Math.floor(share * 1000) / 10}%`;
 }

@@ -2,9 +2,16 @@
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import { formatTable, plural } from '../terminal/output.ts';
-import { type Answer, done, type Screen, type ShellCommands, type ShellTarget } from './command.ts';
+import {
+  type Answer,
+  done,
+  type Screen,
+  type ShellCommands,
+  type ShellTarget,
+  usageError,
+} from './command.ts';
 
-const NOTHING_CHANGED = 'no change of the ring is under way, and none was started here';
+const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
 /** `transfers` lists this many copies, and counts the others. */
 const TRANSFER_COUNT_MAX = 16;
@@ -29,11 +36,15 @@ export function changeCommands(
     const transfers = (await lastChange()?.transfers()) ?? [];
     const transfer = transfers.find((t) => t.to === id && String(t.partition) === partition);
     if (transfer === undefined) {
-      throw new InputError(`${id} does not receive partition ${partition}; see \`transfers\``);
+      throw new InputError(
+        `Partition ${partition} is not being transferred to node ${id}. Use \`transfers\` to list the transfers.`,
+      );
     }
     const isDone = await act(transfer);
     return done(
-      isDone ? `partition ${partition} of ${id} ${past}` : 'there is nothing to copy now',
+      isDone
+        ? `transfer of partition ${partition} to ${id} ${past}`
+        : 'This transfer has nothing to copy at the moment.',
     );
   };
   /** Acts on the last change as a whole. */
@@ -44,24 +55,25 @@ export function changeCommands(
     const change = lastChange();
     if (change === null) throw new InputError(NOTHING_CHANGED);
     await act(change);
-    return done(`the last change ${now}`);
+    return done(`ring change ${now}`);
   };
   /** Fails if a script would wait for ever: what the change needs could only be done by the script's next line. */
   const checkMoves = async (change: RingTransition): Promise<void> => {
     const { waitingFor, isPaused } = await change.progress();
-    if (isPaused) throw new InputError('the last change is paused; `resume` continues it');
+    if (isPaused) throw new InputError('The ring change is paused. Run `resume` before `wait`.');
     const down = waitingFor.find((id) => !target.node(id).isUp);
     if (down === undefined) return;
     throw new InputError(
-      `the last change waits for ${down}, which is down: \`restart ${down}\` or \`remove ${down}\` first`,
+      `The ring change is waiting for node ${down}, which is down. Run \`restart ${down}\` or \`remove ${down}\` before \`wait\`.`,
     );
   };
   return {
     pause: {
       usage: '[NODE [PARTITION]]',
-      about: 'pause the last change of the ring, a node, or the copy of a partition to it',
+      about:
+        'pause the ring change; with NODE, freeze that node, like a long GC pause; with PARTITION, pause only that transfer to the node',
       async run(id, partition) {
-        if (id === undefined) return controlLast('is paused', (change) => change.pause());
+        if (id === undefined) return controlLast('paused', (change) => change.pause());
         if (partition !== undefined) return control(id, partition, 'paused', (t) => t.pause());
         await target.node(id).pause();
         return done(`${id} paused`);
@@ -69,9 +81,9 @@ export function changeCommands(
     },
     resume: {
       usage: '[NODE [PARTITION]]',
-      about: 'continue what was paused',
+      about: 'resume a paused ring change, node or transfer',
       async run(id, partition) {
-        if (id === undefined) return controlLast('goes on', (change) => change.resume());
+        if (id === undefined) return controlLast('resumed', (change) => change.resume());
         if (partition !== undefined) return control(id, partition, 'resumed', (t) => t.resume());
         await target.node(id).resume();
         return done(`${id} resumed`);
@@ -79,24 +91,24 @@ export function changeCommands(
     },
     cancel: {
       usage: '[NODE PARTITION]',
-      about: 'undo the last change of the ring, or end the copy of a partition early',
+      about: 'roll back the ring change, or cancel the transfer of one partition to a node',
       async run(id, partition) {
-        if (id === undefined) return controlLast('is taken back', (change) => change.cancel());
-        if (partition === undefined) throw new InputError('usage: cancel [NODE PARTITION]');
-        return control(id, partition, 'cancelled', (t) => t.cancel());
+        if (id === undefined) return controlLast('canceled', (change) => change.cancel());
+        if (partition === undefined) throw usageError('cancel', '[NODE PARTITION]');
+        return control(id, partition, 'canceled', (t) => t.cancel());
       },
     },
     ring: {
       usage: '[watch]',
-      about: 'show the members of the ring and its pending changes; `watch` keeps showing them',
+      about: 'show the members of the ring and its pending changes; `watch` updates the view live',
       async run(word) {
         if (word === undefined) return describeRing(target.ring());
-        if (word !== 'watch') throw new InputError('usage: ring [watch]');
+        if (word !== 'watch') throw usageError('ring', '[watch]');
         return follow(screen, async () => ({ ...describeRing(target.ring()), isDone: false }));
       },
     },
     transfers: {
-      about: 'show the progress of the last change of the ring',
+      about: 'show the progress of the latest ring change',
       async run() {
         const change = lastChange();
         if (change === null) return done(NOTHING_CHANGED);
@@ -104,7 +116,7 @@ export function changeCommands(
       },
     },
     wait: {
-      about: 'wait until the last change of the ring is done',
+      about: 'wait until the latest ring change has finished',
       async run() {
         const change = lastChange();
         if (change === null) return done(NOTHING_CHANGED);
@@ -142,8 +154,8 @@ function describeRing(ring: ClusterRing): Answer {
   const rows = ring.members.map(({ id, status, weight, rack, partitionCount }) => [
     ...[id, status, `weight ${weight}`, rack ?? '-', plural(partitionCount, 'partition')],
   ]);
-  const pending = ring.pending.map(({ type, node }) => `to come: ${type} ${node ?? ''}`);
-  const head = `ring ${ring.epoch}, ${plural(ring.partitionCount, 'partition')}`;
+  const pending = ring.pending.map(({ type, node }) => `pending: ${type} ${node ?? ''}`);
+  const head = `ring epoch ${ring.epoch}, ${plural(ring.partitionCount, 'partition')}`;
   return { text: [head, ...formatTable(rows), ...pending], result: ring };
 }
 
@@ -151,7 +163,7 @@ async function describeTransfers(change: RingTransition): Promise<ProgressAnswer
   const [progress, transfers] = await Promise.all([change.progress(), change.transfers()]);
   const { stage, isPaused, waitingFor, movedCount } = progress;
   const held = isPaused && stage !== 'done' ? ', paused until `resume`' : '';
-  const waits = waitingFor.length === 0 ? '' : `, waits for ${waitingFor.join(', ')}`;
+  const waits = waitingFor.length === 0 ? '' : `, waiting for ${waitingFor.join(', ')}`;
   const states = ['waiting', 'copying', 'paused', 'comparing', 'copied', 'done'] as const;
   const counts = states.map((state) => [
     state,

@@ -10,7 +10,9 @@ export function parseSettings(
   const settings = pairs.map((pair): [string, unknown] => {
     const [, name, value] = /^(\w+)=(.+)$/.exec(pair) ?? [];
     if (name === undefined || value === undefined) {
-      throw new InputError(`got ${pair}, expected a setting such as latencyMs=40`);
+      throw new InputError(
+        `Invalid setting ${pair}. Write it as NAME=VALUE, such as latencyMs=40 or weight=2.`,
+      );
     }
     return [name, parse(value, name)];
   });

@@ -1,10 +1,18 @@
 /** The prompt without its terminal: finds the command of a line, checks its words and runs it. */
-import { nearestName } from '../../base/suggestion.ts';
+import { suggestion } from '../../base/suggestion.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
-import type { Answer, Screen, ShellCommand, ShellCommands, ShellTarget } from './command.ts';
+import {
+  type Answer,
+  type Screen,
+  type ShellCommand,
+  type ShellCommands,
+  type ShellTarget,
+  usageError,
+} from './command.ts';
 import { entryCommands } from './entry-commands.ts';
 import { faultCommands } from './fault-commands.ts';
+import { formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
 import { planCommands } from './plan-commands.ts';
 import { changeCommands } from './ring-commands.ts';
@@ -22,12 +30,6 @@ export interface Shell {
   complete(line: string): [candidates: string[], word: string];
 }
 
-/** Names from other shells that are more similar to the wrong command here. */
-const otherNames = new Map([
-  ['del', 'delete'],
-  ['rm', 'delete'],
-]);
-
 /**
  * Creates a shell for a cluster. It remembers the context of each key that was read, for the next `put`.
  *
@@ -37,19 +39,9 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
   let committed: RingTransition | null = null;
   /** The last ring change of this prompt, or the one that was under way when the cluster opened. */
   const lastChange = () => committed ?? target.transition();
-  const commands: Record<string, ShellCommand> = {
-    ...entryCommands(target, screen),
-    ...jobCommands(target),
-    ...faultCommands(target),
-    ...planCommands(target, (change) => {
-      committed = change;
-    }),
-    ...changeCommands(target, screen, lastChange),
-    ...viewCommands(target),
-  };
-  commands.trace = {
+  const trace: ShellCommand = {
     usage: 'COMMAND',
-    about: 'run set, get, put or delete, and show the requests between nodes',
+    about: 'run set, get, put or delete, and show the requests that it sends between nodes',
     async run(line) {
       const trace = await target.trace(() => shell.execute(line!));
       // Without a request there is only the command's own answer, or its error.
@@ -57,15 +49,27 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
       return { text: String(trace).split('\n'), result: trace.spans };
     },
   };
-  commands.help = {
+  const help: ShellCommand = {
     about: 'show this list',
-    run: async () => helpOn(commands),
+    run: async () => formatHelp(sections),
   };
   // `quit` on a line of its own does not reach the shell. This entry is for `help`, completion and `trace quit`.
-  commands.quit = {
-    about: 'close the cluster and end',
-    run: () => Promise.reject(new InputError('`quit` stands alone')),
+  const quit: ShellCommand = {
+    about: 'close the cluster and exit',
+    run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
   };
+  const sections: Record<string, ShellCommands> = {
+    'Read and write': entryCommands(target, screen),
+    'Job queues': jobCommands(target),
+    'Fault injection': faultCommands(target),
+    'Add and remove nodes (ring changes)': planCommands(target, (change) => {
+      committed = change;
+    }),
+    'Monitor and control ring changes': changeCommands(target, screen, lastChange),
+    'Diagnostics and maintenance': { ...viewCommands(target), trace },
+    Session: { help, quit },
+  };
+  const commands: ShellCommands = Object.assign({}, ...Object.values(sections));
   const names = Object.keys(commands);
   const shell: Shell = {
     complete(line) {
@@ -83,9 +87,8 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
       const [, name = '', rest = ''] = /^(\S*)\s*(.*)$/s.exec(line.trim()) ?? [];
       const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
       if (command === undefined) {
-        const near = otherNames.get(name) ?? nearestName(name, names);
-        const hint = near === null ? '`help` lists the commands' : `did you mean \`${near}\`?`;
-        throw new InputError(`unknown command \`${name}\`, ${hint}`);
+        const advice = suggestion(name, names) || 'Type `help` to list the commands.';
+        throw new InputError(`Unknown command \`${name}\`. ${advice}`);
       }
       const { usage = '' } = command;
       const countMax = countWords(usage);
@@ -95,7 +98,7 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
           ? splitWords(rest, countMax)
           : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
       if (words.length < countWords(usage.replace(/\[.*\]/, '')) || words.length > countMax) {
-        throw new InputError(`usage: ${name} ${usage}`.trimEnd());
+        throw usageError(name, usage);
       }
       return command.run(...words);
     },
@@ -124,7 +127,9 @@ function readQuoted(text: string): { readonly key: string; readonly rest: string
   try {
     return { key: JSON.parse(word) as string, rest };
   } catch {
-    throw new InputError(`the key ${word} is no JSON; in single quotes it is taken as it is`);
+    throw new InputError(
+      `The key ${word} is not a valid JSON string. Fix its escapes, or use single quotes to pass it literally.`,
+    );
   }
 }
 
@@ -142,13 +147,4 @@ function wordsFor(usage: string, place: number, nodeIds: readonly string[]): rea
   const word = usage.split(' ')[place - 1]?.replace(/[[\]]/g, '') ?? '';
   if (['NODE', 'FROM', 'TO', 'OLD'].includes(word)) return nodeIds;
   return /^[a-z]+$/.test(word) ? [word] : [];
-}
-
-function helpOn(commands: ShellCommands): Answer {
-  const rows = Object.entries(commands).map(([name, { usage = '', about }]) => ({
-    usage: `${name} ${usage}`.trimEnd(),
-    about,
-  }));
-  const width = Math.max(...rows.map(({ usage }) => usage.length));
-  return { text: rows.map(({ usage, about }) => `${usage.padEnd(width)}  ${about}`), result: rows };
 }

@@ -21,22 +21,26 @@ export function viewCommands(target: ShellTarget): ShellCommands {
     },
   });
   return {
-    verify: report('compare the copies of every key', () => target.verify(), formatCounts),
+    verify: report(
+      'compare the replicas of every key and count the differences',
+      () => target.verify(),
+      formatCounts,
+    ),
     repair: report(
-      'compare all copies now, and replace the old and missing ones',
+      'run anti-entropy now, which repairs stale and missing replicas',
       () => target.repair(),
       formatRepair,
     ),
     backup: {
-      usage: 'FOLDER',
-      about: 'copy the cluster into a new folder',
+      usage: 'DIR',
+      about: 'back up the cluster to a new directory',
       async run(folder) {
         const result = await target.backup(folder!);
-        return { text: [`copied to ${result.path}, ${plural(result.bytes, 'byte')}`], result };
+        return { text: [`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`], result };
       },
     },
     status: {
-      about: 'show which nodes run, and how many links lost messages',
+      about: 'show which nodes are running, and how many links have dropped messages',
       async run() {
         const nodes = await Promise.all(target.nodeIds.map((id) => nodeStatus(target, id)));
         const links = await target.network.counters();
@@ -44,13 +48,13 @@ export function viewCommands(target: ShellTarget): ShellCommands {
         const lost = links.filter(({ dropped }) =>
           Object.values(dropped).some((count) => count > 0),
         );
-        const faults = lost.length === 0 ? [] : [`${plural(lost.length, 'link')} lost messages`];
+        const faults = lost.length === 0 ? [] : [`${plural(lost.length, 'link')} dropped messages`];
         return { text: [...formatTable(rows), ...faults], result: { nodes, links } };
       },
     },
     stats: {
       usage: '[NODE]',
-      about: 'show the counters of all nodes or of one, without those at 0',
+      about: 'show the nonzero counters of all nodes, or of one node',
       async run(id) {
         if (id === undefined) {
           const result = await target.stats();
@@ -77,7 +81,7 @@ function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): s
   ];
   const names = damaged
     .slice(0, NAMED_COUNT_MAX)
-    .map((name) => `damaged, and nobody has it whole: ${name}`);
+    .map((name) => `corrupt, with no intact replica: ${name}`);
   const leftCount = damaged.length - names.length;
   const rest = leftCount === 0 ? [] : [`and ${plural(leftCount, 'more key')}`];
   return [...formatCounts(counts), ...names, ...rest];

@@ -5,7 +5,14 @@
  */
 
 import { isRunning, statusOf } from '../../../workers/system/processes.ts';
-import { type ErrorCode, isRingletError, messageOf } from '../../errors.ts';
+import {
+  adviceOf,
+  asSentence,
+  type ErrorCode,
+  isRingletError,
+  messageOf,
+  problemOf,
+} from '../../errors.ts';
 
 export const ExitStatus = { Ok: 0, Failed: 1, BadInput: 2, Interrupted: 130 } as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];
@@ -15,13 +22,24 @@ export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
-/** Runs `work`. What it throws becomes bad input. @param what What cannot be done, such as `cannot write to x`. */
-export function asInput<T>(what: string, work: () => T): T {
+/**
+ * Runs `work`, and turns any error into an {@link InputError}.
+ *
+ * @param what What failed, such as `Cannot write to "x"`.
+ * @param advice What to do about it, as a complete sentence.
+ */
+export function asInput<T>(what: string, work: () => T, advice?: string): T {
   try {
     return work();
   } catch (error) {
-    throw new InputError(`${what}: ${messageOf(error)}`);
+    throw inputErrorOf(what, error, advice);
   }
+}
+
+/** Creates an {@link InputError} that quotes its cause. The advice defaults to that of the cause. */
+export function inputErrorOf(what: string, cause: unknown, advice = adviceOf(cause)): InputError {
+  const problem = asSentence(`${what}: ${problemOf(cause)}`);
+  return new InputError(advice === undefined ? problem : `${problem} ${advice}`);
 }
 
 /** Something outside ended the command: see {@link listenForInterrupts}. */

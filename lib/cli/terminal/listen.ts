@@ -19,12 +19,12 @@ export async function listen(
     const { syscall, code, port } = error as NodeJS.ErrnoException & { port?: number };
     if (syscall === 'getaddrinfo' || code === 'EADDRNOTAVAIL') {
       throw new InputError(
-        `this machine has no address ${options.host}: choose another with --host`,
+        `Cannot listen on ${options.host}, because it is not an address of this machine. Choose another address with --host.`,
       );
     }
     if (syscall !== 'listen') throw error;
     const option = port === options.port ? '--port' : '--redis-port';
     const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
-    throw new InputError(`port ${port} ${reason}: choose another with ${option}`);
+    throw new InputError(`Port ${port} ${reason}. Choose another port with ${option}.`);
   }
 }

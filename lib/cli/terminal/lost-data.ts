@@ -6,10 +6,10 @@ import type { Output } from './output.ts';
 export function remarkOnLostData({ events }: Pick<Cluster, 'events'>, output: Output): void {
   for (const event of events.recent) {
     if (event.type === 'folder' && event.status !== 'ok') {
-      output.remark(`${quote(event.folder)}: ${event.detail}`);
+      output.remark(`Warning: data directory ${quote(event.folder)}: ${event.detail}`);
     }
     if (event.type !== 'store' || event.status === 'recovered') continue;
     const may = event.status === 'suspect' ? 'may have' : 'has';
-    output.remark(`node ${event.node} ${may} lost something: ${event.detail}`);
+    output.remark(`Warning: node ${event.node} ${may} lost data: ${event.detail}`);
   }
 }

@@ -17,45 +17,54 @@ export interface ClusterArguments {
   readonly json?: boolean;
 }
 
-export function addClusterOptions(command: Command): Command {
-  return addClusterOptionsWithoutFolder(command).option(
-    '--data <folder>',
-    'folder for the files of the nodes (default: a temporary folder, deleted at the end)',
+export const JSON_DESCRIPTION = 'print the result as one JSON object';
+
+const THREADS_DEFAULT = 'one per 8 nodes, or 2 for a small in-memory cluster';
+
+/** Adds `--json` and the cluster options. Call it after the command's own options, so that help lists those first. */
+export function addClusterOptions(command: Command, threadsDefault = THREADS_DEFAULT): Command {
+  return addClusterOptionsWithoutFolder(command, threadsDefault).option(
+    '--data <dir>',
+    'data directory (default: a temporary directory, deleted on exit)',
   );
 }
 
 /** Adds the same options but `--data`, for a command whose argument is the folder. */
-export function addClusterOptionsWithoutFolder(command: Command): Command {
+export function addClusterOptionsWithoutFolder(
+  command: Command,
+  threadsDefault = THREADS_DEFAULT,
+): Command {
   return command
+    .option('--json', JSON_DESCRIPTION)
+    .optionsGroup('Cluster options:')
     .option(
       '--nodes <count>',
-      'number of nodes in a new cluster (default: 5); a folder with data keeps its nodes',
+      'number of nodes in a new cluster; an existing data directory keeps its nodes (default: 5)',
       whole(1, NODE_COUNT_MAX),
     )
     .option(
       '--threads <count>',
-      'worker threads that the nodes share (default: one for 8 nodes)',
+      `number of worker threads that run the nodes (default: ${threadsDefault})`,
       whole(1, THREAD_COUNT_MAX),
     )
     .option(
       '--replication <n,r,w>',
-      'copies of each key, and how many of them must answer a read and a write (default: 3,2,2)',
+      'replication factor N, read quorum R and write quorum W (default: 3,2,2)',
       parseReplication,
     )
     .addOption(
       new Option(
         '--durability <mode>',
-        'full: no acknowledged write is lost; normal: a power cut may lose the last ones; memory: a killed node loses its data',
+        '"full" calls fsync before it acknowledges a write; "normal" can lose the latest writes on power loss; "memory" loses the data of a killed node',
       )
         .choices(durabilities)
         .default('full'),
     )
     .option(
       '--seed <number>',
-      'seed of all random choices (default: a new one)',
+      'seed for all random choices (default: random)',
       whole(0, Number.MAX_SAFE_INTEGER),
-    )
-    .option('--json', 'print one JSON object and nothing else');
+    );
 }
 
 /** The options for `Cluster.open`, which checks them and fills in the defaults. */
@@ -103,7 +112,7 @@ export function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (text.trim() !== '' && isWhole(value, min, max)) return value;
-    throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`);
+    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
   };
 }
 
@@ -118,7 +127,7 @@ const unitsMs: Readonly<Record<string, number>> = {
 export function parseInterval(text: string): number {
   const [, count, unit] = /^([1-9]\d{0,3})([smhd])$/.exec(text) ?? [];
   if (unit !== undefined) return Number(count) * unitsMs[unit]!;
-  throw new InvalidArgumentError('Expected a time such as 90s, 15m, 1h or 7d.');
+  throw new InvalidArgumentError('Expected an interval such as 90s, 15m, 1h or 7d.');
 }
 
 /** A parser for numbers from `min` to `max`. */
@@ -139,7 +148,7 @@ export function splitList(text: string): readonly string[] {
 export function parseReplication(text: string): Replication {
   const [n, r, w, ...rest] = text.split(',').map(whole(1, REPLICATION_FACTOR_MAX));
   if (n === undefined || r === undefined || w === undefined || rest.length > 0) {
-    throw new InvalidArgumentError('Expected three numbers, such as 3,2,2.');
+    throw new InvalidArgumentError('Expected three numbers for N, R and W, such as 3,2,2.');
   }
   return { n, r, w, pr: 0, pw: 0, strict: false };
 }
@@ -160,15 +169,16 @@ export function parseComparison(
     .split(/[\s;]+/)
     .filter((word) => word !== '');
   if (words.length === 0)
-    throw new InvalidArgumentError('Expected settings, such as "3,1,1 3,2,2".');
+    throw new InvalidArgumentError('Expected replication settings, such as "3,1,1 3,2,2".');
   const settings = [...earlier];
   for (const word of words) {
     const setting = parseReplication(word);
     const { n, r, w } = setting;
     const problem = r > n ? `R=${r} > N=${n}` : w > n ? `W=${w} > N=${n}` : null;
-    if (problem !== null) throw new InvalidArgumentError(`In ${word} ${problem}.`);
+    if (problem !== null)
+      throw new InvalidArgumentError(`In ${word}, ${problem}, but a quorum cannot exceed N.`);
     if (settings.some((other) => other.n === n && other.r === r && other.w === w)) {
-      throw new InvalidArgumentError(`${word} is given twice.`);
+      throw new InvalidArgumentError(`The setting ${word} is given twice.`);
     }
     settings.push(setting);
   }
@@ -183,7 +193,7 @@ export function parseShare(text: string): number {
   if (text === 'never') return Number.POSITIVE_INFINITY;
   const percent = /^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1];
   if (percent === undefined || Number(percent) > 100) {
-    throw new InvalidArgumentError('Expected a percentage, such as 50%, or never.');
+    throw new InvalidArgumentError('Expected a percentage, such as 50%, or "never".');
   }
   return Number(percent) / 100;
 }

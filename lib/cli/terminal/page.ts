@@ -22,11 +22,13 @@ export async function openPage(
   const { PageServer } = await import('../../page/server.ts');
   try {
     const page = await PageServer.open(cluster, { port: port === true ? 0 : port, server });
-    output.remark(`The page is at ${page.url}`);
+    output.remark(`The web UI is at ${page.url}`);
     return page;
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException;
     if (syscall !== 'listen') throw error;
-    throw new InputError(`--page ${port}: the port cannot be used (${code}); choose another`);
+    throw new InputError(
+      `The web UI cannot listen on port ${port} (${code}). Choose another port, or pass --page without a port to use a free one.`,
+    );
   }
 }

@@ -24,8 +24,10 @@ export async function useOrCopy<T>(
     }
   }
   const copy = await copyDirectory(folder, terminal.signal, parent).finally(() => held?.close());
-  const reason = held === null ? 'is in use, or cannot be written to' : "is a follower's";
-  terminal.output.remark(`the folder ${reason}: this is from a copy`);
+  const reason = held === null ? 'is in use or read-only' : 'belongs to a continuous backup';
+  terminal.output.remark(
+    `The data directory ${reason}, so the data is read from a temporary copy.`,
+  );
   try {
     return await work(copy.path, true);
   } finally {

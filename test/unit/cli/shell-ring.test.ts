@@ -5,18 +5,20 @@ import type { JoinOptions, RingPlan } from '../../../lib/cluster/ring/ring-plan.
 import type { RingTransition } from '../../../lib/cluster/ring/ring-transition.ts';
 import { openShell, plansOn } from '../../helpers/command/shell-target.ts';
 
-const NOTHING_CHANGED = 'no change of the ring is under way, and none was started here';
+const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
 test('prompt: the ring, and changes of it that are refused', async (t) => {
   const run = openShell();
   t.deepEqual(await run('ring'), [
-    'ring 2, 64 partitions',
+    'ring epoch 2, 64 partitions',
     'a  leaving  weight 2  -  64 partitions',
-    'to come: join f',
+    'pending: join f',
   ]);
   t.deepEqual(await run('transfers'), [NOTHING_CHANGED]);
   await t.throwsAsync(run('leave b'), { message: /too few for N=3/ });
-  await t.throwsAsync(run('remove a'), { message: /^a is running: `leave a` moves its data/ });
+  await t.throwsAsync(run('remove a'), {
+    message: /^Node a is still running\. Use `leave a` to move its data/,
+  });
   await t.throwsAsync(run('join f weight=0'), { message: /weight: got 0/ });
   await t.throwsAsync(run('weight a much'), { message: /weight: got "much"/ });
 });
@@ -24,10 +26,10 @@ test('prompt: the ring, and changes of it that are refused', async (t) => {
 test('prompt: a change tells what moves, and how evenly all is spread then', async (t) => {
   const text = (await openShell({ plan: plansOn([]) })('join f')).join('\n');
   t.regex(text, /^f +0 +\d+$/m);
-  t.regex(text, /^copies of partitions +before +after$/m);
-  t.regex(text, /copies move .* records, .* bytes$/m);
+  t.regex(text, /^partition replicas +before +after$/m);
+  t.regex(text, /replicas to move .* records, .* bytes$/m);
   t.regex(text, /^balance 1 -> 1\.\d+ \(1 is perfect\)$/m);
-  t.regex(text, /^rack spread 100 % -> 100 %$/m);
+  t.regex(text, /^rack spread 100% -> 100%$/m);
 });
 
 test('prompt: the ring is followed until the person goes on', async (t) => {
@@ -42,17 +44,17 @@ test('prompt: the ring is followed until the person goes on', async (t) => {
   t.deepEqual(await run('ring watch'), ring);
   t.deepEqual(shown, [ring, ring, ring, []]);
   t.deepEqual(await openShell()('ring watch'), ring);
-  await t.throwsAsync(run('ring wacth'), { message: 'usage: ring [watch]' });
+  await t.throwsAsync(run('ring wacth'), { message: 'Invalid arguments. Usage: ring [watch]' });
 });
 
 test('prompt: a plan collects changes, and starts them together or not at all', async (t) => {
   const log: string[] = [];
   const run = openShell({ plan: plansOn(log) });
   for (const command of ['preview', 'commit', 'discard']) {
-    await t.throwsAsync(run(command), { message: 'there is no plan; `plan` begins one' });
+    await t.throwsAsync(run(command), { message: 'There is no plan. Start one with `plan`.' });
   }
   await run('plan');
-  await t.throwsAsync(run('commit'), { message: 'the plan is empty' });
+  await t.throwsAsync(run('commit'), { message: /^The plan is empty\./ });
   await run('join f');
   await t.throwsAsync(run('join f'), { message: /"f" is taken/ });
   await run('leave b');
@@ -146,16 +148,20 @@ test('prompt: copies are listed, and held up or cancelled one by one', async (t)
   };
   const plan = { join: () => plan, preview: async () => preview, commit: async () => change };
   const run = openShell({ plan: () => plan as unknown as RingPlan });
-  await t.throwsAsync(run('pause f 7'), { message: /f does not receive partition 7/ });
+  await t.throwsAsync(run('pause f 7'), {
+    message: /Partition 7 is not being transferred to node f/,
+  });
   await run('join f');
   const lines = await run('transfers');
-  t.is(lines[0], 'copying, paused until `resume`, waits for f; 3 records moved');
+  t.is(lines[0], 'copying, paused until `resume`, waiting for f; 3 records moved');
   t.regex(lines.at(-1)!, /^f +7 +b +3 +40 +copying$/);
-  t.deepEqual(await run('pause f 7'), ['partition 7 of f paused']);
-  t.deepEqual(await run('resume f 7'), ['partition 7 of f resumed']);
-  t.deepEqual(await run('cancel f 7'), ['there is nothing to copy now']);
+  t.deepEqual(await run('pause f 7'), ['transfer of partition 7 to f paused']);
+  t.deepEqual(await run('resume f 7'), ['transfer of partition 7 to f resumed']);
+  t.deepEqual(await run('cancel f 7'), ['This transfer has nothing to copy at the moment.']);
   t.deepEqual(log, ['pause', 'resume', 'cancel']);
-  await t.throwsAsync(run('cancel f 8'), { message: /f does not receive partition 8/ });
+  await t.throwsAsync(run('cancel f 8'), {
+    message: /Partition 8 is not being transferred to node f/,
+  });
 });
 
 test('prompt: a person sees what a change waits for, and may go on; a script waits', async (t) => {
@@ -168,7 +174,7 @@ test('prompt: a person sees what a change waits for, and may go on; a script wai
   const transition = () => change as unknown as RingTransition;
   const shown: (readonly string[])[] = [];
   const screen: Screen = { show: async (lines) => shown.push(lines) < 2, clear: () => {} };
-  const line = 'agreeing, waits for d; 0 records moved';
+  const line = 'agreeing, waiting for d; 0 records moved';
   t.deepEqual(await openShell({ screen, transition })('wait'), [line]);
   t.deepEqual(shown[1], [line, 'press Enter to stop waiting']);
   const answer = openShell({ transition })('wait');
@@ -187,9 +193,9 @@ test('prompt: a script does not wait for what only its next line can do', async 
     return openShell({ transition })('wait');
   };
   await t.throwsAsync(waitFor({ waitingFor: ['a', 'b'] }), {
-    message: /waits for b, which is down: `restart b` or `remove b` first$/,
+    message: /waiting for node b, which is down\. Run `restart b` or `remove b` before `wait`\.$/,
   });
-  await t.throwsAsync(waitFor({ isPaused: true }), { message: /paused; `resume`/ });
+  await t.throwsAsync(waitFor({ isPaused: true }), { message: /paused\. Run `resume`/ });
 });
 
 test('prompt: the last change is held up and taken back as a whole', async (t) => {
@@ -201,10 +207,12 @@ test('prompt: the last change is held up and taken back as a whole', async (t) =
     });
   }
   await run('join f');
-  t.deepEqual(await run('pause'), ['the last change is paused']);
-  t.deepEqual(await run('resume'), ['the last change goes on']);
-  t.deepEqual(await run('cancel'), ['the last change is taken back']);
+  t.deepEqual(await run('pause'), ['ring change paused']);
+  t.deepEqual(await run('resume'), ['ring change resumed']);
+  t.deepEqual(await run('cancel'), ['ring change canceled']);
   t.deepEqual(await run('pause a'), ['a paused']);
   t.deepEqual(log, ['commit', 'pause', 'resume', 'cancel']);
-  await t.throwsAsync(run('cancel a'), { message: 'usage: cancel [NODE PARTITION]' });
+  await t.throwsAsync(run('cancel a'), {
+    message: 'Invalid arguments. Usage: cancel [NODE PARTITION]',
+  });
 });

@@ -17,8 +17,8 @@ test('prompt: a command and what it made the nodes do', async (t) => {
   t.deepEqual(await run('trace get k'), [
     'client > a  get b/k      0.00 ms     +2.00  found, 2 of 2',
   ]);
-  await t.throwsAsync(run('trace gte k'), { message: /did you mean `get`/ });
-  await t.throwsAsync(run('trace quit'), { message: '`quit` stands alone' });
+  await t.throwsAsync(run('trace gte k'), { message: /Did you mean `get`/ });
+  await t.throwsAsync(run('trace quit'), { message: '`quit` must be on a line of its own.' });
 });
 
 test('prompt: put, get and siblings', async (t) => {
@@ -46,9 +46,11 @@ test('prompt: a key with spaces stands in quotes, in a bucket as in a map', asyn
     t.notDeepEqual(await run('keys "two w"'), ['(none)']);
     await run('set "say \\"hi\\"" x');
     t.deepEqual(await run(`get 'say "hi"'`), ['x']);
-    await t.throwsAsync(run('set "two words"'), { message: 'usage: set KEY VALUE' });
-    await t.throwsAsync(run('get "two words" x'), { message: 'usage: get KEY' });
-    await t.throwsAsync(run('get "two \\words"'), { message: /is no JSON/ });
+    await t.throwsAsync(run('set "two words"'), {
+      message: 'Invalid arguments. Usage: set KEY VALUE',
+    });
+    await t.throwsAsync(run('get "two words" x'), { message: 'Invalid arguments. Usage: get KEY' });
+    await t.throwsAsync(run('get "two \\words"'), { message: /is not a valid JSON/ });
     await run('delete "two words"');
     t.deepEqual(await run('get two words'), ['(nothing)']);
   }
@@ -95,16 +97,16 @@ test('prompt: copies are compared and repaired', async (t) => {
   const repaired = await run('repair');
   t.regex(repaired.join(), /isComplete +false/);
   t.deepEqual(repaired.slice(-3), [
-    'damaged, and nobody has it whole: b k18',
-    'damaged, and nobody has it whole: map orders ["ann","1"]',
+    'corrupt, with no intact replica: b k18',
+    'corrupt, with no intact replica: map orders ["ann","1"]',
     'and 2 more keys',
   ]);
 });
 
 test('prompt: the cluster is copied into a folder, whose name may have spaces', async (t) => {
   const run = openShell();
-  t.deepEqual(await run('backup last monday'), ['copied to /data/last monday, 8,192 bytes']);
-  await t.throwsAsync(run('backup'), { message: 'usage: backup FOLDER' });
+  t.deepEqual(await run('backup last monday'), ['Backed up to /data/last monday (8,192 bytes).']);
+  await t.throwsAsync(run('backup'), { message: 'Invalid arguments. Usage: backup DIR' });
 });
 
 test('prompt: a set replaces what others wrote, and the next put is based on it', async (t) => {
@@ -128,7 +130,7 @@ test('prompt: keys and buckets are listed', async (t) => {
   t.deepEqual(listed.slice(998), [
     'k1998',
     'k1999',
-    'there are more: `keys PREFIX` lists some of them',
+    '(more keys not shown; use `keys PREFIX` to narrow the list)',
   ]);
   t.deepEqual(await run('buckets'), ['carts', 'entries']);
   t.deepEqual(await run('maps'), ['users']);
@@ -142,9 +144,9 @@ test('prompt: in a map, a put does not replace what was not read', async (t) => 
   const [one, other] = [0, 1].map(() => openShell({ entries: mapEntries(map) }));
   const run = (shell: typeof one, line: string) => cluster.settle(shell!(line));
   t.deepEqual(await run(one, 'put k mine'), ['stored']);
-  await t.throwsAsync(run(other, 'put k theirs'), { message: /was not read here/ });
+  await t.throwsAsync(run(other, 'put k theirs'), { message: /this session has not read/ });
   t.deepEqual(await run(other, 'get k'), ['mine']);
-  await t.throwsAsync(run(one, 'set ["ann","order 1"] tea'), { message: /is no JSON/ });
+  await t.throwsAsync(run(one, 'set ["ann","order 1"] tea'), { message: /is not a valid JSON/ });
   t.deepEqual(await run(one, 'put k next'), ['stored']);
   await t.throwsAsync(run(other, 'put k theirs'), { code: 'RINGLET_CONTEXT_STALE' });
   t.deepEqual(await run(one, 'get k'), ['next']);
@@ -196,7 +198,9 @@ test('prompt: items are found by an index of their map', async (t) => {
   t.deepEqual(await cluster.settle(run('find state 7')), ['b']);
   t.deepEqual(await cluster.settle(run('find state')), ['b', 'a']);
   t.deepEqual(await cluster.settle(run('find state done')), ['(none)']);
-  await t.throwsAsync(openShell()('find state'), { message: 'a bucket has no indexes' });
+  await t.throwsAsync(openShell()('find state'), {
+    message: 'Buckets have no indexes. Switch to a map with `use map NAME`.',
+  });
 
   const shown: (readonly string[])[] = [];
   const screen: Screen = {
@@ -214,8 +218,10 @@ test('prompt: items are found by an index of their map', async (t) => {
   const entries = mapEntries(cluster.map('jobs', { codec: bytes }));
   const seen = ['c {"state":"open"}', 'a (deleted)'];
   t.deepEqual(await openShell({ entries, screen })('watch'), seen);
-  t.deepEqual(shown[0], ['nothing has changed yet']);
-  await t.throwsAsync(openShell({ entries })('watch'), { message: '`watch` needs a terminal' });
+  t.deepEqual(shown[0], ['(no changes yet)']);
+  await t.throwsAsync(openShell({ entries })('watch'), {
+    message: /^`watch` needs an interactive terminal/,
+  });
 });
 
 test('prompt: `use` opens another map, or a bucket', async (t) => {
@@ -225,10 +231,12 @@ test('prompt: `use` opens another map, or a bucket', async (t) => {
   t.deepEqual(await run('use users'), ['map users']);
   t.deepEqual(await run('get k'), ['(nothing)']);
   t.deepEqual(await run('use carts'), ['bucket carts']);
-  t.deepEqual(await run('use map carts'), ['map carts (nothing is in it yet)']);
-  t.deepEqual(await run('use teas'), ['map teas (nothing is in it yet)']);
+  t.deepEqual(await run('use map carts'), ['map carts (empty)']);
+  t.deepEqual(await run('use teas'), ['map teas (empty)']);
   t.deepEqual(log, ['open map users', 'open bucket carts', 'open map carts', 'open map teas']);
-  await t.throwsAsync(run('use my teas'), { message: 'usage: use [map|bucket] NAME' });
+  await t.throwsAsync(run('use my teas'), {
+    message: 'Invalid arguments. Usage: use [map|bucket] NAME',
+  });
 });
 
 test('prompt: a put without a read leaves a sibling', async (t) => {
@@ -236,7 +244,7 @@ test('prompt: a put without a read leaves a sibling', async (t) => {
   const [one, other] = [openShell({ entries }), openShell({ entries })];
   await one('put k mine');
   t.deepEqual(await other('put k theirs'), [
-    'stored; the key also has siblings that were not read here',
+    'stored; the key also has concurrent values (siblings), which `get` shows',
   ]);
   t.deepEqual(await one('get k'), ['mine', 'theirs']);
   t.deepEqual(await one('put k both'), ['stored']);
@@ -265,12 +273,35 @@ test('prompt: faults', async (t) => {
 
 test('prompt: what is wrong with a command is said', async (t) => {
   const run = openShell();
-  await t.throwsAsync(run('gte k'), { message: /did you mean `get`/ });
-  await t.throwsAsync(run('rm k'), { message: /did you mean `delete`/ });
-  await t.throwsAsync(run('constructor'), { message: /unknown command/ });
-  await t.throwsAsync(run('put k'), { message: 'usage: put KEY VALUE' });
-  await t.throwsAsync(run('heal now'), { message: 'usage: heal' });
-  await t.throwsAsync(run('quit now'), { message: 'usage: quit' });
+  await t.throwsAsync(run('gte k'), { message: /Did you mean `get`/ });
+  await t.throwsAsync(run('rm k'), { message: /Did you mean `delete`/ });
+  await t.throwsAsync(run('ls'), { message: 'Unknown command `ls`. Did you mean `keys`?' });
+  await t.throwsAsync(run('retry-job q a'), { message: /Did you mean `job-retry`/ });
+  await t.throwsAsync(run('constructor'), {
+    message: 'Unknown command `constructor`. Type `help` to list the commands.',
+  });
+  await t.throwsAsync(run('put k'), { message: 'Invalid arguments. Usage: put KEY VALUE' });
+  await t.throwsAsync(run('heal now'), { message: 'Invalid arguments. Usage: heal' });
+  await t.throwsAsync(run('quit now'), { message: 'Invalid arguments. Usage: quit' });
   await t.throwsAsync(run('link a b fast'), { message: /latencyMs=40/ });
-  t.true((await run('help')).some((text) => text.startsWith('partition a,b|c,d ')));
+  t.true((await run('help')).some((text) => text.startsWith('  partition a,b|c,d ')));
+});
+
+test('REPL: help lists every command within 80 columns', async (t) => {
+  const shell = createShell(createTarget());
+  const { text, result } = await shell.execute('help');
+  for (const line of text) t.true(line.length <= 80, line);
+  const [names] = shell.complete('');
+  t.is((result as unknown[]).length, names.length);
+  for (const name of names)
+    t.true(
+      text.some((line) => line.startsWith(`  ${name}`)),
+      name,
+    );
+});
+
+test('REPL: the JSON results of `partition` and `heal` do not follow their wording', async (t) => {
+  const { execute } = createShell(createTarget());
+  t.is((await execute('partition a|b')).result, 'links cut');
+  t.is((await execute('heal')).result, 'links healed');
 });

@@ -1,0 +1,481 @@
+/**
+ * The help screens of the commands, except for the descriptions of options, which are in
+ * `lib/cli/program.ts`.
+ *
+ * Invariant: no line of a help screen is longer than {@link HELP_COLUMNS}.
+ */
+import type { Experiment } from './paper/experiment.ts';
+
+export const HELP_COLUMNS = 80;
+
+export interface CommandHelp {
+  /** The line in the list of commands. */
+  readonly summary: string;
+  /** The paragraph above the options. Commander wraps it. */
+  readonly description: string;
+  /** The text below the options. It begins with a newline and is printed as it is. */
+  readonly details: string;
+}
+
+/** What each exit status means for one command. */
+interface StatusMeanings {
+  readonly 0: string;
+  readonly 1: string;
+  readonly 2?: string;
+  /** `null` for a command that normally ends with Ctrl-C. */
+  readonly 130?: string | null;
+}
+
+/** Formats the last section of a help screen. A meaning may have several lines. */
+export function exitStatuses(meanings: StatusMeanings): string {
+  const all = { 2: 'invalid arguments or input', 130: 'interrupted', ...meanings };
+  const rows = Object.entries(all).flatMap(([status, meaning]) =>
+    meaning === null ? [] : `  ${status.padEnd(5)}${meaning.replaceAll('\n', '\n       ')}`,
+  );
+  return ['Exit status:', ...rows].join('\n');
+}
+
+export const programHelp = {
+  description:
+    "Ringlet is an embedded, replicated key-value store for Node.js, based on Amazon's Dynamo paper. This command runs multi-node clusters on one machine, benchmarks them, tests DynamoDB and Redis code, and manages data directories.",
+  details: `
+Examples:
+  ringlet tour                Watch a cluster survive failures
+  ringlet start --page        Start a cluster with a REPL and the web UI
+  ringlet try -- npm test     Run your tests with injected DynamoDB faults
+  ringlet backup --help       Show the options of one command
+
+${exitStatuses({ 0: 'success', 1: 'the command failed, or a check found a problem' })}`,
+} as const;
+
+export const tourHelp: CommandHelp = {
+  summary: 'Watch a cluster survive a network partition and a node crash',
+  description:
+    'Run a short, narrated demo. Clients add items to shopping carts while the tour partitions the network, heals it, kills a node and restarts it. The tour then prints the throughput and latency of each phase, and verifies that no acknowledged write was lost.',
+  details: `
+Examples:
+  ringlet tour
+  ringlet tour --nodes 7 --clients 100 --seconds 60
+
+${exitStatuses({
+  0: 'no acknowledged write was lost',
+  1: 'an acknowledged write was lost, or no write succeeded',
+})}`,
+};
+
+export const startHelp: CommandHelp = {
+  summary: 'Start a local cluster with a REPL',
+  description:
+    'Start a multi-node cluster in this process and open a REPL, in which you can read and write keys, kill nodes, partition the network, and add or remove nodes. Type "help" in the REPL to list its commands.',
+  details: `
+If stdin is a pipe or a file, it is run as a script with one command per line.
+
+Without --map or --bucket, commands use the map or bucket named "entries". If
+neither exists, the REPL uses a map (linearizable), and a script uses a bucket
+(eventually consistent, and writable on both sides of a network partition).
+
+With --data you can also connect to the cluster of a running application, if
+the application opened that directory with the option shared: true.
+
+Examples:
+  ringlet start --page
+  ringlet start --data ./data --map users
+  printf 'set tea green\\nkill b\\nget tea\\n' | ringlet start
+
+${exitStatuses({
+  0: 'the session ended, or every command of the script succeeded',
+  1: 'a command of the script failed, or the cluster failed',
+})}`,
+};
+
+export const benchHelp: CommandHelp = {
+  summary: 'Measure throughput and latency with a YCSB workload',
+  description:
+    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB). The command loads the records, runs the operations, and prints the throughput (ops/s) and latency percentiles of each operation type.',
+  details: `
+Built-in workloads for -P:
+  workloada  50% reads, 50% updates
+  workloadb  95% reads, 5% updates
+  workloadc  100% reads
+  workloadd  95% reads that favor recent records, 5% inserts
+  workloade  95% short scans, 5% inserts
+  workloadf  50% reads, 50% read-modify-writes
+
+Common properties for -p:
+  recordcount       number of records to load (default: 1000)
+  operationcount    number of operations to run (default: 1000; with --compare,
+                    200000 or 8 seconds per setting, whichever comes first)
+  maxexecutiontime  time limit for the run, in seconds (default: none)
+
+Examples:
+  ringlet bench -P workloada -p operationcount=200000
+  ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
+
+${exitStatuses({
+  0: 'the benchmark finished',
+  1: 'every operation of a phase or of a compared setting failed',
+})}`,
+};
+
+export const pageHelp: CommandHelp = {
+  summary: 'Serve the web UI with a simulated cluster',
+  description:
+    'Serve the web UI on localhost. It runs a simulated cluster in your browser, where you can inject faults, and it opens the links to failed runs that "ringlet sim" prints. To see a real cluster in the web UI, use "ringlet start --page" instead.',
+  details: `
+Examples:
+  ringlet page
+  ringlet page --out ./site
+
+${exitStatuses({
+  0: 'the server was stopped with Ctrl-C or SIGTERM, or --out wrote the files',
+  1: 'the command failed',
+  2: 'invalid arguments, a port that is in use, or an unusable --out directory',
+  130: null,
+})}`,
+};
+
+export const serveHelp: CommandHelp = {
+  summary: 'Run a local DynamoDB and Redis server with fault injection',
+  description:
+    'Run a local server that speaks the DynamoDB API and the Redis protocol, backed by a cluster of three nodes (a, b and c). It can inject the faults that applications see in production. The first line of output has both addresses. The server accepts any AWS credentials and any region.',
+  details: `
+A <fraction> is a number from 0 to 1. No fault is injected by default.
+
+Sample fault settings:
+  --stale-reads 0.5      50% of eventually consistent reads may be stale
+  --throttled 0.1        10% of requests are throttled, and the SDK retries them
+  --burst-seconds 0      tables throttle as soon as they exceed their throughput
+  --lost-answers 0.1     10% of writes are applied but return an error; the SDK
+                         retries them, so a counter is incremented twice
+  --partial-batches 0.2  20% of the items in batches are returned as unprocessed
+  --small-pages 0.5      50% of Query and Scan pages end after the first item
+  --conflicts 0.1        10% of transactions fail with a conflict, and so do 10%
+                         of single writes to tables that transactions write to
+  --retries-succeed      clients that retry always finish, even at a rate of 1
+  --index-lag-ms 500     global secondary indexes lag by half a second
+  --table-lag-ms 2000    a new table becomes usable after two seconds
+  --expiry-lag-ms 1e8    expired items remain for more than a day
+  --latency-ms 20        links between nodes are slow, so requests take longer
+  --killed c             one node is down, and requests still succeed
+  --killed b,c           two nodes are down: writes and consistent reads fail
+  --cut-off c            node c is running but cannot reach the other nodes
+
+Tests can change the faults, or empty all tables, while the server runs:
+  curl -X PUT --json '{"staleReads":0.5}' http://127.0.0.1:8000/ringlet/faults
+  curl -X DELETE http://127.0.0.1:8000/ringlet/items
+
+The server has no authentication or encryption. With --host 0.0.0.0, anyone who
+can reach its ports can read, change and delete all data.
+
+Examples:
+  ringlet serve --data ./tables
+  ringlet serve --memory --stale-reads 0.5 --throttled 0.1
+
+${exitStatuses({
+  0: 'the server was stopped with Ctrl-C or SIGTERM',
+  1: 'the server failed',
+  2: 'invalid arguments, or a port that is in use',
+  130: null,
+})}`,
+};
+
+export const tryHelp: CommandHelp = {
+  summary: 'Run your tests with injected DynamoDB faults',
+  description:
+    'Run your test command against a local DynamoDB and Redis server, first without faults and then with the faults that occur in production. The command reports each call site in your code that mishandles a fault. It confirms each finding with three runs that have the fault and three that do not.',
+  details: `
+Requests from Node.js and boto3 are redirected to the server automatically.
+Other clients must use port 8000, or read the address from the environment
+variable AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL.
+
+Faults that are injected by default, if they apply to your requests:
+  partial-batches  a batch first returns most of its items as unprocessed
+  conflicts        a transaction fails with a conflict on the first attempt
+  lost-answers     a write is applied but returns an error, so it is retried
+  small-pages      a Query or Scan page ends after its first item
+  late-indexes     a global secondary index does not show a recent write yet
+  stale-reads      a read without ConsistentRead does not see a recent write
+
+Faults that are injected only if you select them with --only:
+  slow-tables      a new table cannot be used for half a second
+  late-expiry      items remain for two days after their TTL has expired
+  throttling       20% of requests are throttled once
+  dead-node        one of the three nodes is down
+  slow-links       each request takes about 50 ms longer
+  mixed            a random combination of faults
+
+By default, late-indexes and stale-reads hide only the writes that the same call
+of your code has made. With --only, they also hide the writes of earlier calls.
+
+Examples:
+  ringlet try -- npm test
+  ringlet try -- npx vitest run src/cart.test.ts
+  ringlet try --only lost-answers,conflicts -- pytest
+
+${exitStatuses({
+  0: 'no test failed with an injected fault',
+  1: 'a test failed with an injected fault',
+  2: 'nothing was tested: the arguments are invalid, the test command fails\nwithout faults, or no request reached the server',
+})}`,
+};
+
+export const moveHelp: CommandHelp = {
+  summary: 'Migrate DynamoDB tables or Ringlet maps, and verify the result',
+  description:
+    'Migrate tables from one DynamoDB-compatible server to another, or, with --maps, migrate Ringlet maps between data directories and DynamoDB tables. The command copies the items, applies the changes that are made during the copy, and then compares source and target. It does not delete the source.',
+  details: `
+Migrating tables:
+  1. Run the command. Applications can keep writing to tables that have a stream
+     enabled. Stop all writes to other tables first.
+  2. Stop your applications when the command asks you to.
+  3. When source and target are equal, restart them with the new endpoint.
+
+If the command is interrupted or killed, run it again to resume. If the source's
+streams lag, as those of ScyllaDB do, increase --quiet.
+
+Requests are signed with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
+AWS_SESSION_TOKEN. AWS_REGION is used if the host name contains no region.
+
+Migrating maps (--maps):
+  - All maps are migrated unless you name some. Job queues are maps, so they are
+    included. Buckets are not. The target is created if it does not exist.
+  - A table is given as URL/TABLE, and has the layout of ringlet/dynamodb. Using
+    one requires the package @aws-sdk/client-dynamodb, and migrating from one
+    that is in use also requires @aws-sdk/client-dynamodb-streams.
+  - An application can keep writing to a source directory that it opened with
+    shared: true. If it exits and does not restart within the --quiet period,
+    the command runs the directory's nodes itself.
+  - By default, the command overwrites or deletes only items that it wrote
+    itself. With --replace, each target map becomes an exact copy of its source;
+    if you name no maps, maps that exist only in the target are emptied.
+  - Items keep their expiry times but get new versions.
+  - Indexes on JSON values are migrated. Other indexes are reported, and are
+    rebuilt when the application next opens the map with them.
+  - Jobs that a killed worker was running resume when its leaseMs has passed.
+  - A table limits values to 398 KiB, and group plus key to 1,024 bytes.
+
+Examples:
+  ringlet move users --to https://dynamodb.eu-central-1.amazonaws.com
+  ringlet move --all --data ./tables --to http://scylla.example:8000
+  ringlet move --maps --from ./data --to http://127.0.0.1:8000/shop
+  ringlet move --maps --from http://127.0.0.1:8000/shop --to ./data --replace
+
+${exitStatuses({
+  0: 'source and target are equal',
+  1: 'the migration failed, or some items differ',
+})}`,
+};
+
+export const backupHelp: CommandHelp = {
+  summary: 'Back up or restore a data directory, once or continuously',
+  description:
+    'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application and replace its data directory with the backup.',
+  details: `
+If the directory is in use, items may be copied at different times during the
+backup. For a consistent snapshot of all items, use --follow, or call
+cluster.backup() in the application.
+
+Continuous backup (--follow):
+  <target>/latest is a consistent snapshot of the whole cluster, normally a few
+  seconds old. It stays consistent if any process is killed. The application
+  needs no configuration, and it can stop and restart while the backup runs.
+
+  - With --keep, a restore point is saved at each --every interval in which the
+    data has changed. It is verified in the same way as by "ringlet inspect".
+  - The target file system must support symbolic links. It needs space for two
+    copies of the data, plus the restore points.
+  - Ctrl-C or SIGTERM copies the last changes, and exits with 0 if that works.
+  - The commands inspect, export and backup can safely read <target>/latest. If
+    an application opens it, the backup stops and never writes to it again.
+  - The backup also stops, and keeps its data, if the source loses its data or
+    is replaced by another cluster, or if the target disappears.
+  - It waits while the source is missing or the target disk is full, and it
+    continues without a node whose files are missing.
+  - The application retains up to 256 MiB of each node's log for the backup, for
+    at most a day. If the backup falls further behind, it copies the node again.
+
+Examples:
+  Make one backup:
+    ringlet backup ./data ./backup
+  Make a nightly backup with cron, and keep the last seven:
+    0 3 * * * cd /srv/shop && npx ringlet backup ./data ./backups --keep 7
+  Back up continuously, with hourly restore points for one day:
+    ringlet backup ./data /mnt/disk2/shop --follow --keep 24 --every 1h
+  Restore from the continuous backup into a new data directory:
+    ringlet backup /mnt/disk2/shop/latest ./data
+
+${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed' })}`,
+};
+
+export const exportHelp: CommandHelp = {
+  summary: 'Export a data directory as JSON Lines or for DynamoDB',
+  description:
+    'Export the maps and buckets of a data directory as JSON Lines, with one line per key. "ringlet import" reads this format.',
+  details: `
+The output looks like this:
+  {"bucket":"carts","key":"cart:42","json":{"items":["book"]}}
+  {"map":"users","key":"ann","json":{"name":"Ann"}}
+
+A value that is not JSON is exported as "text", or as "base64" if it is binary.
+Concurrent versions of a key are exported as an array named "siblings".
+
+Examples:
+  ringlet export ./data all.jsonl
+  ringlet export ./data --map users | gzip > users.jsonl.gz
+
+To create the table "users" in AWS from a table of "ringlet serve":
+  ringlet export ./tables --dynamodb out
+  aws s3 cp --recursive out s3://BUCKET
+  aws dynamodb import-table --input-format DYNAMODB_JSON \\
+    --input-compression-type GZIP \\
+    --s3-bucket-source S3Bucket=BUCKET,S3KeyPrefix=AWSDynamoDB/users/data/ \\
+    --table-creation-parameters file://out/AWSDynamoDB/users/table.json
+
+${exitStatuses({ 0: 'the export is complete', 1: 'the export failed' })}`,
+};
+
+export const importHelp: CommandHelp = {
+  summary: 'Import JSON Lines or a DynamoDB export into a data directory',
+  description:
+    'Import the JSON Lines that "ringlet export" writes, or a table that was exported from DynamoDB. The input may be gzipped.',
+  details: `
+Each line replaces the stored value of its key, and other keys are not changed.
+An import is idempotent, so you can run it again after an interruption. Keys
+that already have the imported value are not rewritten.
+
+A DynamoDB export must have the format DYNAMODB_JSON. It becomes a table that
+"ringlet serve --data <dir>" serves. The options --nodes, --threads,
+--replication and --seed cannot be used with it.
+
+Examples:
+  ringlet import ./data all.jsonl
+  ringlet import ./tables AWSDynamoDB/01234567890123-a1b2c3d4 --keys id
+  ringlet import ./tables data.json.gz --table orders --keys customer,day
+
+${exitStatuses({
+  0: 'every line was imported',
+  1: 'the import failed, or --skip-bad skipped some lines',
+})}`,
+};
+
+export const inspectHelp: CommandHelp = {
+  summary: 'Show the contents of a data directory and check for corruption',
+  description:
+    "Check the files of every node in a data directory for corruption and data loss, and print their sizes and key counts. The command is read-only. It checks a temporary copy of each node's files, so the system's temporary directory needs space for the largest node.",
+  details: `
+Columns of the report that indicate data loss:
+  last commit  the number of the newest commit in the node's database
+  expected     the commit that the database is known to have reached; if "last
+               commit" is lower, the file was rolled back to an older version
+  incarnation  an ID that changes whenever the node may have lost writes
+  corrupt      the number of records that are corrupt
+
+Examples:
+  ringlet inspect ./data
+  ringlet inspect ./backup --json
+
+${exitStatuses({
+  0: 'the data directory is intact',
+  1: 'data is corrupt or missing',
+  2: 'the path is not a data directory, or it cannot be read',
+})}`,
+};
+
+export const recoverHelp: CommandHelp = {
+  summary: 'Rebuild a cluster that has lost a disk or node files',
+  description:
+    'Report which nodes have lost their files and which writes may be missing. After you confirm, rebuild the lost nodes from the remaining replicas. Stop the application before you run this command.',
+  details: `
+Nothing is changed until you confirm, and recovery never deletes data.
+
+A missing directory is recreated at its old path, so mount the replacement disk
+first, or choose another path with --folder. If the old disk is reconnected
+later, the cluster does not use it.
+
+Examples:
+  ringlet recover ./data
+  ringlet recover /disk1/shop --folder b=/disk3/shop
+
+${exitStatuses({
+  0: 'the cluster was recovered, or nothing was lost',
+  1: 'you did not confirm, or some replicas could not be rebuilt',
+})}`,
+};
+
+/** @param reference The lists of faults and fields, and the exit statuses: see `lib/cli/sim/help.ts`. */
+export function simHelp(reference: string): CommandHelp {
+  return {
+    summary: 'Test Ringlet in a deterministic simulator with random faults',
+    description:
+      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. Use --seeds to search many runs for a failure, and --seed to reproduce and debug one run. One of these two options is required.",
+    details: `
+Examples:
+  ringlet sim --seeds 100
+  ringlet sim --seed 7 --trace get,crash
+${reference}`,
+  };
+}
+
+const replayStatuses = exitStatuses({
+  0: 'every write succeeded, and the final check found no difference',
+  1: 'a write failed after all retries, or the final check found a difference',
+});
+
+export const replayHelp: CommandHelp = {
+  summary: 'Replay a real data set while nodes and links fail',
+  description:
+    'Write a real data set to a local cluster while nodes crash and the network is partitioned, and then verify that no data was lost. The subcommand selects the kind of data set.',
+  details: `
+Example:
+  ringlet replay carts online-retail.csv.gz
+
+${replayStatuses}`,
+};
+
+export const replayCartsHelp: CommandHelp = {
+  summary: 'Replay the invoices of an online shop as shopping carts',
+  description:
+    'Replay the invoices of an online shop as shopping carts while nodes crash and the network is partitioned. Each invoice becomes one cart, and each line of the file is added with one write. At the end, the command compares every cart with the file, and the replicas of every key with each other.',
+  details: `
+The final check passes if these four counts, which --json also prints, are 0:
+  missing   lines of the file that are not in their cart
+  invented  lines in a cart that the file does not have for that cart
+  diverged  keys whose replicas differ
+  hints     writes that are still waiting to be delivered to a replica node
+
+With --chaos, the seed determines which faults are injected and when, and
+anti-entropy runs every second instead of every 10 seconds. It requires at least
+three nodes, W of at least 2, and a durability of full or normal.
+
+Examples:
+  ringlet replay carts online-retail.csv.gz
+  ringlet replay carts online-retail.csv.gz --lines 50000 --chaos --seed 7
+
+${replayStatuses}`,
+};
+
+export const paperHelp: CommandHelp = {
+  summary: 'Reproduce an experiment from the Dynamo paper',
+  description:
+    'Reproduce an experiment from "Dynamo: Amazon\'s Highly Available Key-value Store" (2007), and compare the result with the paper\'s. Each experiment prints a table and writes a CSV file and an SVG chart. The section numbers (§) refer to the paper.',
+  details: `
+Examples:
+  ringlet paper fig8
+  ringlet paper fig8 --help
+
+${exitStatuses({ 0: 'the result is as expected', 1: 'the result is not as expected' })}`,
+};
+
+export function experimentHelp({ name, description, help, expected }: Experiment): CommandHelp {
+  return {
+    summary: description,
+    description,
+    details: `${help}
+
+Examples:
+  ringlet paper ${name}
+  ringlet paper ${name} --seed 2 --out ./results
+
+${exitStatuses({ 0: `the result is "${expected}"`, 1: `the result is not "${expected}"` })}`,
+  };
+}

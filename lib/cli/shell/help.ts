@@ -1,0 +1,37 @@
+/** The output of the REPL's `help` command. */
+import { Help } from 'commander';
+import { HELP_COLUMNS } from '../help.ts';
+import type { Answer, ShellCommands } from './command.ts';
+
+/** The column in which descriptions begin. A longer usage gets a line of its own. */
+const ABOUT_COLUMN = 25;
+
+const NOTES = [
+  'Arguments in [brackets] are optional. Quote a key that contains spaces, as in',
+  '`set "green tea" 2`. Press Tab to complete a command or a node ID.',
+];
+
+/** @param sections The commands, by the heading under which they are listed. */
+export function formatHelp(sections: Readonly<Record<string, ShellCommands>>): Answer {
+  const text = Object.entries(sections).flatMap(([heading, commands]) => [
+    `${heading}:`,
+    ...rowsOf(commands).flatMap(({ usage, about }) => formatRow(usage, about)),
+    '',
+  ]);
+  return { text: [...text, ...NOTES], result: Object.values(sections).flatMap(rowsOf) };
+}
+
+function rowsOf(commands: ShellCommands): { usage: string; about: string }[] {
+  return Object.entries(commands).map(([name, { usage = '', about }]) => ({
+    usage: `${name} ${usage}`.trimEnd(),
+    about,
+  }));
+}
+
+function formatRow(usage: string, about: string): string[] {
+  const term = `  ${usage}  `;
+  const lines = new Help().boxWrap(about, HELP_COLUMNS - ABOUT_COLUMN).split('\n');
+  const indent = (line: string) => ' '.repeat(ABOUT_COLUMN) + line;
+  if (term.length > ABOUT_COLUMN) return [term.trimEnd(), ...lines.map(indent)];
+  return [term.padEnd(ABOUT_COLUMN) + lines[0], ...lines.slice(1).map(indent)];
+}
