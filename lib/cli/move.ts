@@ -12,7 +12,7 @@ import { openOwnCluster, serve } from '../serve/own-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
 import { environmentOptions, type MoveArguments } from './move/arguments.ts';
 import { moveBetween } from './move/maps.ts';
-import { sayOutcome } from './move/outcome.ts';
+import { copiedMessage, problemLabels, sayOutcome } from './move/outcome.ts';
 import { isSamePlace, placeOf } from './move/places.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';
 import { remarkOnLostData } from './terminal/lost-data.ts';
@@ -27,12 +27,17 @@ export async function move(
 ): Promise<ExitStatus> {
   if (given.maps === true) return moveOfMaps(names, given, terminal);
   if (names.length > 0 === (given.all === true)) {
-    throw new InputError('name the tables to move, or use --all; for maps use --maps');
+    throw new InputError(
+      'Pass either table names or --all. To migrate maps instead of tables, use --maps.',
+    );
   }
   const to = addressOf('--to', given.to);
   if (given.data === undefined) {
     const from = addressOf('--from', given.from);
-    if (from === to) throw new InputError('--from and --to are the same server');
+    if (from === to)
+      throw new InputError(
+        '--from and --to are the same server. Pass a different target with --to.',
+      );
     return untilAborted(run({ names, from, source: from, to }, given, terminal), terminal.signal);
   }
   surveyFolder(given.data);
@@ -51,11 +56,16 @@ function moveOfMaps(
   terminal: Terminal,
 ): Promise<ExitStatus> {
   if (names.length > 0 && given.all === true) {
-    throw new InputError('name the maps to move, or use --all');
+    throw new InputError('Pass either map names or --all, not both.');
   }
   const from = placeOf('--from', given.data ?? given.from);
   const to = placeOf('--to', given.to);
-  if (isSamePlace(from, to)) throw new InputError(`--from and --to are the same ${to.kind}`);
+  if (isSamePlace(from, to)) {
+    const kind = to.kind === 'folder' ? 'data directory' : 'table';
+    throw new InputError(
+      `--from and --to are the same ${kind}. Pass a different target with --to.`,
+    );
+  }
   if (from.kind === 'folder') surveyFolder(from.name);
   return moveBetween(names, { from, to }, given, terminal);
 }
@@ -65,7 +75,7 @@ function addressOf(option: string, text: string): string {
   const isPlain = url?.pathname === '/' && url.search === '' && url.username === '';
   if (isPlain && /^https?:$/.test(url.protocol)) return url.origin;
   throw new InputError(
-    `${option}: got ${quote(text)}, expected an address such as http://127.0.0.1:8000`,
+    `Invalid ${option}: got ${quote(text)}, expected a server URL without a path, such as http://127.0.0.1:8000.`,
   );
 }
 
@@ -96,9 +106,7 @@ async function run(
     if (isFolder) return;
     if (step === 'copy') remarkOnStreams(moves, output);
     if (step === 'follow') {
-      output.remark(
-        `Copied. Stop the programs that write: ${quiet} s after the last change both sides are compared.`,
-      );
+      output.remark(copiedMessage(quiet));
     }
   };
   try {
@@ -123,7 +131,13 @@ async function run(
       throw new InputError(error.message);
     }
     if (!(error instanceof ApiError || error instanceof UnreachableError)) throw error;
-    output.remark(`ringlet: ${error.message}`);
+    const advice =
+      error instanceof UnreachableError
+        ? 'Check the URL and that the server is running, then run'
+        : 'Fix the cause, then run';
+    output.remark(
+      `ringlet: Migration stopped. ${error.message.replace(/\.$/, '')}. ${advice} the same command to resume.`,
+    );
     return ExitStatus.Failed;
   } finally {
     bar?.stop();
@@ -133,19 +147,23 @@ async function run(
 function remarkOnStreams(moves: readonly TableMove[], output: Output): void {
   const names = moves.filter(({ hasStream }) => !hasStream).map(({ name }) => name);
   if (names.length === 0) return;
-  output.remark(`No stream: nothing may write to ${names.join(', ')} until the move has ended.`);
+  output.remark(
+    `Do not write to these tables until the migration finishes, because they have no stream from which to copy changes: ${names.join(', ')}.`,
+  );
 }
 
 function report(results: readonly TableResult[], seconds: number, output: Output): ExitStatus {
   for (const result of results) {
-    const lines = result.differences.map(({ key, problem }) => `${problem}: ${showKey(key)}`);
+    const lines = result.differences.map(
+      ({ key, problem }) => `${problemLabels[problem]}: ${showKey(key)}`,
+    );
     sayOutcome(result.table, result, lines, output);
   }
   const isEqual = results.every(({ differences }) => differences.length === 0);
   output.say(
     isEqual
       ? `Done in ${seconds} s.`
-      : `Compared after ${seconds} s. To copy what differs, run the same command with --replace.`,
+      : `Source and target still differ after ${seconds} s. To overwrite the differing items in the target, run the same command with --replace.`,
   );
   output.result({ isEqual, seconds, tables: results });
   return isEqual ? ExitStatus.Ok : ExitStatus.Failed;

@@ -43,7 +43,7 @@ async function untilFollowing(t: ExecutionContext, args: readonly string[]) {
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (chunk) => {
       printed += chunk;
-      if (printed.includes('Stop the programs that write')) following.resolve();
+      if (printed.includes('Stop the applications that write')) following.resolve();
     });
   }
   void exited.then(() => following.reject(new Error(printed)));
@@ -93,10 +93,13 @@ test.serial('a killed move of maps writes only what has changed, and the way bac
   t.deepEqual(await contentOf(table), await contentOf(home));
   t.deepEqual(await table.map('teas').entry('a'), before, 'an equal item keeps its version');
   t.is(await table.map('teas').count({ index: 'kind', equals: 'black', timeoutMs: 4000 }), 2);
-  t.regex(stdout, /Buckets are not moved: carts\. Keyv.*\nA program still has the folder/);
+  t.regex(
+    stdout,
+    /buckets were not migrated.*: carts\. The Keyv.*\nAn application still has the source directory open/,
+  );
   t.regex(stdout, /openTable\(\{ client, table: 'killed' \}\);\n$/);
   const mistyped = await runBriefly([...args, 'tees']);
-  t.regex(mistyped.stderr, /there is no map tees/);
+  t.regex(mistyped.stderr, /The source has no map named tees/);
   await teas.set('c', { kind: 'white' });
   t.is((await runBriefly(args)).status, 0, 'it goes on as long as the program may write');
   t.deepEqual(await contentOf(table), await contentOf(home));
@@ -107,7 +110,7 @@ test.serial('a killed move of maps writes only what has changed, and the way bac
   const [old, wanted] = [await contentOf(home), await contentOf(table)];
   const refused = await runBriefly(argsOf(address, dataDir));
   t.is(refused.status, 2);
-  t.regex(refused.stderr, /has items there that this move has not written.*--replace/);
+  t.regex(refused.stderr, /in the target has items that this migration did not write.*--replace/);
   t.deepEqual(await contentOf(home), old);
   const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
   t.regex(back.stdout, /Cluster\.open\(\{ dataDir: '.*data', shared: true \}\);\n$/, back.stderr);
@@ -131,7 +134,10 @@ test.serial('items that a program writes to the target of maps are left alone', 
   await ended;
   const { status, stderr } = await runBriefly(args);
   t.is(status, 2);
-  t.regex(stderr, /map teas has items there that this move has not written, such as "a"/);
+  t.regex(
+    stderr,
+    /map teas in the target has items that this migration did not write, such as "a"/,
+  );
   t.is(await table.map('teas').get('a'), 'theirs');
 });
 
@@ -182,13 +188,16 @@ test.serial('what a table does not take of maps is named, also without a stream'
   t.deepEqual([isEqual, code], [false, null]);
   t.regex(maps[0].missingSettings[0], /^the index size, which needs the codec structured/);
   const refusals = maps[1].differences.map(({ refusal }: { refusal: string }) => refusal).sort();
-  t.regex(refusals.join('\n'), /1202 bytes, max 1024.*\n.*got 500000 bytes, max 407552/);
+  t.regex(
+    refusals.join('\n'),
+    /500000 bytes, but the limit is 407552 bytes\n.*1202 bytes, and the limit .* is 1024/,
+  );
   await raw.clear();
   t.is((await runBriefly(args)).status, 0);
 
   const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
   t.is(back.status, 0);
-  t.regex(back.stderr, /Nothing may write until the move has ended: .* has no stream/);
+  t.regex(back.stderr, /Do not write to the source until the migration finishes.* has no stream/);
   await using table = await openTarget();
   t.deepEqual(await contentOf(table), await contentOf(home));
 });
@@ -200,20 +209,23 @@ test.serial('a move of maps that cannot begin says what to do', async (t) => {
     t.is(status, 2, stderr);
     t.regex(stderr, expected);
   };
-  await refuses(argsOf(dataDir, server.url), /--to: .* a server and a table/);
-  await refuses(argsOf(dataDir, '127.0.0.1:8000/shop'), /--to: .* a server and a table/);
-  await refuses(argsOf(dataDir, `${dataDir}/.`), /the same folder/);
+  await refuses(argsOf(dataDir, server.url), /--to: .* a table URL/);
+  await refuses(argsOf(dataDir, '127.0.0.1:8000/shop'), /--to: .* a table URL/);
+  await refuses(argsOf(dataDir, `${dataDir}/.`), /the same data directory/);
   await refuses(args, /no such file or directory/);
-  await refuses(argsOf(address, dataDir), /there is no table never/);
+  await refuses(argsOf(address, dataDir), /The table never does not exist/);
   {
     await using _alone = await Cluster.open({ dataDir, ...small });
-    await refuses(args, /stop the program, or let it open the folder with `shared: true`/);
+    await refuses(args, /Stop the application, or have it open the directory with `shared: true`/);
   }
   await using home = await Cluster.open({ dataDir, shared: true, ...small });
-  await refuses([...args, '--replace'], /there is no map to move/);
+  await refuses([...args, '--replace'], /The source has no maps to migrate/);
   await home.map('teas').set('a', 1);
-  await refuses([...args, 'tees', '--replace'], /there is no map tees/);
-  await refuses(argsOf(dataDir, path.dirname(file)), /has other files/);
+  await refuses([...args, 'tees', '--replace'], /The source has no map named tees/);
+  await refuses(
+    argsOf(dataDir, path.dirname(file)),
+    /is not empty and is not a Ringlet data directory/,
+  );
   const nodeOptions = ['--import', import.meta.resolve('../helpers/move/without-sdk.ts')];
   const { stderr } = await runCommand(args, { nodeOptions });
   t.regex(stderr, /npm install @aws-sdk\/client-dynamodb\n$/);

@@ -89,9 +89,9 @@ test.serial('a move that is killed goes on, while items change', async (t) => {
   source.requests.length = 0;
 
   const { status, stdout, stderr } = await runCommand(args);
-  t.regex(stdout, /busy: both sides are equal/, stderr);
+  t.regex(stdout, /busy: source and target match/, stderr);
   t.is(status, 0);
-  t.regex(stderr, /Stop the programs that write/);
+  t.regex(stderr, /Stop the applications that write/);
   await target.setFaults();
   t.deepEqual(await itemsOf('busy'), sorted(source.items.values()));
   t.false(fs.existsSync(file), 'a finished move leaves no file');
@@ -122,9 +122,9 @@ test.serial('differences are listed, and removed on request', async (t) => {
   t.is(found.status, 1, found.stderr);
   t.deepEqual(found.stdout.split('\n').slice(0, 4).sort(), [
     '  different: {"id":{"S":"a"}}',
-    '  missing there: {"id":{"S":"b"}}',
-    '  only there: {"id":{"S":"e"}}',
-    'notes: 3 items of 4 items, 0 kB differ:',
+    '  missing in the target: {"id":{"S":"b"}}',
+    '  only in the target: {"id":{"S":"e"}}',
+    'notes: 3 items differ (the source has 4 items, 0 kB):',
   ]);
 
   const repaired = await runBriefly([...args, '--replace', '--json']);
@@ -136,7 +136,7 @@ test.serial('differences are listed, and removed on request', async (t) => {
 
   const { status, stderr } = await runBriefly(args);
   t.is(status, 2);
-  t.regex(stderr, /^ringlet: table notes has items there already: with --replace/);
+  t.regex(stderr, /^ringlet: The table notes already has items in the target\. Use --replace/);
 });
 
 test.serial('a move ends while items expire, and waits for programs that write', async (t) => {
@@ -158,7 +158,7 @@ test.serial('a move ends while items expire, and waits for programs that write',
   args.push('--progress', path.join(quickFolder(t), 'progress.json'));
   const { status, stdout, stderr } = await runBriefly(args);
   t.is(status, 0, stderr);
-  t.regex(stdout, /^sessions: both sides are equal/);
+  t.regex(stdout, /^sessions: source and target match/);
   t.true(next < 60, 'items were left that had not expired');
   t.deepEqual(await itemsOf('sessions'), sorted(source.items.values()));
   // The comparison reads all items, and may look at some once more.
@@ -231,8 +231,14 @@ test.serial('an item that the target refuses does not stop the others', async (t
   args.push('--progress', path.join(quickFolder(t), 'progress.json'));
   const { status, stdout, stderr } = await runBriefly(args);
   t.is(status, 1);
-  t.regex(stderr, /^mixed: {"id":{"S":"b"}} is refused there: ValidationException: .* numeric/m);
-  t.regex(stdout, /^mixed: 1 item of 3 items.* differ:\n {2}missing there: {"id":{"S":"b"}}\n/);
+  t.regex(
+    stderr,
+    /^mixed: the target rejected the item {"id":{"S":"b"}}: ValidationException: .* numeric/m,
+  );
+  t.regex(
+    stdout,
+    /^mixed: 1 item differs \(the source has 3 items.*\):\n {2}missing in the target: {"id":{"S":"b"}}\n/,
+  );
 });
 
 test.serial('what changes during a move arrives through the stream', async (t) => {
@@ -365,20 +371,20 @@ test.serial('what cannot be moved is refused before anything is written', async 
   const common = ['--from', source.url, '--to', target.url];
   common.push('--progress', path.join(folder, 'progress.json'));
   const cases: [args: string[], status: number, message: RegExp][] = [
-    [[], 2, /name the tables to move, or use --all/],
-    [['pages', '--all'], 2, /name the tables to move, or use --all/],
+    [[], 2, /Pass either table names or --all/],
+    [['pages', '--all'], 2, /Pass either table names or --all/],
     [['pages', '--to', 'ftp://127.0.0.1'], 2, /--to: got "ftp:.* such as http/],
     [['pages', '--from', `${source.url}/path`], 2, /--from: got .* such as http/],
     [['pages', '--to', source.url], 2, /the same server/],
-    [['pages', '--progress', other], 2, /belongs to a move from a to b/],
-    [['pages', '--progress', broken], 2, /no file of progress/],
-    [['fresh', '--from', fresh.url, '--progress', '/dev/null/x'], 2, /cannot .*progress/],
+    [['pages', '--progress', other], 2, /belongs to an unfinished migration from a to b/],
+    [['pages', '--progress', broken], 2, /not a progress file/],
+    [['fresh', '--from', fresh.url, '--progress', '/dev/null/x'], 2, /Cannot .*progress/],
     [
       ['pages'],
       2,
-      /pages is different there: only here: the key HASH id \(S\); only there: the key/,
+      /pages already exists in the target with different keys or indexes: only the source has the key HASH id \(S\); only the target has the key/,
     ],
-    [['pages', '--from', silentUrl], 1, /does not answer/],
+    [['pages', '--from', silentUrl], 1, /No response from/],
   ];
   for (const [args, expected, message] of cases) {
     const { status, stdout, stderr } = await runBriefly(['move', ...common, ...args]);

@@ -12,7 +12,7 @@ import { type Output, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import type { MoveArguments } from './arguments.ts';
-import { sayOutcome } from './outcome.ts';
+import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
 import { type OpenPlace, openPlace, type Place } from './places.ts';
 
 /** @param names None: all maps. */
@@ -76,9 +76,13 @@ async function run(
 /** With `--replace` a mistaken source or name would empty the target. @throws {InputError} */
 async function checkNames(names: readonly string[], { store }: OpenPlace): Promise<void> {
   const present = await store.maps();
-  if (present.length === 0) throw new InputError('there is no map to move: --from has no items');
+  if (present.length === 0)
+    throw new InputError('The source has no maps to migrate. Check the value of --from.');
   const unknown = names.find((name) => !present.includes(name));
-  if (unknown !== undefined) throw new InputError(`there is no map ${unknown} to move`);
+  if (unknown !== undefined)
+    throw new InputError(
+      `The source has no map named ${unknown}. Check the name, or omit the names to migrate all maps.`,
+    );
 }
 
 /** Shows the steps of a move, and tells the user what to do. */
@@ -93,12 +97,13 @@ function createDisplay(
       bar?.stop();
       bar = showProgress(step, null, count);
       if (step !== 'follow' || !isWatched) return;
-      output.remark(
-        `Copied. Stop the programs that write: ${quietSeconds} s after the last change both sides are compared.`,
-      );
+      output.remark(copiedMessage(quietSeconds));
     },
     onUnwatched(reason) {
-      if (isWatched) output.remark(`Nothing may write until the move has ended: ${reason}`);
+      if (isWatched)
+        output.remark(
+          `Do not write to the source until the migration finishes, because its changes cannot be watched: ${reason}`,
+        );
       isWatched = false;
     },
     [Symbol.dispose]: () => bar?.stop(),
@@ -123,13 +128,17 @@ function report(
   const differences = results.flatMap((result) => result.differences);
   const isEqual = differences.length === 0;
   if (isEqual) {
-    output.say(`Done in ${seconds} s. Start the program with its maps from this store:`);
+    output.say(
+      `Done in ${seconds} s. To use the migrated maps, open the store in your application like this:`,
+    );
     for (const line of code) output.say(`  ${line}`);
   } else {
     const cure = differences.some(({ refusal }) => refusal !== null)
-      ? 'Change or delete the items that are refused, and run the same command again.'
-      : 'To copy what differs, run the same command with --replace.';
-    output.say(`Compared after ${seconds} s. Do not change the program yet. ${cure}`);
+      ? 'In the source, change or delete the items that the target rejected, then run the same command again.'
+      : 'To overwrite the differing items in the target, run the same command with --replace.';
+    output.say(
+      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${cure}`,
+    );
   }
   const maps = results.map((result) => ({
     ...result,
@@ -144,5 +153,5 @@ function report(
 }
 
 function lineOf({ key, problem, refusal }: MapDifference): string {
-  return `${problem}: ${formatItemKey(key)}${refusal === null ? '' : ` (${refusal})`}`;
+  return `${problemLabels[problem]}: ${formatItemKey(key)}${refusal === null ? '' : ` (${refusal})`}`;
 }

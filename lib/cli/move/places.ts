@@ -55,7 +55,7 @@ export function placeOf(option: string, text: string): Place {
     return { kind: 'table', name: `${url.origin}/${table}`, url: url.origin, table };
   }
   throw new InputError(
-    `${option}: got ${quote(text)}, expected a folder, or a server and a table such as http://127.0.0.1:8000/shop`,
+    `Invalid ${option}: got ${quote(text)}, expected a data directory or a table URL such as http://127.0.0.1:8000/shop.`,
   );
 }
 
@@ -78,7 +78,7 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
   const names = isTarget && fs.existsSync(dataDir) ? fs.readdirSync(dataDir) : [];
   if (names.some((name) => name !== 'lost+found') && !names.some((name) => OWN_FILE.test(name))) {
     throw new InputError(
-      `--to: ${quote(dataDir)} has other files: name a new folder, or a data folder`,
+      `The target ${quote(dataDir)} is not empty and is not a Ringlet data directory. Pass a new, empty or existing data directory to --to.`,
     );
   }
   const open = async (host: boolean): Promise<Cluster> => {
@@ -90,7 +90,7 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
       throw new InputError(
-        `${problemOf(error)}: stop the program, or let it open the folder with \`shared: true\`, and it may go on writing`,
+        `${problemOf(error)}. Stop the application, or have it open the directory with \`shared: true\` so that it can keep writing during the migration.`,
       );
     }
   };
@@ -120,12 +120,12 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
     hasProgram,
     async leftovers() {
       const buckets = await cluster.buckets({ r: cluster.config.replication.r });
-      const line = `Buckets are not moved: ${buckets.join(', ')}. Keyv has one, unless its store has \`inMap: true\`.`;
+      const line = `These buckets were not migrated, because only maps are: ${buckets.join(', ')}. The Keyv adapter uses a bucket unless it has \`inMap: true\`.`;
       const lines = buckets.length === 0 ? [] : [line];
       if (!(await hasProgram())) return lines;
       return [
         ...lines,
-        'A program still has the folder. Stop it, and run this command again for what it writes until then.',
+        'An application still has the source directory open. Stop it, then run this command again to copy its last writes.',
       ];
     },
     [Symbol.asyncDispose]: () => cluster.close(),
@@ -139,7 +139,9 @@ async function openTablePlace(
 ): Promise<OpenPlace> {
   const { DynamoDBClient } = await import('@aws-sdk/client-dynamodb').catch((error: unknown) => {
     if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') throw error;
-    throw new InputError('maps in a table need the SDK: npm install @aws-sdk/client-dynamodb');
+    throw new InputError(
+      'Migrating maps to or from a table needs the AWS SDK. Install it with: npm install @aws-sdk/client-dynamodb',
+    );
   });
   const { openTable } = await import('../../table/table-store.ts');
   const given = environmentOptions();
@@ -154,7 +156,11 @@ async function openTablePlace(
     if (!isRingletError(error, 'RINGLET_TABLE')) throw error;
     // The library's advice for a missing table names an option that the command does not have.
     const isMissing = (error.cause as Error | undefined)?.name === 'ResourceNotFoundException';
-    throw new InputError(isMissing ? `there is no table ${table} at ${endpoint}` : error.message);
+    throw new InputError(
+      isMissing
+        ? `The table ${table} does not exist at ${endpoint}. Check the table name in the URL.`
+        : error.message,
+    );
   });
   return {
     store,

@@ -159,7 +159,7 @@ export class ApiClient implements ApiCaller {
       const { cause, message } = error as Error & { readonly cause?: NodeJS.ErrnoException };
       const reason = cause?.code ?? cause?.message ?? message;
       return {
-        error: new UnreachableError(`${url.origin} does not answer: ${reason}`),
+        error: new UnreachableError(`No response from ${url.origin}: ${reason}`),
         mayPass: true,
       };
     }
@@ -175,10 +175,13 @@ function errorOf(text: string, status: number): ApiError {
   try {
     const body = JSON.parse(text) as Record<string, unknown>;
     const type = String(body.__type ?? status).replace(/^.*#/, '');
-    const message = String(body.message ?? body.Message ?? 'no reason was given');
+    const message = String(body.message ?? body.Message ?? 'the server gave no reason');
     return new ApiError(printable(type), printable(message));
   } catch {
-    return new ApiError(`status ${status}`, 'this is no server of DynamoDB’s API');
+    return new ApiError(
+      `status ${status}`,
+      'the response is not in the format of the DynamoDB API',
+    );
   }
 }
 

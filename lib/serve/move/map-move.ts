@@ -133,7 +133,7 @@ export class MapMove {
     for await (const item of this.maps.to.items()) {
       if (this.context.ownItems.has(this.textOf(item.key), item)) continue;
       throw new RefusedMoveError(
-        `map ${this.name} has items there that this move has not written, such as ${formatItemKey(item.key)}: choose another target, or name only other maps. With --replace they are overwritten, or deleted if the source lacks them`,
+        `The map ${this.name} in the target has items that this migration did not write, such as ${formatItemKey(item.key)}. Choose another target or migrate only other maps. Alternatively, use --replace to overwrite these items and delete those that are not in the source.`,
       );
     }
   }
@@ -183,7 +183,7 @@ export class MapMove {
       // After these failures the next watch gets further, or the list before it fails too.
       const hasEnded = isRingletError(error) && watchEnds.has(error.code);
       if (!hasEnded && !mayPass(error)) {
-        if (this.watch === watch) this.context.onUnwatched((error as Error).message);
+        if (this.watch === watch) this.context.onUnwatched(problemOf(error));
         return;
       }
     }
@@ -256,7 +256,9 @@ export class MapMove {
       if (refused.size === DIFFERENCE_COUNT_MAX) return;
       this.missCount++;
       if (refused.size < REMARK_COUNT_MAX) {
-        this.context.remark(`${this.name}: ${formatItemKey(key)} is refused there: ${reason}`);
+        this.context.remark(
+          `${this.name}: the target rejected the item ${formatItemKey(key)}: ${reason}`,
+        );
       }
     }
     refused.set(text, reason);
@@ -373,11 +375,13 @@ async function copyIndexes(stores: Sides<MapStore>, map: string): Promise<string
     const other = present.find((one) => one.name === name || one.codec !== codec);
     if (other === undefined && codec === KNOWN_CODEC) added.push([name, fields]);
     else if (other === undefined) {
-      const cure = 'it is built when the program opens the map with it';
+      const cure = 'it is built when the application opens the map with that codec and index';
       missing.push(`the index ${name}, which needs the codec ${codec}: ${cure}`);
     } else if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields)) {
-      const cure = '`removeIndex` takes that away';
-      missing.push(`the index ${name}, because another index ${other.name} is in its way: ${cure}`);
+      const cure = 'remove that index from the target with `removeIndex()`';
+      missing.push(
+        `the index ${name}, which conflicts with the target's index ${other.name}: ${cure}`,
+      );
     }
   }
   if (added.length > 0) {

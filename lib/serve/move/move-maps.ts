@@ -5,6 +5,7 @@
  * move follows it again.
  */
 import { setTimeout } from 'node:timers/promises';
+import { problemOf } from '../../errors.ts';
 import { MapMove, type MapMoveContext, type MapResult, mayPass } from './map-move.ts';
 
 /** The pause between two looks at the changes. */
@@ -115,7 +116,7 @@ class MapsMover implements Disposable {
       } catch (error) {
         failureCount = this.changeCount > before ? 1 : failureCount + 1;
         if (!mayPass(error) || failureCount === FAILURE_COUNT_MAX) throw error;
-        if (failureCount === 1) remark(`Trying again: ${(error as Error).message}`);
+        if (failureCount === 1) remark(`Retrying after an error: ${problemOf(error)}`);
       }
       await setTimeout(FAILURE_PAUSE_MS, undefined, { signal });
     }

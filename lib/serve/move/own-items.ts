@@ -88,6 +88,8 @@ function orRefuse<Result>(work: () => Result): Result {
   try {
     return work();
   } catch (error) {
-    throw new ProgressFileError(`cannot save the progress: ${messageOf(error)}`);
+    throw new ProgressFileError(
+      `Cannot save the migration progress: ${messageOf(error)}. Pass a writable path with --progress.`,
+    );
   }
 }

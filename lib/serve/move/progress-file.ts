@@ -81,7 +81,7 @@ export class ProgressFile {
       return new ProgressFile(path, { format: FORMAT, from, to, tables: {} }, false);
     }
     throw new ProgressFileError(
-      `${path} belongs to a move from ${content.from} to ${content.to}: finish that one, delete the file, or choose another with --progress`,
+      `The progress file ${path} belongs to an unfinished migration from ${content.from} to ${content.to}. Finish that migration, delete the file, or choose another file with --progress.`,
     );
   }
 
@@ -138,7 +138,9 @@ export class ProgressFile {
         if (!this.isLasting) syncDirectory(dirname(this.path));
         this.isLasting = true;
       } catch (error) {
-        throw new ProgressFileError(`cannot save the progress: ${(error as Error).message}`);
+        throw new ProgressFileError(
+          `Cannot save the migration progress: ${(error as Error).message}. Pass a writable path with --progress.`,
+        );
       }
     }
   }
@@ -150,7 +152,9 @@ function readContent(path: string): Content | null {
     text = fs.readFileSync(path, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    throw new ProgressFileError(`cannot read the file of progress: ${(error as Error).message}`);
+    throw new ProgressFileError(
+      `Cannot read the progress file: ${(error as Error).message}. Choose another path with --progress.`,
+    );
   }
   try {
     const content = JSON.parse(text) as Content;
@@ -159,6 +163,6 @@ function readContent(path: string): Content | null {
     // The message below fits this too.
   }
   throw new ProgressFileError(
-    `${path} is no file of progress that this version can read: choose another with --progress`,
+    `${path} is not a progress file that this version of Ringlet can read. Choose another file with --progress.`,
   );
 }

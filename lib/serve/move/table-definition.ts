@@ -98,8 +98,12 @@ export function definitionDifferences(here: TableDescription, there: TableDescri
   const show = ({ what, attributes }: Part) =>
     attributes === null ? what : `${what}, which projects ${attributes}`;
   return [
-    ...own.filter((part) => !isIn(part, others, true)).map((part) => `only here: ${show(part)}`),
-    ...others.filter((part) => !isIn(part, own, false)).map((part) => `only there: ${show(part)}`),
+    ...own
+      .filter((part) => !isIn(part, others, true))
+      .map((part) => `only the source has ${show(part)}`),
+    ...others
+      .filter((part) => !isIn(part, own, false))
+      .map((part) => `only the target has ${show(part)}`),
   ];
 }
 

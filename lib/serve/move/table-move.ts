@@ -62,7 +62,10 @@ export class TableMove {
   static async open(name: string, context: MoveContext): Promise<TableMove> {
     const { clients, progress, isReplacing } = context;
     const source = await findTable(clients.from, name);
-    if (source === null) throw new RefusedMoveError(`there is no table ${name} to move`);
+    if (source === null)
+      throw new RefusedMoveError(
+        `The source has no table named ${name}. Check the name, or use --all to migrate all tables.`,
+      );
     const keyNames = source.KeySchema.map((element) => element.AttributeName);
     const tables = {
       from: new TableAccess(clients.from, name, keyNames),
@@ -77,11 +80,13 @@ export class TableMove {
       if (target !== null) {
         const differences = definitionDifferences(source, target);
         if (differences.length > 0) {
-          throw new RefusedMoveError(`table ${name} is different there: ${differences.join('; ')}`);
+          throw new RefusedMoveError(
+            `The table ${name} already exists in the target with different keys or indexes: ${differences.join('; ')}. Delete it from the target, or choose another target.`,
+          );
         }
         if (!isReplacing && !(await tables.to.isEmpty())) {
           throw new RefusedMoveError(
-            `table ${name} has items there already: with --replace it will have those of the source instead`,
+            `The table ${name} already has items in the target. Use --replace to overwrite them and to delete those that are not in the source.`,
           );
         }
       }
@@ -199,7 +204,7 @@ export class TableMove {
         'PutRequest' in write
           ? this.tables.to.keyOf(write.PutRequest.Item)
           : write.DeleteRequest.Key;
-      this.context.remark(`${this.name}: ${showKey(key)} is refused there: ${message}`);
+      this.context.remark(`${this.name}: the target rejected the item ${showKey(key)}: ${message}`);
     });
   }
 

@@ -47,7 +47,7 @@ export async function copySettings(clients: Sides<ApiClient>, name: string): Pro
   const lacks: string[] = [];
   const target = await untilActive(clients.to, name);
   if (source.SSEDescription?.SSEType === 'KMS' && target.SSEDescription?.SSEType !== 'KMS') {
-    lacks.push('encryption with a key of KMS (choose a key of that account and region)');
+    lacks.push('KMS encryption (set it up with a key from the target account and region)');
   }
   for (const setting of updatesOf(source, clients.to)) lacks.push(...(await copy(setting)));
   lacks.push(...(await copyTags(clients, source)));
@@ -61,7 +61,7 @@ export async function copySettings(clients: Sides<ApiClient>, name: string): Pro
 
 async function copy({ what, isThere, apply }: Setting): Promise<string[]> {
   if (await isThere()) return [];
-  let reason = 'the server takes it, and does nothing';
+  let reason = 'the target accepted the setting but did not apply it';
   try {
     await apply();
   } catch (error) {
@@ -79,7 +79,7 @@ function updatesOf(source: TableDescription, to: ApiClient): Setting[] {
   const { MaxReadRequestUnits: reads = -1, MaxWriteRequestUnits: writes = -1 } = limits ?? {};
   const changes: (Change | false | undefined)[] = [
     stream?.StreamEnabled && {
-      what: `the stream with ${view}`,
+      what: `the stream with view type ${view}`,
       isIn: ({ StreamSpecification: found }) =>
         found?.StreamEnabled === true && found.StreamViewType === view,
       update: { StreamSpecification: { StreamEnabled: true, StreamViewType: view } },
@@ -90,7 +90,7 @@ function updatesOf(source: TableDescription, to: ApiClient): Setting[] {
       update: { TableClass: tableClass },
     },
     limits && {
-      what: 'the limits of what is read and written on demand',
+      what: 'the on-demand throughput limits',
       isIn: ({ OnDemandThroughput: found }) =>
         (found?.MaxReadRequestUnits ?? -1) === reads &&
         (found?.MaxWriteRequestUnits ?? -1) === writes,
@@ -103,7 +103,7 @@ function updatesOf(source: TableDescription, to: ApiClient): Setting[] {
 function protectionOf(source: TableDescription, to: ApiClient): Setting | null {
   if (source.DeletionProtectionEnabled !== true) return null;
   return updateOf(source, to, {
-    what: 'protection from deletion',
+    what: 'deletion protection',
     isIn: (table) => table.DeletionProtectionEnabled === true,
     update: { DeletionProtectionEnabled: true },
   });
@@ -145,7 +145,7 @@ async function copyTags({ from, to }: Sides<ApiClient>, source: TableDescription
   const [own, others] = [true, false].map((isOwn) =>
     missing.filter(({ Key }) => Key.startsWith('aws:') === isOwn),
   );
-  const lacks = own!.map(({ Key }) => `the tag ${Key} (only the service can set it)`);
+  const lacks = own!.map(({ Key }) => `the tag ${Key} (only AWS can set it)`);
   if (others!.length === 0) return lacks;
   try {
     // The service may list the old tags for some seconds, so nobody looks again.
@@ -178,13 +178,13 @@ async function copyBackups({ from, to }: Sides<ApiClient>, TableName: string) {
     }>('DescribeContinuousBackups', { TableName });
     return found?.PointInTimeRecoveryDescription?.PointInTimeRecoveryStatus === 'ENABLED';
   };
-  const wanted = await ask('backups', () => find(from));
+  const wanted = await ask('backup settings', () => find(from));
   if (!('answer' in wanted)) return wanted.lacks;
   if (!wanted.answer) return [];
   return copy({
-    what: 'recovery of any point in time',
+    what: 'point-in-time recovery',
     isThere: async () => {
-      const found = await ask('backups', () => find(to));
+      const found = await ask('backup settings', () => find(to));
       return 'answer' in found && found.answer;
     },
     apply: () =>
@@ -196,22 +196,24 @@ async function copyBackups({ from, to }: Sides<ApiClient>, TableName: string) {
 }
 
 async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string) {
-  const wanted = await ask('expiry', () => expiryAttribute(from, TableName));
+  const wanted = await ask('TTL settings', () => expiryAttribute(from, TableName));
   if (!('answer' in wanted)) return wanted.lacks;
   const attribute = wanted.answer;
   const findPresent = async () => {
-    const found = await ask('expiry', () => expiryAttribute(to, TableName));
+    const found = await ask('TTL settings', () => expiryAttribute(to, TableName));
     return 'answer' in found ? found.answer : null;
   };
   const present = await findPresent();
   if (attribute === present) return [];
   // The service lets nobody change the attribute at once, and a wrong one deletes items.
   if (present !== null) {
-    const own = attribute === null ? 'do not expire here' : `expire by ${attribute} here`;
-    return [`the same expiry: items ${own}, and by ${present} there. Disable that there`];
+    const own = attribute === null ? 'has no TTL' : `uses the attribute ${attribute}`;
+    return [
+      `the TTL setting (the source ${own}, but the target uses the attribute ${present}; disable TTL on the target)`,
+    ];
   }
   return copy({
-    what: `expiry of items by ${attribute}`,
+    what: `TTL on the attribute ${attribute}`,
     isThere: async () => (await findPresent()) === attribute,
     apply: () =>
       to.request('UpdateTimeToLive', {
@@ -242,7 +244,7 @@ async function ask<T>(
   } catch (error) {
     if (isApiError(error, 'UnknownOperationException')) return { lacks: [] };
     if (!(error instanceof ApiError)) throw error;
-    return { lacks: [`${what}, which cannot be read (${error.message})`] };
+    return { lacks: [`${what}, which could not be read from the source (${error.message})`] };
   }
 }
 
@@ -271,7 +273,10 @@ export async function untilActive(client: ApiClient, name: string): Promise<Tabl
     if (table?.TableStatus === 'ACTIVE') return table;
     if (performance.now() > endMs) {
       const status = table?.TableStatus ?? 'missing';
-      throw new ApiError('not ready', `table ${name} is still ${status} at ${client.url}`);
+      throw new ApiError(
+        'Table not active',
+        `${name} is still ${status} at ${client.url} after ${READY_MS_MAX / 60_000} minutes`,
+      );
     }
     await pauses.wait();
   }

@@ -114,7 +114,7 @@ test('move: a table is created with its indexes, and compared by them', (t) => {
   });
   t.deepEqual(definitionDifferences(orders, orders), []);
   t.deepEqual(definitionDifferences(orders, plain), [
-    'only here: the global index by-day with HASH day (N), which projects KEYS_ONLY',
+    'only the source has the global index by-day with HASH day (N), which projects KEYS_ONLY',
   ]);
 });
 

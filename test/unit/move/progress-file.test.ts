@@ -46,7 +46,10 @@ test.serial('the progress of one move is no beginning of another', async (t) => 
   const state = { segments: [], itemCount: 7, byteCount: 9, shards: null, sinceSeconds: 1 };
   await ProgressFile.open(name, 'a', 'b').add('orders', { ...state, sums: null });
   t.is(ProgressFile.open(name, 'a', 'b').table('orders')?.itemCount, 7);
-  const expected = { name: 'ProgressFileError', message: /a move from a to b: finish that one/ };
+  const expected = {
+    name: 'ProgressFileError',
+    message: /migration from a to b\. Finish that migration/,
+  };
   for (const [from, to] of [
     ['a', 'other'],
     ['other', 'b'],

@@ -96,8 +96,8 @@ test('a server that takes every setting gets all, protection from deletion last'
     },
   });
   t.deepEqual(await copySettings({ from: new ScriptedClient(rich), to }, 'orders'), [
-    'encryption with a key of KMS (choose a key of that account and region)',
-    'the tag aws:stack (only the service can set it)',
+    'KMS encryption (set it up with a key from the target account and region)',
+    'the tag aws:stack (only AWS can set it)',
   ]);
   t.deepEqual(to.sent, [
     'UpdateTable {"TableName":"orders","StreamSpecification":{"StreamEnabled":true,"StreamViewType":"NEW_IMAGE"}}',
@@ -122,15 +122,15 @@ test('what a server ignores, refuses or does not know is named', async (t) => {
     }),
   });
   t.deepEqual(await copySettings({ from: new ScriptedClient(rich), to }, 'orders'), [
-    'encryption with a key of KMS (choose a key of that account and region)',
-    'the stream with NEW_IMAGE (ValidationException: no streams)',
-    'the table class STANDARD_INFREQUENT_ACCESS (the server takes it, and does nothing)',
-    'the limits of what is read and written on demand (the server takes it, and does nothing)',
-    'the tag aws:stack (only the service can set it)',
+    'KMS encryption (set it up with a key from the target account and region)',
+    'the stream with view type NEW_IMAGE (ValidationException: no streams)',
+    'the table class STANDARD_INFREQUENT_ACCESS (the target accepted the setting but did not apply it)',
+    'the on-demand throughput limits (the target accepted the setting but did not apply it)',
+    'the tag aws:stack (only AWS can set it)',
     'the tags team (UnknownOperationException: TagResource)',
-    'recovery of any point in time (UnknownOperationException: UpdateContinuousBackups)',
-    'the same expiry: items expire by end here, and by other there. Disable that there',
-    'protection from deletion (the server takes it, and does nothing)',
+    'point-in-time recovery (UnknownOperationException: UpdateContinuousBackups)',
+    'the TTL setting (the source uses the attribute end, but the target uses the attribute other; disable TTL on the target)',
+    'deletion protection (the target accepted the setting but did not apply it)',
   ]);
 });
 
@@ -154,7 +154,7 @@ test('an index with all attributes there does for one with some', (t) => {
   t.deepEqual(definitionDifferences(withIndex('KEYS_ONLY'), withIndex('ALL')), []);
   t.deepEqual(definitionDifferences(withIndex('ALL'), withIndex('ALL')), []);
   t.deepEqual(definitionDifferences(withIndex('ALL'), withIndex('KEYS_ONLY')), [
-    'only here: the global index by-day with HASH day (S), which projects ALL',
+    'only the source has the global index by-day with HASH day (S), which projects ALL',
     'only there: the global index by-day with HASH day (S), which projects KEYS_ONLY',
   ]);
   t.deepEqual(definitionDifferences(plain, withIndex('ALL')), [
