@@ -217,10 +217,13 @@ function onBrokenLine(
   isStrict: boolean,
   output: Output,
 ): void {
-  if (isStrict) throw new InputError(`line ${line}: ${problem}`);
-  if (brokenCount <= BROKEN_LINES_NAMED) output.remark(`line ${line}: ${problem}; left out`);
+  if (isStrict)
+    throw new InputError(
+      `Cannot use line ${line}: ${problem}. Fix the line, or omit --strict to skip invalid lines.`,
+    );
+  if (brokenCount <= BROKEN_LINES_NAMED) output.remark(`Skipped line ${line}: ${problem}`);
   else if (brokenCount === BROKEN_LINES_NAMED + 1) {
-    output.remark('further broken lines are counted, not named');
+    output.remark('Further invalid lines are counted but not listed.');
   }
 }
 
@@ -245,21 +248,21 @@ function report(
   const { divergedCount, hintCount } = repair.report;
   const linesPerSecond = replayed.seconds > 0 ? replayed.lines / replayed.seconds : 0;
   const rows: [string, string][] = [
-    ['lines added', formatCount(replayed.lines)],
-    ['broken lines left out', formatCount(replayed.brokenLines)],
+    ['lines written', formatCount(replayed.lines)],
+    ['invalid lines skipped', formatCount(replayed.brokenLines)],
     ['carts', formatCount(replay.ledger.keyCount)],
-    ['seconds', replayed.seconds.toFixed(1)],
-    ['lines per second', formatCount(linesPerSecond)],
+    ['duration (s)', replayed.seconds.toFixed(1)],
+    ['lines/s', formatCount(linesPerSecond)],
     ['reads and writes', formatCount(counters.reads + counters.writes)],
     ['siblings resolved', formatCount(counters.siblingsResolved)],
-    ['indefinite writes', formatCount(counters.indefinite)],
-    ['requests tried again', formatCount(counters.retries)],
-    ['lines given up', formatCount(failures.length)],
-    ['lines missing', formatCount(check.missing)],
-    ['lines invented', formatCount(check.invented)],
-    ['keys diverged', formatCount(divergedCount)],
-    ['hints left', formatCount(hintCount)],
-    ['seconds until whole', repair.seconds.toFixed(1)],
+    ['writes with unknown outcome', formatCount(counters.indefinite)],
+    ['requests retried', formatCount(counters.retries)],
+    ['lines that failed to write', formatCount(failures.length)],
+    ['lines missing from carts', formatCount(check.missing)],
+    ['unexpected lines in carts', formatCount(check.invented)],
+    ['keys with divergent replicas', formatCount(divergedCount)],
+    ['undelivered hints', formatCount(hintCount)],
+    ['time to repair replicas (s)', repair.seconds.toFixed(1)],
     ...chaosRows(replayed.chaos),
   ];
   output.say();
@@ -296,9 +299,9 @@ function chaosRows(counts: ChaosCounts | null): [string, string][] {
   if (counts === null) return [];
   return [
     ['nodes killed', formatCount(counts.kills)],
-    ['links cut', formatCount(counts.cuts)],
+    ['network partitions', formatCount(counts.cuts)],
     ['nodes wiped', formatCount(counts.wipes)],
-    ['files damaged', formatCount(counts.damages)],
-    ['stores set aside', formatCount(counts.setAside)],
+    ['files corrupted', formatCount(counts.damages)],
+    ['stores quarantined', formatCount(counts.setAside)],
   ];
 }

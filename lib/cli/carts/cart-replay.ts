@@ -86,7 +86,8 @@ export class CartReplay {
         this.retry(() => this.write(addition)),
       ),
     finish: ({ line }, _, error) => {
-      if (error !== null) this.failures.push(`line ${idOf(line)}: ${messageOf(error)}`);
+      if (error !== null)
+        this.failures.push(`Could not write line ${idOf(line)}: ${messageOf(error)}`);
       else {
         this.doneCount += 1;
         this.onDone();
@@ -154,15 +155,16 @@ export class CartReplay {
       const { value = '' } = await this.retry(() => this.store.get(`cart:${invoice}`));
       const lines = [...linesOf(value)];
       for (const id of this.ledger.lostOf(invoice, lines.map(idOf))) {
-        note('missing', `line ${id} is not in cart ${invoice}`);
+        note('missing', `Line ${id} is missing from cart ${invoice}.`);
       }
       const ids = new Set(this.ledger.of(invoice));
       for (const line of lines) {
         const id = idOf(line);
-        if (!ids.has(id)) note('invented', `cart ${invoice} has line ${id}`);
+        if (!ids.has(id))
+          note('invented', `Cart ${invoice} contains line ${id}, which does not belong to it.`);
         else if (hashString(line, 0) !== this.checksums[id]) {
-          note('missing', `line ${id} is not as it was in cart ${invoice}`);
-          note('invented', `cart ${invoice} has other contents for line ${id}`);
+          note('missing', `The original content of line ${id} is missing from cart ${invoice}.`);
+          note('invented', `Cart ${invoice} contains an altered version of line ${id}.`);
         }
       }
       onCart();

@@ -22,7 +22,7 @@ export interface InvoiceSurvey {
   readonly decimalMark: DecimalMark | null;
 }
 
-const FORM: TextForm = { what: 'the file', remedy: 'save it as CSV', lineBytesMax: 2 ** 20 };
+const FORM: TextForm = { what: 'the file', remedy: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
 
 /** The header must be among this many lines. */
 const HEADER_LINES_MAX = 100;
@@ -66,10 +66,12 @@ export async function surveyInvoices(
     }
     if (lineCount === lineMax) break;
   }
-  if (lineCount === 0) throw new InputError(`${file}: there are no invoices below the header`);
+  if (lineCount === 0) throw new InputError(`${file} has a header but no invoice lines.`);
   if (!hasUsable) {
     const { line, problem: reason } = problem!;
-    throw new InputError(`${file}: no line can be used; line ${line}: ${reason}`);
+    throw new InputError(
+      `${file} has no valid invoice lines. The first problem is on line ${line}: ${reason}.`,
+    );
   }
   return { lineCount, decimalMark: marks.size === 1 ? [...marks][0]! : null };
 }
@@ -99,7 +101,9 @@ async function* readRecords(file: string): AsyncGenerator<Records> {
   const input = await openText(file, FORM);
   try {
     if (input.size === null) {
-      throw new InputError(`${file} is a pipe, and it is read twice: save it as a file first`);
+      throw new InputError(
+        `${file} is a pipe, but the input must be read twice. Save it to a file first.`,
+      );
     }
     const table = new InvoiceTable();
     for await (const lines of input.lines) {
@@ -107,7 +111,10 @@ async function* readRecords(file: string): AsyncGenerator<Records> {
       if (table.columns !== null) yield { columns: table.columns, items };
       else if (table.isHopeless) break;
     }
-    if (table.columns === null) throw new InputError(`${file}: ${table.whyNone()}`);
+    if (table.columns === null)
+      throw new InputError(
+        `Cannot find a header in ${file}: ${table.whyNone()}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`,
+      );
     yield { columns: table.columns, items: table.end() };
   } finally {
     input.close();
@@ -163,9 +170,9 @@ class InvoiceTable {
 }
 
 const NUMBER_PROBLEMS: Readonly<Record<NoDecimal, string>> = {
-  'no number': 'is no number',
-  ambiguous: 'may be a thousand or a fraction: write it without a mark for thousands',
-  'too precise': 'has more than three decimals',
+  'no number': 'is not a number',
+  ambiguous: 'is ambiguous (write it without a thousands separator)',
+  'too precise': 'has more than three decimal places',
   'too large': 'is too large',
 };
 
@@ -194,7 +201,7 @@ function invoiceLineOf(
   const codeProblem = nameProblemOf(stockCode);
   if (codeProblem !== null) return refuse('stockCode', codeProblem);
   const quantity = readDecimal(fields[places.quantity]!, 0, mark);
-  if (quantity === 'too precise') return refuse('quantity', 'is not a whole number');
+  if (quantity === 'too precise') return refuse('quantity', 'is not an integer');
   if (typeof quantity === 'string') return refuse('quantity', NUMBER_PROBLEMS[quantity]);
   const priceThousandths = readDecimal(fields[places.price]!, 3, mark);
   if (typeof priceThousandths === 'string') {
@@ -205,7 +212,7 @@ function invoiceLineOf(
 
 function nameProblemOf(text: string): string | null {
   if (text === '' || text.length > NAME_LENGTH_MAX) return 'is empty or too long';
-  return text.includes('\ufffd') ? 'is no UTF-8: save the file as UTF-8' : null;
+  return text.includes('\ufffd') ? 'is not valid UTF-8 (save the file as UTF-8)' : null;
 }
 
 // Finds the columns of an invoice file by their names, in any order, among other columns, and below titles.
@@ -248,7 +255,9 @@ function findColumns(line: string): InvoiceColumns | null {
     if (places.includes(-1)) continue;
     for (const place of places) {
       if (fields.lastIndexOf(fields[place]!) === place) continue;
-      throw new InputError(`the column ${show(fields[place])} is there twice`);
+      throw new InputError(
+        `The header contains the column ${show(fields[place])} twice. Remove or rename one of them.`,
+      );
     }
     const count = fields.findLastIndex((field) => field !== '') + 1;
     const [invoice, stockCode, quantity, price] = places as [number, number, number, number];
@@ -269,7 +278,7 @@ function missingColumns(lines: readonly { line: number; text: string }[]): strin
     other.missing.length < best.missing.length ? other : best,
   );
   const names = nearest.missing.map((column) => COLUMN_NAMES[column].slice(0, 2).join(' or '));
-  return `line ${nearest.line} has no column ${names.join(', ')}: it is ${show(nearest.text)}`;
+  return `the closest match, line ${nearest.line} (${show(nearest.text)}), has no column ${names.join(', ')}`;
 }
 
 /** The names in a line, without differences of case, spaces and dashes. */

@@ -52,11 +52,11 @@ interface ChaosOptions {
 export function checkChaos({ nodes, replication, durability }: ClusterConfig): void {
   const problem =
     durability === 'memory'
-      ? 'files: --durability full or normal'
+      ? 'data files on disk. Use --durability full or --durability normal.'
       : nodes.length < CHAOS_NODES_MIN
-        ? `${CHAOS_NODES_MIN} nodes at least`
+        ? `at least ${CHAOS_NODES_MIN} nodes. Raise --nodes.`
         : replication.w < 2
-          ? 'every write on two nodes: W=2 or more in --replication'
+          ? "a write quorum of at least 2, because it destroys a node's files. Raise W in --replication."
           : null;
   if (problem !== null) throw new InputError(`--chaos needs ${problem}`);
 }
@@ -161,7 +161,7 @@ export class Chaos {
     await faults.restart();
     const { report, seconds } = await waitUntilRepaired(cluster, REPAIR_MS_MAX, signal);
     this.isRepaired = isRepaired(report);
-    const outcome = this.isRepaired ? 'all copies are whole again' : 'copies are not whole again';
+    const outcome = this.isRepaired ? 'all replicas repaired' : 'replicas still not repaired';
     onEvent(`${outcome} after ${seconds.toFixed(1)} s`);
   }
 }
@@ -193,7 +193,7 @@ function damageFile(directory: string, nodeId: string, random: Prng): string {
       fs.writeSync(descriptor, bytes, 0, PLACE_BYTES, random.int(size - PLACE_BYTES));
     }
     fs.fsyncSync(descriptor);
-    return `damaged (${plural(PLACE_COUNT * PLACE_BYTES, 'byte')} at ${PLACE_COUNT} places)`;
+    return `data file corrupted (${plural(PLACE_COUNT * PLACE_BYTES, 'byte')} at ${PLACE_COUNT} offsets)`;
   } finally {
     fs.closeSync(descriptor);
   }

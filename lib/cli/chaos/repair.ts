@@ -36,7 +36,10 @@ export async function waitUntilRepaired(
     'repair',
     Math.ceil(timeoutMs / 1000),
     () => Math.floor(elapsedMs() / 1000),
-    () => [plural(backlog.hintCount, 'hint'), `${plural(backlog.behindCount, 'partition')} behind`],
+    () => [
+      plural(backlog.hintCount, 'hint'),
+      `${plural(backlog.behindCount, 'partition')} out of sync`,
+    ],
   );
   for (let pauseMs = POLL_MS_MIN; ; pauseMs = Math.min(POLL_MS_MAX, 2 * pauseMs)) {
     signal.throwIfAborted();

@@ -136,10 +136,10 @@ test('replay: the check finds what is missing, invented and changed', async (t) 
   t.is(check.missing, 2);
   t.is(check.invented, 2);
   t.deepEqual(check.differences.toSorted(), [
-    'cart i0 has line 77',
-    'cart i0 has other contents for line 4',
-    'line 4 is not as it was in cart i0',
-    'line 5 is not in cart i0',
+    'Cart i0 contains an altered version of line 4.',
+    'Cart i0 contains line 77, which does not belong to it.',
+    'Line 5 is missing from cart i0.',
+    'The original content of line 4 is missing from cart i0.',
   ]);
 });
 
@@ -152,5 +152,5 @@ test('replay: a line that cannot be added is reported', async (t) => {
   for (const item of invoiceLines(1, 2)) await replay.add(item);
   await replay.drain();
   t.is(replay.failures.length, 2);
-  t.regex(replay.failures[0]!, /^line 2: closed/);
+  t.regex(replay.failures[0]!, /^Could not write line 2: closed/);
 });

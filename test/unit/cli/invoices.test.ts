@@ -95,8 +95,7 @@ test('invoices: what a value means is decided by the others, or not at all', asy
     );
   t.deepEqual(await readAll(withPrices('1.234', '2,5')), ['2 1 a 1000 1234000', '3 1 a 1000 2500']);
   t.deepEqual(await readAll(withPrices('1.234', '2.5')), ['2 1 a 1 1234', '3 1 a 1 2500']);
-  const doubtful =
-    'Quantity "1.000" may be a thousand or a fraction: write it without a mark for thousands';
+  const doubtful = 'Quantity "1.000" is ambiguous (write it without a thousands separator)';
   t.deepEqual(await readAll(withPrices('2', '3')), [`2! ${doubtful}`, `3! ${doubtful}`]);
   t.deepEqual(await readAll(withPrices('2,5', '2.5')), [`2! ${doubtful}`, `3! ${doubtful}`]);
   // Where commas separate fields, a point is the decimal mark.
@@ -117,33 +116,37 @@ test('invoices: broken values are named with their line', async (t) => {
   ];
   t.deepEqual(await readAll([HEADER, ...lines].join('\n')), [
     '2 1 a 1 1000',
-    '3! Quantity "x" is no number',
-    '4! Quantity "1.5" is not a whole number',
-    '5! UnitPrice "one" is no number',
-    '6! UnitPrice "2.5555" has more than three decimals',
+    '3! Quantity "x" is not a number',
+    '4! Quantity "1.5" is not an integer',
+    '5! UnitPrice "one" is not a number',
+    '6! UnitPrice "2.5555" has more than three decimal places',
     '7! InvoiceNo "" is empty or too long',
     '8! StockCode "" is empty or too long',
     '9! 2 columns, expected 8',
-    '10! InvoiceNo "\ufffd1" is no UTF-8: save the file as UTF-8',
+    '10! InvoiceNo "\ufffd1" is not valid UTF-8 (save the file as UTF-8)',
   ]);
 });
 
 const refused: [title: string, content: string | Uint8Array, message: RegExp][] = [
-  ['nothing', '', /the file is empty$/],
-  ['a header alone', HEADER, /there are no invoices below the header$/],
-  ['other columns', 'a,b\n1,2', /line 1 has no column InvoiceNo or Invoice, .*: it is "a,b"$/],
-  ['a column too few', plain.replace('Quantity', 'Amount'), /line 1 has no column Quantity: it is/],
+  ['nothing', '', /the file is empty\. Pass a CSV file/],
+  ['a header alone', HEADER, /has a header but no invoice lines\.$/],
+  ['other columns', 'a,b\n1,2', /line 1 \("a,b"\), has no column InvoiceNo or Invoice, /],
+  [
+    'a column too few',
+    plain.replace('Quantity', 'Amount'),
+    /line 1 \(".+"\), has no column Quantity\. /,
+  ],
   [
     'a column that is there twice',
     'InvoiceNo,StockCode,Quantity,Quantity,Price',
-    /"quantity" is there twice$/,
+    /contains the column "quantity" twice\. /,
   ],
   ['lines of nothing but commas', `${','.repeat(2 ** 19)}x\n`.repeat(100), /has no column/],
   ['no header', LINES.join('\n'), /has no column/],
   [
     'code pages in the names of invoices',
     Buffer.from(`${HEADER}\nÄ1,S1,X,1,,1,,\nÖ1,S1,X,1,,1,,`, 'latin1'),
-    /no line can be used; line 2: InvoiceNo "\ufffd1" is no UTF-8: save the file as UTF-8$/,
+    /no valid invoice lines\. The first problem is on line 2: InvoiceNo "\ufffd1" is not valid UTF-8 \(save the file as UTF-8\)\.$/,
   ],
 ];
 
