@@ -1,74 +1,82 @@
-/** Runs the commands and the session at the prompt that the documents show. Their TypeScript runs in `test/threads/`. */
-import { execFile } from 'node:child_process';
+/** Every code block of the docs compiles and runs against the packed package, and prints what the page shows. */
+import { spawnSync } from 'node:child_process';
+import fs from 'node:fs';
 import path from 'node:path';
-import { promisify } from 'node:util';
 import test from 'ava';
-import { Cluster, string } from '../../lib/index.ts';
-import { commandLine, runBriefly } from '../helpers/command/command.ts';
-import { codeBlocks, documents } from '../helpers/project/documents.ts';
-import { readText } from '../helpers/project/project-files.ts';
-import { quickFolder } from '../helpers/store/quick-folder.ts';
+import { codeBlocks, documents, programOf } from '../helpers/docs/markdown.ts';
+import { followPage } from '../helpers/docs/page-run.ts';
+import { createReaderProject, type ReaderProject } from '../helpers/docs/reader-project.ts';
+import { projectFolder, readText } from '../helpers/project/project-files.ts';
+import { openQuickFolder } from '../helpers/store/quick-folder.ts';
 
-const blocks = documents.flatMap((name) =>
-  codeBlocks(readText(name)).map((block) => ({ name, ...block })),
-);
-const shellBlocks = blocks.filter(({ language }) => language === 'sh');
+let root: string | undefined;
+let installed: Promise<ReaderProject> | undefined;
 
-/** Commands with subcommands. */
-const groups = ['replay', 'paper'];
+function readerProject(): Promise<ReaderProject> {
+  root ??= openQuickFolder();
+  installed ??= createReaderProject(root);
+  return installed;
+}
 
-test('commands have the options that they are given', async (t) => {
-  const known = new Map<string, string>();
-  let count = 0;
-  for (const { name, text } of shellBlocks) {
-    const commands = text.matchAll(/(?:npx ringlet|npm run ringlet --) ([^#|\n]+)/g);
-    for (const [, line = ''] of commands) {
-      // What follows `--` is another command.
-      const words = line
-        .replace(/ -- .*/, '')
-        .trim()
-        .split(/\s+/);
-      const verb = words.slice(0, groups.includes(words[0]!) ? 2 : 1);
-      const key = verb.join(' ');
-      if (!known.has(key)) known.set(key, (await runBriefly([...verb, '--help'])).stdout);
-      t.true(known.get(key)!.startsWith(`Usage: ringlet ${key}`), `${name}: ${line}`);
-      for (const option of words.filter((word) => word.startsWith('-'))) {
-        t.regex(known.get(key)!, new RegExp(`^ .*${option}\\b`, 'm'), `${name}: ${line}`);
-        count++;
-      }
+test.after.always(() => {
+  if (root !== undefined) fs.rmSync(root, { recursive: true, force: true });
+});
+
+const block = (fence: string, text: string) => `\`\`\`${fence}\n${text}\n\`\`\`\n`;
+
+test.serial('a page fails if a block fails, prints something else, or cannot be run', async (t) => {
+  const project = await readerProject();
+  const broken = [
+    [block('ts', 'console.log(1 + 1); // 3'), /The page shows\n3/],
+    [block('ts', 'throw new Error();'), /exited with 1/],
+    [block('sh', 'false\ntrue'), /exited with 1/],
+    [block('sh status=1', 'true'), /exited with 0/],
+    [block('sh', 'npm install no-such-package'), /unknown package/],
+    [block('sh', 'echo 12 ops/s') + block('text output', '3 puts/s'), /The page shows\n3 puts/],
+    [block('text', '$ npx ringlet start\n> set a b\nsaved'), /The page shows\nsaved/],
+    [block('js', '1'), /No test runs a "js" block/],
+  ] as const;
+  for (const [page, message] of broken) await t.throwsAsync(followPage(page, project), { message });
+  await followPage(
+    block('sh', 'echo 1,200 ops/s in all') + block('text output', '3 ops/s ...'),
+    project,
+  );
+});
+
+for (const name of documents) {
+  if (codeBlocks(readText(name)).length === 0) continue;
+  test.serial(`the examples in ${name} run`, async (t) => {
+    await t.notThrowsAsync(followPage(readText(name), await readerProject()));
+  });
+}
+
+test.serial('the TypeScript in the docs compiles', async (t) => {
+  const directory = (await readerProject()).createDirectory();
+  const pages = documents.map((name) => [name, readText(name)] as const);
+  for (const [name, text] of [['wrong', block('ts', "import { no } from 'ringlet';")], ...pages]) {
+    fs.mkdirSync(path.join(directory, name!), { recursive: true });
+    const files = codeBlocks(text!)
+      .filter(({ fence }) => fence.startsWith('ts file='))
+      .map((one) => [path.basename(one.fence.slice('ts file='.length)), one.text]);
+    for (const [file, source] of [['page-program.mts', programOf(text!)], ...files]) {
+      fs.writeFileSync(path.join(directory, name!, file!), source!);
     }
   }
-  t.true(count > 10);
-});
-
-test('a session at the prompt goes as it is printed', async (t) => {
-  const sessions = blocks.filter(({ text }) => text.startsWith('$ npx ringlet start\n'));
-  t.true(sessions.length > 0);
-  for (const { name, text } of sessions) {
-    const [, ...lines] = text.trimEnd().split('\n');
-    const input = lines.filter((line) => line.startsWith('> ')).map((line) => line.slice(2));
-    const promised = lines.filter((line) => !line.startsWith('> '));
-    const args = ['start', '--threads', '1', '--durability', 'normal'];
-    const { status, stdout, stderr } = await runBriefly(args, { input: input.join('\n') });
-    t.is(status, 0, `${name}: ${stderr}`);
-    const printed = stdout.split('\n').filter((line) => promised.includes(line));
-    t.deepEqual(printed, promised, name);
-  }
-});
-
-test('commands for a data folder do what they say', async (t) => {
-  const cwd = quickFolder(t);
-  const cluster = await Cluster.open({ dataDir: path.join(cwd, 'data'), nodes: 3, threads: 1 });
-  await cluster.bucket('recipes', { codec: string }).put('tea', '4 minutes');
-  await cluster.close();
-  const scripts = shellBlocks.filter(({ text }) => /ringlet (?:inspect|export) /.test(text));
-  t.true(scripts.length >= 2);
-  const main = commandLine([]).map((word) => `'${word}'`);
-  for (const { name, text } of scripts) {
-    const script = `set -e\nnpx() { shift; ${main.join(' ')} "$@"; }\n${text}`;
-    await t.notThrowsAsync(promisify(execFile)('sh', ['-c', script], { cwd }), name);
-  }
-  await using other = await Cluster.open({ dataDir: path.join(cwd, 'other') });
-  const recipes = other.bucket('recipes', { codec: string });
-  t.is((await recipes.get('tea')).value, '4 minutes');
+  const settings = {
+    extends: path.join(projectFolder, 'tsconfig.json'),
+    compilerOptions: { noUnusedLocals: false, rewriteRelativeImportExtensions: false },
+    include: ['**/*'],
+  };
+  fs.writeFileSync(path.join(directory, 'tsconfig.json'), JSON.stringify(settings));
+  fs.writeFileSync(path.join(directory, 'package.json'), '{ "type": "module" }');
+  const compiler = path.join(projectFolder, 'node_modules/typescript-native/bin/tsc');
+  const options = { cwd: directory, encoding: 'utf8' } as const;
+  const { stdout } = spawnSync(process.execPath, [compiler, '--pretty', 'false'], options);
+  const errors = stdout.split('\n').filter((line) => line.includes('error TS'));
+  const isExpected = (error: string) => /^wrong\/.*no exported member/.test(error);
+  t.is(errors.filter(isExpected).length, 1);
+  t.deepEqual(
+    errors.filter((error) => !isExpected(error)),
+    [],
+  );
 });

@@ -31,8 +31,8 @@ for (const { title, advice, check } of [typeCheck, ...moduleChecks, publintCheck
   });
 }
 
-test('what the package exports is what is recorded', (t) => {
+test('the API records and the API reference match the package', (t) => {
   for (const { record, text } of describeSurfaces(path.join(consumer, 'node_modules/ringlet'))) {
-    t.is(text, readText(record), 'if this is meant: `npx node test/package/update-api.ts`');
+    t.is(text, readText(record), 'If the change is intended, run `npm run docs`.');
   }
 });

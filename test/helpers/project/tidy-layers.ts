@@ -15,102 +15,100 @@ interface Layer {
 
 /** Layers by rank, from the lowest. Those of one rank do not import each other. */
 const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
-  [['lib/errors.ts', 'the error class and its codes']],
-  [['lib/base/', 'addresses, keys, bytes, hashes, random numbers, assertions']],
+  [['lib/errors.ts', 'The error class and its codes']],
+  [['lib/base/', 'Addresses, keys, codecs, hashes, random numbers and option checks']],
   [
-    ['lib/clock/', 'versions: which write has seen which'],
-    ['lib/ring/', 'partitions, who owns them, and how that changes'],
+    ['lib/clock/', 'Version vectors, dots and causal contexts'],
+    ['lib/ring/', 'Partitions, replica placement and membership changes'],
   ],
   [
-    ['lib/config.ts', 'options, limits and their defaults'],
-    ['lib/protocol/', 'messages, and their form as bytes'],
+    ['lib/config.ts', 'Options, limits and their defaults'],
+    ['lib/protocol/', 'Messages and their binary encoding'],
   ],
   [
-    ['lib/network/', 'links between nodes, and their faults'],
-    ['lib/store/', 'what a store promises, and hash trees to compare stores'],
+    ['lib/network/', 'Simulated links between nodes, with fault injection'],
+    ['lib/store/', 'The storage interface, and hash trees for anti-entropy'],
   ],
-  [['lib/runtime/', 'the turn, and the memory that clients read']],
+  [['lib/runtime/', 'The turn loop, mailboxes and the shared-memory read cache']],
   [
-    ['actors/replica/', "a node's copies, hints and hash trees"],
-    ['lib/client/', 'requests from the call to the reply'],
-  ],
-  [
-    ['actors/ring/', 'gossip, and partitions that move to other nodes'],
-    ['actors/upkeep/', 'repair in the background'],
-    ['lib/bucket/', 'what an application reads and writes through'],
-  ],
-  [['lib/map/', 'items that are changed in one step']],
-  [
-    ['actors/request/', 'the coordinators of gets, puts and scans'],
-    ['lib/cluster/', 'the cluster as an application has it'],
-  ],
-  [['actors/', 'a node: its parts, and which message goes to which']],
-  [
-    ['lib/sim/disk/', 'a simulated disk, the store on it, and how both break'],
-    ['lib/sim/plan/', 'what a seed decides: cluster, workload, faults'],
-  ],
-  [['lib/sim/world/', 'the simulated host: clock, threads, links, nodes']],
-  [['lib/sim/faults/', 'what fails in a run, and how much may fail']],
-  [['lib/sim/judge/', 'the invariants, and the oracle that knows what may be read']],
-  [['lib/sim/swarm/', 'a run of a seed: workload, phases, shrinking']],
-  [['lib/sim/', 'the simulated cluster that applications test with']],
-  [['workers/system/', 'clocks, processes and files of the machine']],
-  [['workers/link/', 'messages and calls between threads']],
-  [['workers/journal/', "a store's log files, and the records of them that are in memory"]],
-  [['workers/store/', "a node's SQLite file and its blocks"]],
-  [
-    ['workers/folder/', 'the data folder: its lock, its names, `cluster.json`'],
-    ['workers/thread/', 'a worker thread, and the nodes on it'],
-  ],
-  [['workers/host/', 'the cluster on threads: start, supervision, backup, metrics']],
-  [
-    ['workers/follow/', 'a copy elsewhere that follows a data folder'],
-    ['workers/inspect/', 'reading a folder without opening its cluster'],
-    ['workers/shared/', 'a folder that several processes share'],
+    ['actors/replica/', "A node's replicas, hints, hash trees and failure detector"],
+    ['lib/client/', 'Request routing, timeouts, retries and backpressure'],
   ],
   [
-    ['lib/index.ts', 'the entry `ringlet`'],
-    ['lib/simulator.ts', 'the entry `ringlet/simulator`'],
-    ['workers/instruments.ts', 'an inner entry: folders and threads, for commands and experiments'],
+    ['actors/ring/', 'Gossip and partition transfers'],
+    ['actors/upkeep/', 'Anti-entropy, hinted handoff, scrubbing and tombstone garbage collection'],
+    ['lib/bucket/', 'The bucket API'],
+  ],
+  [['lib/map/', 'The map API: atomic updates, transactions, indexes and watches']],
+  [
+    ['actors/request/', 'The coordinators of gets, puts and scans'],
+    ['lib/cluster/', 'The cluster API: nodes, events, metrics, tracing, export and import'],
+  ],
+  [['actors/', 'The node actor, which dispatches messages to its components']],
+  [
+    ['lib/sim/disk/', 'The simulated disk and store, with fault injection'],
+    ['lib/sim/plan/', 'The cluster, workload and faults that a seed selects'],
+  ],
+  [['lib/sim/world/', 'The simulated host: clock, threads, links and nodes']],
+  [['lib/sim/faults/', 'The faults of a run, and the fault budget']],
+  [['lib/sim/judge/', 'The invariant checkers and the read oracle']],
+  [['lib/sim/swarm/', 'The run of a seed: workload, phases and shrinking']],
+  [['lib/sim/', 'The deterministic simulator']],
+  [['workers/system/', 'Clocks, processes and file operations']],
+  [['workers/link/', 'Messages and calls between threads']],
+  [['workers/journal/', 'The write-ahead log and the write buffer']],
+  [['workers/store/', "A node's SQLite database and block file"]],
+  [
+    ['workers/folder/', 'The data directory: its lock, file names and `cluster.json`'],
+    ['workers/thread/', 'A worker thread, its nodes and the mailbox router'],
+  ],
+  [['workers/host/', 'Startup, supervision, backups and metrics of a cluster on threads']],
+  [
+    ['workers/follow/', 'Continuous backup'],
+    ['workers/inspect/', 'Offline inspection of a data directory'],
+    ['workers/shared/', 'Sharing a data directory between processes, with failover'],
   ],
   [
-    ['lib/cli/charts/', 'charts as SVG'],
-    ['lib/cli/workload/', 'standard workloads'],
-    ['lib/jobs/', 'the job queue'],
-    ['lib/serve/', "DynamoDB's API and Redis's protocol"],
-    ['lib/table/', 'the entry `ringlet/dynamodb`: maps in a table'],
-    ['lib/serve/move/', "tables copied between servers of DynamoDB's API, and maps between stores"],
+    ['lib/index.ts', 'The entry point `ringlet`'],
+    ['lib/simulator.ts', 'The entry point `ringlet/simulator`'],
+    ['workers/instruments.ts', 'An internal entry point for commands and experiments'],
   ],
   [
-    ['lib/adapters/', 'the entries for other packages and for jobs, and a codec of Node.js'],
-    ['lib/page/', 'the page that shows a cluster: its server, and `browser/`'],
+    ['lib/cli/charts/', 'SVG charts'],
+    ['lib/cli/workload/', 'YCSB workloads'],
+    ['lib/jobs/', 'The job queue'],
+    ['lib/serve/', 'The DynamoDB and Redis servers'],
+    ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
+    ['lib/serve/move/', 'Migration of tables and maps'],
   ],
-  [
-    ['examples/', 'programs to learn from'],
-    ['lib/cli/terminal/', 'options, output and exit status of commands'],
-  ],
-  [
-    ['lib/cli/chaos/', 'faults at random for a cluster on threads'],
-    ['lib/cli/shell/', 'the commands of the prompt'],
-    ['lib/cli/sim/', 'sweeps over seeds, and the replay of one'],
-    ['lib/cli/text/', 'text files as people save them'],
-    ['lib/page/browser/', 'the page itself'],
-  ],
-  [
-    ['lib/cli/bench/', 'what `ringlet bench` measures, and its report'],
-    ['lib/cli/paper/', "the paper's experiments"],
-    ['lib/cli/carts/', 'the clients of `ringlet replay carts`'],
-    ['lib/cli/move/', 'the folders and tables between which maps move, and the report of a move'],
-    ['lib/cli/tables/', 'tables that DynamoDB has exported'],
-  ],
-  [['lib/cli/', 'a file for each command of `ringlet`']],
   [
     [
-      'bench/',
-      'benchmarks of clusters (`macro`), their cost to a program (`host`), a web server, jobs, functions (`micro`) and other stores (`peers`)',
+      'lib/adapters/',
+      'The entry points for Keyv, abstract-level, OpenTelemetry, jobs and the structured codec',
     ],
+    ['lib/page/', 'The web UI: its server, and the front end in `browser/`'],
   ],
-  [['test/', 'tests; CONTRIBUTING.md says where a new one goes']],
+  [
+    ['examples/', 'Example applications'],
+    ['lib/cli/terminal/', 'Options, output and exit statuses of commands'],
+  ],
+  [
+    ['lib/cli/chaos/', 'Random fault injection for a cluster on threads'],
+    ['lib/cli/shell/', 'The REPL'],
+    ['lib/cli/sim/', 'Seed sweeps and replays'],
+    ['lib/cli/text/', 'Readers for text and CSV files'],
+    ['lib/page/browser/', 'The front end of the web UI'],
+  ],
+  [
+    ['lib/cli/bench/', 'The measurements and report of `ringlet bench`'],
+    ['lib/cli/paper/', "The paper's experiments"],
+    ['lib/cli/carts/', 'The clients of `ringlet replay carts`'],
+    ['lib/cli/move/', 'The sources, targets and report of `ringlet move`'],
+    ['lib/cli/tables/', 'The import of DynamoDB exports'],
+  ],
+  [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
+  [['bench/', "The project's benchmark suites, and comparisons with other stores"]],
+  [['test/', 'Tests (see CONTRIBUTING.md)']],
 ];
 
 const layers: readonly Layer[] = ranks.flatMap((row, rank) =>
@@ -261,11 +259,11 @@ export function layerTable(): string {
     .filter(({ path }) => !unlisted.some((folder) => path !== folder && isWithin(path, folder)))
     .map(({ path, what }) => `| ${code(path)} | ${what} |`);
   return [
-    '| folder or file | what is in it |',
+    '| Path | Contents |',
     '|-|-|',
     ...rows,
     '',
-    'Files above `workers/system/` use no packages, no modules of Node.js, and no clocks, timers or random numbers of the engine. `test/tidy.test.ts` checks this and more.',
+    'The layers above `workers/system/` in this table use no packages, Node.js modules, real clocks, timers or `Math.random`, so the simulator can run them deterministically. `test/tidy.test.ts` enforces these rules.',
   ].join('\n');
 }
 

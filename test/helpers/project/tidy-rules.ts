@@ -38,19 +38,18 @@ const entries: Readonly<Record<string, string>> = {
   'test/helpers/browser/document-pictures.ts': 'a person',
   'test/helpers/crash/kills-command.ts': 'package.json',
   'test/helpers/disks/disk-faults-command.ts': 'package.json',
+  'test/helpers/docs/update-documents.ts': 'package.json',
   'test/helpers/flips/flips-command.ts': 'package.json',
   'test/helpers/follow/follow-kills-command.ts': 'package.json',
   'test/helpers/jobs/job-kills-command.ts': 'package.json',
   'test/helpers/jobs/job-sweep-command.ts': 'package.json',
   'test/helpers/load/overload-command.ts': 'package.json',
-  'test/helpers/project/update-documents.ts': 'a person',
   'test/helpers/serve/node-tests.ts': 'test/threads/serve/testing.test.ts',
   'test/helpers/shared/shared-kills-command.ts': 'package.json',
   'test/helpers/store/move-to-disks.ts': '.ci/released',
   'test/helpers/table/table-kills-command.ts': 'package.json',
   'test/package/main.ts': 'package.json',
   'test/redis-packages/packages.ts': 'test/redis-packages/ava.config.js',
-  'test/package/update-api.ts': 'a person',
 };
 
 /** Runtime dependencies that the project allows itself. */

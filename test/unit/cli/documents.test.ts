@@ -1,22 +1,24 @@
 /**
- * The documents against the sources: what is made from them is up to date, every error has its section, and paths, links,
- * commands and dependencies that are named are there. Their programs run in `test/threads/programs/examples.test.ts`.
+ * Checks the docs against the source: generated parts are current, and the paths, links, scripts and
+ * dependencies that they mention exist. Their code blocks run in `test/cli/documents.test.ts`.
  */
 import path from 'node:path';
 import test from 'ava';
 import { defaultLimits } from '../../../lib/config.ts';
 import { type ErrorCode, errorCodes, RingletError } from '../../../lib/errors.ts';
-import { configMembers, documents, regenerate } from '../../helpers/project/documents.ts';
+import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
+import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
 import { isThere, readText } from '../../helpers/project/project-files.ts';
 import { pathsIn } from '../../helpers/project/tidy-rules.ts';
+import { readTexts } from '../../helpers/project/tidy-sources.ts';
 
-test('tables that are made from the sources are up to date', (t) => {
+test('the generated parts of the docs are current', async (t) => {
   const stale = '<!-- begin: layers -->\nold\n<!-- end: layers -->';
-  t.not(regenerate(stale), stale);
-  t.throws(() => regenerate('<!-- begin: layers -->'));
+  t.not(await regenerate(stale), stale);
+  await t.throwsAsync(regenerate('<!-- begin: layers -->'), { message: /no end marker/ });
   for (const name of documents) {
-    const isCurrent = regenerate(readText(name)) === readText(name);
-    t.true(isCurrent, `${name}: run \`npx node test/helpers/project/update-documents.ts\``);
+    const isCurrent = (await regenerate(readText(name))) === readText(name);
+    t.true(isCurrent, `${name}: run \`npm run docs\``);
   }
 });
 
@@ -55,15 +57,42 @@ test('links between the documents lead to a file, and to a heading of it', (t) =
   }
 });
 
-/** What the headings of a document are linked by. */
-function anchorsOf(document: string): string[] {
-  return [...document.matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w\- ]/g, '')
-      .replaceAll(' ', '-'),
+test('pages that the source refers to exist, in error messages and help as well as in comments', (t) => {
+  const mentions = readTexts()
+    .filter((file) => /^(?:lib|actors|workers|examples|bench)\//.test(file.path))
+    .flatMap((file) =>
+      [...file.text.matchAll(/(?:\bdocs\/|\]\()([\w-]+\.md)(?:#([\w-]+))?/g)].map(
+        ([, page, anchor]) => ({ file: file.path, page: `docs/${page}`, anchor }),
+      ),
+    );
+  t.true(mentions.some(({ file }) => file === 'lib/base/check.ts'));
+  const isBroken = ({ page, anchor }: (typeof mentions)[number]) =>
+    !isThere(page) || (anchor !== undefined && !anchorsOf(readText(page)).includes(anchor));
+  t.deepEqual(mentions.filter(isBroken), []);
+});
+
+test('the README links to every page of the manual', (t) => {
+  const readme = readText('README.md');
+  const pages = documents.filter((name) => name.startsWith('docs/'));
+  t.deepEqual(
+    pages.filter((name) => !readme.includes(`](${name})`)),
+    [],
   );
-}
+});
+
+test('commands that the docs show for a checkout are run by CI', (t) => {
+  const ci = ['.ci/run', '.ci/released'].map(readText).join('\n');
+  const commands = documents
+    .flatMap((name) => codeBlocks(readText(name)))
+    .filter(({ fence }) => fence === 'sh checkout')
+    .flatMap(({ text }) => text.replace(/#.*/g, '').split(/&&|\n/))
+    .map((command) => command.trim());
+  t.true(commands.includes('npm start'));
+  t.deepEqual(
+    commands.filter((command) => !ci.includes(command)),
+    [],
+  );
+});
 
 test('scripts that the documents name are there', (t) => {
   const { scripts } = JSON.parse(readText('package.json')) as { scripts: Record<string, string> };
@@ -80,11 +109,10 @@ test('every error says what to do, and has a section that says what happened', (
   t.deepEqual(names, Object.keys(errorCodes));
   for (const [code, { advice, definite }] of Object.entries(errorCodes)) {
     const section = sections[names.indexOf(code)]!;
-    t.regex(section, /^\*?[A-Z`].+\.$/m, code);
-    t.is(section.includes('*Definite for reads.* '), definite === 'reads', code);
-    t.is(section.includes('*Not definite.* '), !definite, code);
-    const { message, help } = new RingletError(code as ErrorCode, '');
-    t.true(message.endsWith(`(${advice})`), code);
+    t.regex(section, /^[A-Z`].+\.\*?$/m, code);
+    t.is(section.includes('may have been applied.*'), definite !== true, code);
+    t.true(section.includes(advice), code);
+    const { help } = new RingletError(code as ErrorCode, '');
     const [file, anchor] = help.split('#');
     // The path leads there from the folder of a program that has installed the package.
     t.is(file, 'node_modules/ringlet/docs/errors.md');
@@ -99,7 +127,7 @@ test('every dependency has its reason', (t) => {
   >;
   const [, section = ''] = readText('CONTRIBUTING.md').split('\n## Dependencies\n');
   const [own = ''] = section.split('\n## ');
-  const [table = '', list = ''] = own.split('\nTo develop:\n');
+  const [table = '', list = ''] = own.split('\n### Development dependencies\n');
   const reasoned = [...table.matchAll(/^\| `([^`]+)` \| \S/gm)].map(([, name]) => name!);
   t.deepEqual(reasoned.sort(), Object.keys(dependencies).sort());
   const named = [...list.matchAll(/`([^`]+)`/g)].map(([, name]) => name!);

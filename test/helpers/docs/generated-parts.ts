@@ -1,0 +1,137 @@
+/**
+ * The parts of the docs that are generated from the source: error codes, options, help screens and
+ * layers. Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
+ */
+import ts from 'typescript';
+import { type ErrorCode, errorCodes } from '../../../lib/errors.ts';
+import { runBriefly } from '../command/command.ts';
+import { readText } from '../project/project-files.ts';
+import { layerTable } from '../project/tidy-layers.ts';
+import { parseSource, walk } from '../project/tidy-sources.ts';
+import { descriptionOf, tagsOf } from './doc-comments.ts';
+import { anchorOf } from './markdown.ts';
+
+const parts: Readonly<Record<string, () => string | Promise<string>>> = {
+  background: () => memberTable('Option', 'Background'),
+  cli: cliSections,
+  errors: errorSections,
+  layers: layerTable,
+  limits: () => memberTable('Limit', 'Limits'),
+  options: () => memberTable('Option', 'ClusterOptions'),
+  repl: replHelp,
+};
+
+/**
+ * Returns `document` with all generated parts up to date.
+ *
+ * @throws {Error} if a part is unknown or has no end marker
+ */
+export async function regenerate(document: string): Promise<string> {
+  let result = document;
+  for (const [begin, name] of document.matchAll(/<!-- begin: (\w+) -->/g)) {
+    const generate = parts[name!];
+    if (generate === undefined) throw new Error(`There is no generated part "${name}".`);
+    const start = result.indexOf(begin) + begin.length;
+    const end = result.indexOf(`<!-- end: ${name} -->`, start);
+    if (end === -1) throw new Error(`The generated part "${name}" has no end marker.`);
+    result = `${result.slice(0, start)}\n\n${await generate()}\n\n${result.slice(end)}`;
+  }
+  return result;
+}
+
+/** The help screen of every command and subcommand, after a table of contents. */
+async function cliSections(): Promise<string> {
+  const screens = await helpScreens([]);
+  const contents = screens.slice(1).map(({ command }) => `[${command}](#${anchorOf(command)})`);
+  const sections = screens.map(({ command, text }) => `## ${command}\n\n${textBlock(text)}`);
+  return [contents.join(' ·\n'), ...sections].join('\n\n');
+}
+
+async function helpScreens(words: readonly string[]): Promise<{ command: string; text: string }[]> {
+  const stdout = await outputOf([...words, '--help']);
+  const screens = [{ command: ['ringlet', ...words].join(' '), text: stdout }];
+  const [, commands = ''] = stdout.match(/^Commands:\n((?: .*\n)+)/m) ?? [];
+  for (const [, name] of commands.matchAll(/^ {2}(\w+)/gm)) {
+    if (name !== 'help') screens.push(...(await helpScreens([...words, name!])));
+  }
+  return screens;
+}
+
+async function replHelp(): Promise<string> {
+  const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
+  return textBlock(await outputOf(args, 'help'));
+}
+
+async function outputOf(args: readonly string[], input = ''): Promise<string> {
+  const { status, stdout, stderr } = await runBriefly(args, { input });
+  if (status !== 0) throw new Error(`ringlet ${args.join(' ')} failed: ${stderr}`);
+  return stdout;
+}
+
+function textBlock(text: string): string {
+  return `\`\`\`text\n${text.trim()}\n\`\`\``;
+}
+
+/** A section for each error code, which `error.help` points to. */
+function errorSections(): string {
+  const { tree, text } = parseSource('lib/errors.ts', readText('lib/errors.ts'));
+  const sections: string[] = [];
+  walk(tree, (node) => {
+    if (!ts.isPropertyAssignment(node) || !Object.hasOwn(errorCodes, node.name.getText())) return;
+    const group = text.slice(node.pos, node.getStart(tree)).match(/^ *\/\/ (.+)$/m);
+    if (group !== null) sections.push(`## ${group[1]}`);
+    const name = node.name.getText() as ErrorCode;
+    const { definite, advice } = errorCodes[name];
+    const outcome =
+      definite === true ? '' : ' *A write that fails this way may have been applied.*';
+    sections.push(`### ${name}`, `${descriptionOf(node)}${outcome}`, `**What to do:** ${advice}`);
+  });
+  return sections.join('\n\n');
+}
+
+/** A table of the members of an interface in `lib/config.ts`. */
+function memberTable(head: string, interfaceName: string): string {
+  const rows = configMembers(interfaceName).map(({ name, byDefault, meaning }) => [
+    `\`${name}\``,
+    // `8388608 (8 MiB)` is shortened to `8 MiB`.
+    byDefault.replace(/^\d+ \((.+)\)$/, '$1'),
+    meaning,
+  ]);
+  return table([head, 'Default', 'Description'], rows);
+}
+
+/** A member of an interface in `lib/config.ts`, as its doc comment describes it. */
+interface ConfigMember {
+  readonly name: string;
+  /** Empty if the comment gives no default. */
+  readonly byDefault: string;
+  readonly meaning: string;
+}
+
+/** The members of an interface of `lib/config.ts`, in order. */
+export function configMembers(interfaceName: string): ConfigMember[] {
+  const { tree } = parseSource('lib/config.ts', readText('lib/config.ts'));
+  const types = tree.statements.filter(
+    (node) => ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node),
+  );
+  const declared = types.find(({ name }) => name.text === interfaceName);
+  if (declared === undefined || !ts.isInterfaceDeclaration(declared)) {
+    throw new Error(`lib/config.ts has no interface ${interfaceName}`);
+  }
+  return declared.members.filter(ts.isPropertySignature).map((member) => {
+    const typeText = member.type?.getText().replace(/ \| undefined$/, '') ?? '';
+    const type = types.find(({ name }) => [name.text, `Given<${name.text}>`].includes(typeText));
+    const own = descriptionOf(member);
+    return {
+      name: member.name.getText(),
+      byDefault: tagsOf(member, 'default')[0] ?? '',
+      meaning: own === '' && type !== undefined ? descriptionOf(type) : own,
+    };
+  });
+}
+
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) =>
+    `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
+  return [line(head), `${'|-'.repeat(head.length)}|`, ...rows.map(line)].join('\n');
+}
