@@ -130,7 +130,9 @@ function changeOfRing(method: 'join' | 'leave'): ActionKind {
     code: (ids) =>
       `await cluster.plan()${ids.map((id) => `.${method}('${id}')`).join('')}.commit();`,
     async run(target, ids) {
-      if (target.plan === undefined) throw new Error('the ring of this cluster stays as it is');
+      if (target.plan === undefined) {
+        throw new Error('A simulated cluster does not support adding or removing nodes.');
+      }
       await ids.reduce((plan, id) => plan[method](id), target.plan()).commit();
     },
   };

@@ -46,7 +46,7 @@ interface CallOptions {
   readonly server?: FaultyServer | null;
 }
 
-const refuseJobs = () => Promise.reject(mistake('this cluster has no job queues'));
+const refuseJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));
 const noJobs: JobCalls = { listQueues: refuseJobs, readQueue: refuseJobs, changeJobs: refuseJobs };
 
 /** Every call checks its argument, which any program on this machine can send. */
@@ -61,11 +61,17 @@ export function createCalls(
     ...createFaultCalls(server, time),
     ...jobs,
     async act(action) {
-      if (!isAction(action)) throw mistake('this is no action');
+      if (!isAction(action)) {
+        throw mistake('Invalid action: expected an object such as {"type":"kill","nodes":["a"]}');
+      }
       await runAction(cluster, action);
     },
     async load(isOn) {
-      if (load === undefined) throw mistake('this cluster has a load of its own');
+      if (load === undefined) {
+        throw mistake(
+          'A simulated cluster generates its own load, which cannot be started or stopped',
+        );
+      }
       load.switch(isOn === true);
     },
   };

@@ -1,38 +1,54 @@
-/** The entry `ringlet/page`: shows a running cluster to the browsers of this machine. */
+/** The `ringlet/page` entry point, which serves a web UI for a running cluster on localhost. */
 import { checkWhole, invalidOption, readOptions } from '../base/check.ts';
 import type { Cluster } from '../index.ts';
 import type { ServedCluster } from '../serve/serve.ts';
 import { PageServer } from './server.ts';
 
+/** Options for {@link openPage}. */
 export interface PageOptions {
-  /** 0 takes a free one. @default 0 */
+  /**
+   * The TCP port that the web UI listens on, from 0 to 65535. Port 0 selects a free port.
+   *
+   * @default 0
+   */
   readonly port?: number | undefined;
-  /** The server of the cluster, from `serve` of `ringlet/serve`. The page then shows the faults that requests meet, and can set them. */
+  /**
+   * The cluster's DynamoDB and Redis server, as returned by `serve()` from `ringlet/serve`. Passing
+   * it adds the Faults tab, where you can inject faults and see which requests they affected.
+   */
   readonly server?: ServedCluster | undefined;
 }
 
-/** A page that is served. */
+/** A running web UI server, as returned by {@link openPage}. */
 export interface ClusterPage {
-  /** Such as `http://127.0.0.1:40123/`. */
+  /** The URL to open in a browser, such as `http://127.0.0.1:40123/`. */
   readonly url: string;
-  /** Ends all connections. The cluster stays open. */
+  /** Stops the web UI server and closes its connections. The cluster stays open. */
   close(): Promise<void>;
+  /** Calls {@link close} at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
- * Serves a page that shows the cluster and lets people change it, as `ringlet start --page` does. Every
- * program on this machine can use it; other machines and other web pages cannot.
+ * Starts a web UI on localhost for monitoring the cluster, editing its data and injecting faults.
+ * It is the same UI that `ringlet start --page` opens.
  *
- * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN; what `listen` of Node.js
- * reports, such as EADDRINUSE
+ * The web UI has no authentication, so every user and process on this machine can use it. Other
+ * machines cannot connect to it, and requests from other websites are rejected.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID or RINGLET_OPTION_UNKNOWN if an option is invalid
+ * or unknown.
+ * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
  * @example console.log((await openPage(cluster)).url);
  */
 export async function openPage(cluster: Cluster, options: PageOptions = {}): Promise<ClusterPage> {
-  const { port = 0, server } = readOptions('page option', options, { port: true, server: true });
+  const { port = 0, server } = readOptions('openPage() option', options, {
+    port: true,
+    server: true,
+  });
   checkWhole('port', port, 0, 65_535);
   if (server !== undefined && typeof Object(server).faultsMet !== 'function') {
-    throw invalidOption('server', server, 'what `serve` returned');
+    throw invalidOption('server', server, 'the server object that serve() returns');
   }
   return PageServer.open(cluster, { port, server: server ?? null });
 }

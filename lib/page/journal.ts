@@ -75,14 +75,15 @@ export class Journal {
 function describeEvent(event: ClusterEvent): string {
   switch (event.type) {
     case 'up':
+      return `Node ${event.node} is up (store status: ${event.reason})`;
     case 'down':
-      return `${event.node} is ${event.type}: ${event.reason}`;
+      return `Node ${event.node} is down: ${event.reason}`;
     case 'store':
-      return `${event.node} found its files ${event.status}: ${event.detail}`;
+      return `Node ${event.node} opened its store with status “${event.status}”: ${event.detail}`;
     case 'copies':
-      return `bucket ${event.bucket}: ${event.reason}`;
+      return `Bucket ${event.bucket}: ${event.reason}`;
     case 'folder':
-      return `${event.folder}: ${event.detail || 'it is back'}`;
+      return `Data directory ${event.folder}: ${event.detail || 'available again'}`;
     case 'disks':
       return event.detail;
   }

@@ -42,7 +42,7 @@ export class Refusal extends Error {
 }
 
 export function refuseOtherMethods({ method, url }: IncomingMessage, allowed: string): void {
-  if (method !== allowed) throw new Refusal(405, `${url} takes only ${allowed}`);
+  if (method !== allowed) throw new Refusal(405, `${url} accepts only ${allowed} requests.`);
 }
 
 export class LocalPages {
@@ -83,7 +83,7 @@ export class LocalPages {
       this.refuseForeign(request);
       const file = this.options.files.get(request.url ?? '');
       if (file === undefined) {
-        if (this.options.answer === undefined) throw new Refusal(404, `there is no ${request.url}`);
+        if (this.options.answer === undefined) throw new Refusal(404, `Not found: ${request.url}`);
         await this.options.answer(request, response);
         return;
       }
@@ -102,7 +102,10 @@ export class LocalPages {
   private refuseForeign({ headers, url = '' }: IncomingMessage): void {
     const { host = '', origin = `http://${host}` } = headers;
     if (!LOCAL_HOST.test(host)) {
-      throw new Refusal(403, 'open this page as localhost, 127.0.0.1 or [::1], on any port');
+      throw new Refusal(
+        403,
+        'This host name is not allowed. Open the web UI at localhost, 127.0.0.1 or [::1], on any port.',
+      );
     }
     // Browsers send no origin with some requests, but say in this header whether another page is behind them. Only a link
     // to a page may be followed from elsewhere.
@@ -110,7 +113,10 @@ export class LocalPages {
     const isPage = this.options.files.get(url)?.contentType.startsWith('text/html') === true;
     const isOwn = site === 'none' || site === 'same-origin' || isPage;
     if (origin !== `http://${host}` || !isOwn) {
-      throw new Refusal(403, 'other web pages may not use this server');
+      throw new Refusal(
+        403,
+        'Cross-origin requests are not allowed. Open the web UI directly in your browser.',
+      );
     }
   }
 }

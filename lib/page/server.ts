@@ -121,7 +121,7 @@ export class PageServer {
       this.addPage(response);
       return;
     }
-    if (!Object.hasOwn(this.calls, call)) throw new Refusal(404, `there is no ${url}`);
+    if (!Object.hasOwn(this.calls, call)) throw new Refusal(404, `Not found: ${url}`);
     refuseOtherMethods(request, 'POST');
     const run = this.calls[call as CallName] as (argument: unknown) => Promise<unknown>;
     const { argument, code } = Object(await readJson(request)) as Record<string, unknown>;
@@ -133,7 +133,12 @@ export class PageServer {
   }
 
   private addPage(response: ServerResponse): void {
-    if (this.pages.size === PAGE_COUNT_MAX) throw new Refusal(503, 'too many pages are open');
+    if (this.pages.size === PAGE_COUNT_MAX) {
+      throw new Refusal(
+        503,
+        `The web UI already has the maximum of ${PAGE_COUNT_MAX} connected browsers. Close one and reload.`,
+      );
+    }
     response.writeHead(200, { 'content-type': 'text/event-stream' });
     response.flushHeaders();
     this.pages.add(response);
@@ -179,7 +184,7 @@ export class PageServer {
 /** @throws {Refusal} */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   if (!JSON_TYPE.test(request.headers['content-type'] ?? '')) {
-    throw new Refusal(415, 'the content type must be application/json');
+    throw new Refusal(415, 'The Content-Type header must be application/json.');
   }
   const chunks: Buffer[] = [];
   let size = 0;
@@ -188,10 +193,12 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
     if (size <= BODY_BYTES_MAX) chunks.push(chunk);
   });
   await once(request, 'end');
-  if (size > BODY_BYTES_MAX) throw new Refusal(413, 'the request is too large');
+  if (size > BODY_BYTES_MAX) {
+    throw new Refusal(413, `The request body exceeds the limit of ${BODY_BYTES_MAX} bytes.`);
+  }
   try {
     return JSON.parse(Buffer.concat(chunks).toString());
   } catch (error) {
-    throw new Refusal(400, `the body is not JSON: ${messageOf(error)}`);
+    throw new Refusal(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }
 }

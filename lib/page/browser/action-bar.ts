@@ -6,6 +6,8 @@ import { html, setAttribute, setText } from './dom.ts';
 interface ButtonKind {
   readonly type: ActionType;
   readonly label: string;
+  /** The tooltip. */
+  readonly title: string;
   /** The nodes that it is done to. @param coming Ids of nodes that are being added. */
   readonly of: (
     chosen: readonly NodeView[],
@@ -26,11 +28,42 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
   {
     name: 'Node',
     buttons: [
-      { type: 'kill', label: 'Kill', of: inState('running', 'paused'), countMin: 1 },
-      { type: 'restart', label: 'Restart', of: idsOf, countMin: 1 },
-      { type: 'wipe', label: 'Wipe', of: idsOf, countMin: 1 },
-      { type: 'pause', label: 'Pause', of: inState('running'), countMin: 1 },
-      { type: 'resume', label: 'Resume', of: inState('paused'), countMin: 1 },
+      {
+        type: 'kill',
+        label: 'Kill',
+        title: 'Stop the selected nodes immediately, as in a crash',
+        of: inState('running', 'paused'),
+        countMin: 1,
+      },
+      {
+        type: 'restart',
+        label: 'Restart',
+        title:
+          'Start the selected nodes from their stored data, killing them first if they are running',
+        of: idsOf,
+        countMin: 1,
+      },
+      {
+        type: 'wipe',
+        label: 'Wipe',
+        title: 'Kill the selected nodes and delete their data, as if their disks had been replaced',
+        of: idsOf,
+        countMin: 1,
+      },
+      {
+        type: 'pause',
+        label: 'Pause',
+        title: 'Suspend the selected nodes, like a long garbage collection pause',
+        of: inState('running'),
+        countMin: 1,
+      },
+      {
+        type: 'resume',
+        label: 'Resume',
+        title: 'Resume the selected paused nodes',
+        of: inState('paused'),
+        countMin: 1,
+      },
     ],
   },
   {
@@ -38,21 +71,58 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
     buttons: [
       {
         type: 'join',
-        label: 'Add a node',
+        label: 'Add node',
+        title: 'Start a new node and move some of the ring partitions to it',
         countMin: 1,
         of: (_, all, coming) => [freeId([...idsOf(all), ...coming])],
       },
-      { type: 'leave', label: 'Let leave', of: idsOf, countMin: 1 },
+      {
+        type: 'leave',
+        label: 'Remove node',
+        title: 'Move the ring partitions of the selected nodes to the other nodes, then stop them',
+        of: idsOf,
+        countMin: 1,
+      },
     ],
   },
   {
     name: 'Links',
     buttons: [
-      { type: 'isolate', label: 'Cut off', of: idsOf, countMin: 1 },
-      { type: 'block', label: 'Cut between', of: idsOf, countMin: 2 },
-      { type: 'unblock', label: 'Mend', of: idsOf, countMin: 2 },
-      { type: 'heal', label: 'Heal all', of: () => [], countMin: 0 },
-      { type: 'slow', label: 'Slow', of: idsOf, countMin: 1 },
+      {
+        type: 'isolate',
+        label: 'Isolate',
+        title: 'Create a network partition between the selected nodes and all other nodes',
+        of: idsOf,
+        countMin: 1,
+      },
+      {
+        type: 'block',
+        label: 'Block',
+        title: 'Drop all messages between the selected nodes (select at least two)',
+        of: idsOf,
+        countMin: 2,
+      },
+      {
+        type: 'unblock',
+        label: 'Unblock',
+        title: 'Restore the blocked links between the selected nodes (select at least two)',
+        of: idsOf,
+        countMin: 2,
+      },
+      {
+        type: 'heal',
+        label: 'Heal all',
+        title: 'Remove all network faults',
+        of: () => [],
+        countMin: 0,
+      },
+      {
+        type: 'slow',
+        label: 'Degrade',
+        title: 'Apply the given latency and message loss to all links of the selected nodes',
+        of: idsOf,
+        countMin: 1,
+      },
     ],
   },
 ];
@@ -69,13 +139,13 @@ export function createActionBar(
   let chosen: readonly NodeView[] = [];
   let all: readonly NodeView[] = [];
   let coming: readonly string[] = [];
-  const title = html('h2');
+  const heading = html('h2');
   const several = html('input', { type: 'checkbox', id: 'several' });
   const code = html('code', { id: 'code' });
   const problem = html('p', { role: 'alert' });
   const waiting = html('p', { role: 'status' });
-  const latency = numberField('ms', { value: 100, max: 60_000 });
-  const loss = numberField('% lost', { value: 0, max: 100 });
+  const latency = numberField('ms', 'Latency per message', { value: 100, max: 60_000 });
+  const loss = numberField('% loss', 'Percentage of messages to drop', { value: 0, max: 100 });
 
   const run = async (action: Action): Promise<void> => {
     problem.replaceChildren();
@@ -85,8 +155,8 @@ export function createActionBar(
     problem.replaceChildren(wrong);
     coming = coming.filter((id) => !action.nodes.includes(id));
   };
-  const createButton = ({ type, label, of, countMin }: ButtonKind) => {
-    const button = html('button', { type: 'button', 'data-action': type }, label);
+  const createButton = ({ type, label, title, of, countMin }: ButtonKind) => {
+    const button = html('button', { type: 'button', 'data-action': type, title }, label);
     const nodesNow = () => of(chosen, all, coming);
     const actionNow = (): Action => {
       const nodes = nodesNow();
@@ -113,8 +183,8 @@ export function createActionBar(
     }))
     .filter(({ buttons }) => buttons.length > 0);
   place.append(
-    title,
-    html('label', {}, several, 'choose several'),
+    heading,
+    html('label', {}, several, 'Select multiple'),
     html(
       'div',
       { class: 'groups' },
@@ -143,25 +213,26 @@ export function createActionBar(
       setText(waiting, awaited.length === 0 ? '' : describeWaiting(nodes, awaited));
       const names = idsOf(chosen).join(', ');
       const word = chosen.length > 1 ? 'Nodes' : 'Node';
-      setText(title, names === '' ? 'Choose a node' : `${word} ${names}`);
+      setText(heading, names === '' ? 'Select a node' : `${word} ${names}`);
       for (const { buttons } of rows) for (const { update } of buttons) update();
     },
   };
 }
 
-/** Such as `b is leaving. This waits for d.` */
+/** Such as `b is leaving. The membership change is waiting for d to run again.` */
 function describeWaiting(nodes: readonly NodeView[], awaited: readonly string[]): string {
   const changes = nodes.flatMap(({ id, change }) =>
     change === undefined ? [] : `${id} is ${change}`,
   );
-  return `${changes.join(', ')}. This waits for ${awaited.join(', ')}.`;
+  return `${changes.join(', ')}. The membership change is waiting for ${awaited.join(', ')} to run again.`;
 }
 
 function numberField(
   unit: string,
+  title: string,
   { value, max }: { readonly value: number; readonly max: number },
 ) {
-  const input = html('input', { type: 'number', min: 0, max, value });
+  const input = html('input', { type: 'number', min: 0, max, value, title });
   return {
     label: html('label', { class: 'number' }, input, unit),
     read: () => Math.min(max, Math.max(0, input.valueAsNumber || 0)),

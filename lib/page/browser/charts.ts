@@ -63,14 +63,14 @@ const perSecond = (moment: Moment) => moment.perSecond;
 const failedPerSecond = (moment: Moment) => moment.failedPerSecond;
 
 const kinds: readonly ChartKind[] = [
-  { title: 'Requests a second', ...rateScale(perSecond), series: [rate(perSecond)] },
+  { title: 'Requests/s', ...rateScale(perSecond), series: [rate(perSecond)] },
   {
     title: 'Latency',
     maxOf: () => LATENCY_MS_MAX,
     marksOf: () => [1, 100, LATENCY_MS_MAX].map((ms) => [latencyHeight(ms), formatMs(ms)]),
     series: [latency('p50', ({ p50Ms }) => p50Ms), latency('p99', ({ p99Ms }) => p99Ms)],
   },
-  { title: 'Errors a second', ...rateScale(failedPerSecond), series: [rate(failedPerSecond)] },
+  { title: 'Errors/s', ...rateScale(failedPerSecond), series: [rate(failedPerSecond)] },
 ];
 
 export function createCharts(place: HTMLElement) {

@@ -9,7 +9,7 @@ type Attributes = Readonly<Record<string, string | number>>;
 /** An element of the page's own HTML. */
 export function byId(id: string): HTMLElement {
   const found = document.getElementById(id);
-  if (found === null) throw new Error(`the page has no #${id}`);
+  if (found === null) throw new Error(`The web UI has no element with the ID #${id}`);
   return found;
 }
 

@@ -83,8 +83,8 @@ const symbols = { running: '', paused: '‖', down: '×' } as const;
 function notesOn({ hintCount, transfers, waitingCount, change }: NodeView): string[] {
   return [
     ...(change === undefined ? [] : [change]),
-    ...(transfers.length === 0 ? [] : [`gets ${plural(transfers.length, 'partition')}`]),
-    ...(waitingCount < WAITING_COUNT_MIN ? [] : [`${formatCount(waitingCount)} waiting`]),
+    ...(transfers.length === 0 ? [] : [`receiving ${plural(transfers.length, 'partition')}`]),
+    ...(waitingCount < WAITING_COUNT_MIN ? [] : [`${formatCount(waitingCount)} messages queued`]),
     ...(hintCount === 0 ? [] : [plural(hintCount, 'hint')]),
   ];
 }

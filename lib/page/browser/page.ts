@@ -58,7 +58,7 @@ export function showCluster(source: ViewSource): void {
     },
     {
       id: 'faults',
-      title: 'Faults met',
+      title: 'Faults',
       isOptional: true,
       create: (place) => createFaultsPanel(place, source, () => view?.nodes ?? []),
     },
@@ -76,7 +76,10 @@ export function showCluster(source: ViewSource): void {
   source.watch((next) => {
     document.body.classList.toggle('lost', next === null);
     if (next === null) {
-      setText(byId('summary'), 'The cluster does not answer. It may have ended.');
+      setText(
+        byId('summary'),
+        'The cluster is not responding. Its process may have exited. Reconnecting…',
+      );
       return;
     }
     const isFirst = view === null;
@@ -95,18 +98,21 @@ export function showCluster(source: ViewSource): void {
   });
 }
 
-/** Such as ` · copies on one disk only, /disk2/shop is missing`. */
+/** Such as ` · some writes may be on one disk only, /disk2/shop is missing`. */
 function describeDisks({ folders, isOnOneDisk }: NonNullable<ClusterView['disks']>): string {
   const troubles = folders.filter(({ status }) => status !== 'ok');
-  const texts = troubles.map(({ path, status }) => `${path} is ${status}`);
-  return [` · copies on ${isOnOneDisk ? 'one disk only' : 'several disks'}`, ...texts].join(', ');
+  const texts = troubles.map(({ path, status }) =>
+    status === 'foreign' ? `${path} holds other data` : `${path} is ${status}`,
+  );
+  const state = isOnOneDisk ? 'some writes may be on one disk only' : 'replicated across disks';
+  return [` · ${state}`, ...texts].join(', ');
 }
 
 function summaryOf({ nodes, owners, disks, replication: { n, r, w } }: ClusterView): string {
   const upCount = nodes.filter(({ state }) => state === 'running').length;
-  const cutOff = nodes.filter((node) => stateOf(node) === 'cut off').map(({ id }) => id);
-  const exception = cutOff.length === 0 ? '' : `, ${cutOff.join(', ')} cut off from the others`;
-  return `${upCount} of ${nodes.length} nodes run${exception} · ${owners.length} partitions · ${n} copies, ${r} to read, ${w} to write${disks === undefined ? '' : describeDisks(disks)}`;
+  const cutOff = nodes.filter((node) => stateOf(node) === 'isolated').map(({ id }) => id);
+  const exception = cutOff.length === 0 ? '' : ` (isolated: ${cutOff.join(', ')})`;
+  return `${upCount} of ${nodes.length} nodes running${exception} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
 /** The list of what happened, the latest first. */
@@ -130,11 +136,15 @@ function createItem({ atMs, text, isCode, problem }: JournalEntry): HTMLElement 
 
 const CODE = `const carts = cluster.bucket('ringlet-load', { codec: json(), ttlMs: 60_000 });
 const { siblings, context } = await carts.get('cart:7');
-await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // And so on, for a dozen customers.`;
+await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // 12 clients repeat this with random carts.`;
 
 /** Switches on and off a load, so that the charts of a cluster without a program show something. */
 function createLoadButton(place: HTMLElement, { call }: ViewSource) {
-  const button = html('button', { type: 'button', id: 'load' });
+  const button = html('button', {
+    type: 'button',
+    id: 'load',
+    title: 'Generate sample reads and writes while the web UI is open',
+  });
   let isOn = false;
   button.addEventListener('click', () => {
     const code = isOn ? undefined : CODE;
@@ -147,7 +157,7 @@ function createLoadButton(place: HTMLElement, { call }: ViewSource) {
       button.hidden = hasLoad === undefined;
       isOn = hasLoad === true;
       setAttribute(button, 'aria-pressed', String(isOn));
-      setText(button, isOn ? 'End the load' : 'Make some load');
+      setText(button, isOn ? 'Stop load' : 'Start load');
     },
   };
 }

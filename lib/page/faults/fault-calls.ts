@@ -1,5 +1,5 @@
 /**
- * The calls of the panel "Faults met": the faults of a served cluster, and the requests that met them.
+ * The calls of the panel "Faults": the faults of a served cluster, and the requests that met them.
  *
  * Invariant: a page is told of each request once, however often it asks.
  */
@@ -56,7 +56,11 @@ export function createFaultCalls(server: FaultyServer | null, time: Clocks): Fau
   let newest: MetFault | undefined;
   const find = (): FaultyServer => {
     if (server !== null) return server;
-    throw new RingletError('RINGLET_OPTION_INVALID', 'nobody serves this cluster');
+    throw new RingletError(
+      'RINGLET_OPTION_INVALID',
+      'Cannot show or set faults, because the web UI was opened without a server',
+      { advice: 'Run `ringlet serve --page`, or pass the `server` option to openPage().' },
+    );
   };
   return {
     async faultsMet(known) {

@@ -108,7 +108,12 @@ export function openBucketStore(
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 function ownKey(json: ItemKeyJson): Key {
   const key = keyOfJson(json);
-  if (Array.isArray(key)) throw mistake('a bucket has no groups');
+  if (Array.isArray(key)) {
+    throw mistake(
+      'Buckets do not support key groups',
+      'Use a single key, not a [group, key] pair.',
+    );
+  }
   return key as Key;
 }
 

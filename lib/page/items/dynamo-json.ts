@@ -22,7 +22,7 @@ export function textOfItem(item: TypedItem): ValueText {
 export function itemOfText({ format, text }: ValueText): unknown {
   const value = parseJson(text);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw mistake('An item is an object, such as {"id": "ann"}.');
+    throw mistake('A DynamoDB item must be a JSON object, such as {"id": "ann"}');
   }
   return format === 'dynamodb' ? value : typedMembers(value);
 }

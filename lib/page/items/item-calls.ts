@@ -1,5 +1,6 @@
 /** The calls of the panel "Keys": what there is, what is in it, and changes. */
 
+import { invalidOption } from '../../base/check.ts';
 import { bytes } from '../../base/codecs.ts';
 import type { Clocks } from '../../base/time.ts';
 import { checkTtl } from '../../config.ts';
@@ -64,15 +65,18 @@ export interface ServedStores {
 
 const noneServed: ServedStores = {
   split: async (maps) => ({ served: [], maps }),
-  open({ kind, name }) {
-    throw mistake(`there is no ${kind} ${name}`);
+  open({ name }) {
+    throw mistake(
+      `Cannot open ${name}, because a simulated cluster has no DynamoDB tables or Redis databases`,
+    );
   },
 };
 
 /** Removed items that can be brought back. */
 const REMOVAL_COUNT_MAX = 20;
 
-const MAY_BE_OLD = 'This copy may be old. It can be changed when more nodes are back.';
+const MAY_BE_OLD =
+  'This value was read from a single replica and may be stale. You can edit it when more nodes are reachable.';
 
 export function createItemCalls(cluster: ItemTarget, time: Clocks, served = noneServed): ItemCalls {
   const { replication } = cluster.config;
@@ -82,7 +86,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
 
   const open = (store: StoreName, copy?: ShownCopy): Store => {
     const { kind, name } = Object(store) as Partial<StoreName>;
-    if (typeof name !== 'string') throw mistake('store: its name is missing');
+    if (typeof name !== 'string') throw invalidOption('store.name', name, 'a string');
     switch (kind) {
       case 'bucket':
         return openBucketStore((options) => cluster.bucket(name, options), environment, copy);
@@ -92,7 +96,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       case 'redis':
         return served.open({ kind, name }, copy);
       default:
-        throw mistake('store: its kind is unknown');
+        throw invalidOption('store.kind', kind, 'one of bucket, map, table, redis');
     }
   };
 
@@ -117,12 +121,12 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     async listItems(request) {
       const { store, filter, after, index } = checked(request);
       const isList = Array.isArray(filter) && filter.every((text) => typeof text === 'string');
-      if (!isList) throw mistake('filter: it is no list of texts');
+      if (!isList) throw mistake('Invalid filter: expected an array of strings');
       const opened = open(store, copyOf(request));
       if (index === undefined) return opened.list(filter, after ?? null);
       const { name, value } = Object(index);
       if (typeof name !== 'string' || typeof value !== 'string') {
-        throw mistake('index: its name or its value is missing');
+        throw mistake('Invalid index: expected an object with the strings `name` and `value`');
       }
       return opened.list(filter, after ?? null, { name, value });
     },
@@ -135,7 +139,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     async saveItem(request) {
       const { store, key, version, value, ttlMs } = checked(request);
       const { format, text } = Object(value);
-      if (typeof text !== 'string') throw mistake('value: its text is missing');
+      if (typeof text !== 'string') throw mistake('Invalid value.text: expected a string');
       await open(store).save(key, {
         version: versionIn(version),
         value: { format, text },
@@ -151,7 +155,12 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     },
     async restoreItem(removal) {
       const restore = removals.get(removal);
-      if (restore === undefined) throw mistake('It was deleted too long ago to bring it back.');
+      if (restore === undefined) {
+        throw mistake(
+          `Only the last ${REMOVAL_COUNT_MAX} deletions can be undone`,
+          'Add the item again instead.',
+        );
+      }
       await restore();
       removals.delete(removal);
     },
@@ -161,7 +170,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
 /** Any program on this machine can send a request. */
 function checked<T>(request: T): T {
   if (typeof request === 'object' && request !== null) return request;
-  throw mistake('the request is no object');
+  throw mistake('Invalid request: expected an object');
 }
 
 function copyOf(request: CopyRequest | null): ShownCopy {
@@ -170,5 +179,5 @@ function copyOf(request: CopyRequest | null): ShownCopy {
 
 function versionIn(version: unknown): string | null {
   if (version === null || typeof version === 'string') return version;
-  throw mistake('version: it is no text');
+  throw mistake('Invalid version: expected a string or null');
 }

@@ -40,7 +40,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Sto
       const page = await takePage(
         found,
         ({ key, value, expiresMs }) => summarize(key, value, expiresMs),
-        ['Key or group', 'Key in the group'],
+        ['Key or group', 'Key in group'],
       );
       const next = page.next === null || index === undefined ? page.next : start + PAGE_COUNT;
       // The names of indexes are read from most copies.

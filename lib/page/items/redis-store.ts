@@ -29,7 +29,7 @@ import {
   valueTextOf,
 } from './value-text.ts';
 
-const NO_TEXT = 'The names of some fields are no text, so this can only be looked at.';
+const NO_TEXT = 'This hash is read-only here, because some of its field names are not valid UTF-8.';
 
 export function openRedisStore(keyspace: Keyspace, database: number, copy?: ShownCopy): Store {
   /** Changes a key if it is as the page has seen it. @param next `undefined` deletes it. */
@@ -99,7 +99,9 @@ function keyOf(bytes: Uint8Array): Key {
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 function bytesOfKey(json: ItemKeyJson): Buffer {
   const key = keyOfJson(json);
-  if (Array.isArray(key)) throw mistake('Redis has no groups of keys');
+  if (Array.isArray(key)) {
+    throw mistake('A Redis key or hash field value cannot be an array', 'Use a string instead.');
+  }
   return Buffer.from(key as string);
 }
 
@@ -110,7 +112,7 @@ function summaryOf([name, value]: readonly [Buffer, StoredValue]): ItemSummary {
 }
 
 function previewOfHash(value: StoredValue): string {
-  return value.isDivided ? 'a large hash' : shortened(JSON.stringify(membersOf(value)));
+  return value.isDivided ? '(large hash)' : shortened(JSON.stringify(membersOf(value)));
 }
 
 function namesIn({ bytes }: StoredValue): Key[] {
@@ -133,7 +135,7 @@ function textOfHash(value: StoredValue): ValueText {
 function hashOf(text: string): Pick<StoredValue, 'bytes' | 'isHash'> {
   const members = parseJson(text);
   if (typeof members !== 'object' || members === null || Object.keys(members).length === 0) {
-    throw mistake('A hash is an object with a member for each field, such as {"name": "Ann"}.');
+    throw mistake('A hash must be a JSON object with at least one field, such as {"name": "Ann"}');
   }
   const fields = Object.entries(members).map(([name, member]) => {
     const content = typeof member === 'number' ? String(member) : member;

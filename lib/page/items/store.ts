@@ -1,6 +1,5 @@
 /** The calls of the page to any store, and the code that all stores share. */
 import { isRingletError, RingletError } from '../../errors.ts';
-import type { ErrorCode } from '../../simulator.ts';
 import type {
   ItemKeyJson,
   ItemPage,
@@ -69,21 +68,16 @@ export async function unlessChanged<T>(write: Promise<T>): Promise<T> {
 
 /** Why a change is refused. */
 export const refusals = {
-  changed: 'It was changed meanwhile.',
-  deleted: 'It was deleted meanwhile.',
-  exists: 'This key exists already.',
+  changed: 'The item has changed since you opened it. Reload it and repeat your change.',
+  deleted: 'The item has been deleted since you opened it. Add it again if you still need it.',
+  exists: 'An item with this key already exists. Edit that item instead.',
 } as const;
 
 export function stale(reason: keyof typeof refusals): RingletError {
-  return explained('RINGLET_CONTEXT_STALE', refusals[reason]);
+  return new RingletError('RINGLET_CONTEXT_STALE', refusals[reason]);
 }
 
 /** The error for input that cannot be used, from a person or a program. */
-export function mistake(problem: string): RingletError {
-  return explained('RINGLET_OPTION_INVALID', problem);
-}
-
-/** The usual advice is for programmers, and here a person reads the message. */
-function explained(code: ErrorCode, message: string): RingletError {
-  return Object.assign(new RingletError(code, message), { message });
+export function mistake(problem: string, advice?: string): RingletError {
+  return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }

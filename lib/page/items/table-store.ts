@@ -103,7 +103,10 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
       const isSame = () =>
         nameOfKey(planned.key) === nameOfKey(primaryKey(planned.table.record, key));
       if (version !== null && !isSame()) {
-        throw mistake('The key of an item cannot change. Add another item instead.');
+        throw mistake(
+          'The primary key of an item cannot be changed',
+          'Add a new item with that key instead.',
+        );
       }
       await write(planned, version);
     },

@@ -80,7 +80,7 @@ function textOfStart(bytes: Uint8Array, count: number): string | null {
 /** Why a value can only be looked at; `null` if it can be changed. */
 export function lockOf({ length }: Uint8Array): string | null {
   if (length <= SHOWN_BYTES_MAX) return null;
-  return 'This is only the beginning: the value is too large to change it here.';
+  return `This value is too large to edit here (over ${SHOWN_BYTES_MAX / 1024} KiB). Only its beginning is shown.`;
 }
 
 export function valueTextOf(bytes: Uint8Array): ValueText {
@@ -117,9 +117,11 @@ export function parseJson(text: string): unknown {
     value = JSON.parse(text);
   } catch (error) {
     // V8 repeats the text.
-    throw mistake(`This is no JSON: ${messageOf(error).replace(/, ".*is not valid JSON$/s, '')}`);
+    throw mistake(
+      `The value is not valid JSON: ${messageOf(error).replace(/, ".*is not valid JSON$/s, '')}`,
+    );
   }
   const loss = findJsonLoss(text);
   if (loss === null) return value;
-  throw mistake(`JavaScript cannot keep this: ${loss}`);
+  throw mistake(`The value cannot be parsed in JavaScript without losing data: ${loss}`);
 }

@@ -39,7 +39,7 @@ export function createJobCalls(source: QueueSource): JobCalls {
       if (id !== null) checkText('id', id);
       const { isQueue } = await import('../../jobs/find-queues.ts');
       if (!(await isQueue(source, checkText('queue', name)))) {
-        throw invalidOption('queue', name, 'the name of a job queue');
+        throw invalidOption('queue', name, 'the name of an existing job queue');
       }
       const { JobQueue } = await import('../../jobs/job-queue.ts');
       const queue = new JobQueue(source, name);
@@ -53,5 +53,5 @@ export function createJobCalls(source: QueueSource): JobCalls {
 
 function checkText(name: string, text: unknown): string {
   if (typeof text === 'string') return text;
-  throw invalidOption(name, text, 'a text');
+  throw invalidOption(name, text, 'a string');
 }

@@ -127,7 +127,8 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
     },
     request(asked) {
       if (!isClientRequest(asked)) {
-        const problem = 'this is no request of a client';
+        const problem =
+          'Invalid client request: expected an object such as {"type":"read","key":"cart"} or {"type":"write","key":"cart","value":"tea"}';
         return Promise.reject(new RingletError('RINGLET_OPTION_INVALID', problem));
       }
       const previous = last;

@@ -101,8 +101,8 @@ const words = {
   put: 'write',
   scan: 'scan',
   read: 'read',
-  copy: 'copy',
-  handoff: 'hand-off',
-  repair: 'repair',
+  copy: 'replicate',
+  handoff: 'handoff',
+  repair: 'read repair',
   forward: 'forward',
 } as const;

@@ -1,4 +1,4 @@
-/** The panel "Faults met" in a real browser: a person sets faults, and sees which requests meet them. */
+/** The panel "Faults" in a real browser: a person sets faults, and sees which requests meet them. */
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocumentClient, GetCommand, PutCommand } from '@aws-sdk/lib-dynamodb';
 import test from 'ava';
@@ -77,7 +77,7 @@ testWithBrowser('a person sets faults, and sees which requests meet them', async
   await browser.until(`${items}.length === 2`);
   t.regex(
     await browser.evaluate(`${items}[0].textContent`),
-    /^\d\d:\d\d:\d\d\.\d{3}Refused as too manyGetItemusers .*<img src=x>/,
+    /^\d\d:\d\d:\d\d\.\d{3}ThrottlingGetItemusers .*<img src=x>/,
   );
   t.regex(await browser.evaluate(`${items}[1].textContent`), /ann/);
   t.is(await browser.evaluate(`document.querySelector('img')`), null);
@@ -86,7 +86,7 @@ testWithBrowser('a person sets faults, and sees which requests meet them', async
   await server.setFaults({ throttled: 0.5, indexLagMs: 20, killed: ['c'] });
   await browser.until(`${fieldOf('indexLagMs')} === '20' && ${items}.length === 0`);
   t.is(await browser.evaluate(fieldOf('throttled')), '50');
-  t.true(await browser.evaluate(`${textOf('#panel-faults table')}.includes('Dead nodesc')`));
+  t.true(await browser.evaluate(`${textOf('#panel-faults table')}.includes('Killed nodesc')`));
 
   await browser.evaluate(`document.querySelector('#panel-faults [type=button]').click()`);
   await browser.until(`${fieldOf('throttled')} === '0'`);
@@ -106,7 +106,7 @@ testWithBrowser(
     await browser.goTo(page.url);
     await browser.until(`!${linkIsHidden}`);
     const links = `[...document.querySelectorAll('#panels a')].map((link) => link.textContent)`;
-    t.deepEqual(await browser.evaluate(links), ['Keys', 'Faults met', 'Nodes', 'Requests', 'Jobs']);
+    t.deepEqual(await browser.evaluate(links), ['Keys', 'Faults', 'Nodes', 'Requests', 'Jobs']);
     t.is(await browser.evaluate(textOf('#panels [aria-current=true]')), 'Keys');
 
     const isNoted = `!document.querySelector('#one-copy').hidden`;

@@ -465,12 +465,12 @@ test('mistakes are refused with a reason', async (t) => {
     [/not match the schema/, () => calls.readItem({ store, key: { name: { S: 'a' } } })],
     [/./, () => calls.readItem({ store, key: null })],
     [
-      /key of an item cannot change/,
+      /primary key of an item cannot be changed/,
       () => calls.saveItem({ store, ...item, value: { format: 'json', text: '{"id":"b"}' } }),
     ],
     [/Type mismatch/, () => save(store, '{"id":1}')],
-    [/an object/, () => save(store, '[]')],
-    [/no JSON/, () => save(own, '{"a":')],
+    [/a JSON object/, () => save(store, '[]')],
+    [/not valid JSON/, () => save(own, '{"a":')],
     [/JavaScript/, () => save(own, '12345678901234567890')],
     [/base64/, () => save(own, '???', 'base64')],
     [/./, () => save(own, 'a', 'yaml')],
@@ -486,7 +486,7 @@ test('mistakes are refused with a reason', async (t) => {
       /ttlMs/,
       () => calls.saveItem({ store: own, ...item, key: 'a', value: item.values[0]!, ttlMs: -1 }),
     ],
-    [/too long ago/, () => calls.restoreItem(-1)],
+    [/last 20 deletions can be undone/, () => calls.restoreItem(-1)],
     [/./, () => calls.listItems(null as never)],
   ];
   for (const [reason, run] of mistakes) {
@@ -517,9 +517,9 @@ test('items of a map are found by its indexes, page by page', async (t) => {
   t.deepEqual(await find('state', 'open'), keys.slice(0, 120));
   t.deepEqual(await find('state', '7'), keys.slice(120));
   t.deepEqual(await find('state', '"7"'), []);
-  await t.throwsAsync(find('stat', 'open'), { message: /did you mean .state/ });
+  await t.throwsAsync(find('stat', 'open'), { message: /Did you mean .state/ });
   await t.throwsAsync(calls.listItems({ ...all, store, index: { name: 1 } as never }), {
-    message: 'index: its name or its value is missing',
+    message: 'Invalid index: expected an object with the strings `name` and `value`.',
   });
 });
 
@@ -556,6 +556,6 @@ test('with one node dead and one cut off, single copies are shown', async (t) =>
       store.kind,
     );
     const item = await readItem({ store, key: items[0]!.key, isOneCopy });
-    t.regex(item!.lock!, /may be old/, store.kind);
+    t.regex(item!.lock!, /may be stale/, store.kind);
   }
 });

@@ -46,10 +46,10 @@ testWithBrowser('a person looks at jobs, tries them again, cancels and removes t
   await click('.job-id');
   await sees('.jobs .problem', PROBLEM);
   t.is(await browser.evaluate(find('img')), null);
-  await click('.jobs button', 'Try again');
+  await click('.jobs button', 'Retry');
   await sees(
     '#job-outcome',
-    `1 job made due.await new JobQueue(cluster, 'mails').retry('failed');`,
+    `1 job scheduled to run now.await new JobQueue(cluster, 'mails').retry('failed');`,
   );
   t.true((await queue.get('failed'))!.dueMs <= Date.now());
   await click('.jobs button', 'Cancel');
@@ -61,10 +61,10 @@ testWithBrowser('a person looks at jobs, tries them again, cancels and removes t
   await click('[aria-label="Remove: dead"]');
   await counts('211011');
   await click('#all-jobs button', 'Remove all');
-  await sees('.question', 'Remove all dead jobs of “mails”');
+  await sees('.question', 'Permanently remove all dead jobs in “mails”');
   // "No" has the focus.
   await browser.press('Enter');
-  await click('#all-jobs button', 'Try all again');
+  await click('#all-jobs button', 'Retry all');
   await click('.question button', 'Yes');
   await counts('311001');
 

@@ -94,7 +94,7 @@ testWithBrowser('a person changes and deletes items of a bucket and of a table',
   await clickButton('Save');
   await browser.until(`${find('.editor [role=alert]')}.textContent !== ''`);
   t.deepEqual((await carts.get('cart:120')).value, { count: 2 });
-  await clickButton('Read again');
+  await clickButton('Reload');
   await browser.until(`${find('textarea')}.value.includes('2')`);
   await fill('textarea', '{"count":3}');
   await clickButton('Save');
@@ -108,18 +108,18 @@ testWithBrowser('a person changes and deletes items of a bucket and of a table',
   await browser.evaluate(`${find('#add-item')}.click()`);
   await browser.until(find('.new .editor'));
   await clickButton('Save');
-  await browser.until(`${find('.new [role=alert]')}.textContent === 'Give it a key.'`);
+  await browser.until(`${find('.new [role=alert]')}.textContent === 'Enter a key.'`);
 
   const jobs = cluster.map<{ state: string }>('jobs', { indexes: { state: 'state' } });
   await jobs.setMany([
     ['a', { state: 'open' }],
     ['b', { state: 'done' }],
   ]);
-  await browser.evaluate(`${find('[title="Read again"]')}.click()`);
+  await browser.evaluate(`${find('[title="Reload"]')}.click()`);
   await browser.until(find('[value="map jobs"]'));
   await fill('#store', 'map jobs', 'change');
   await browser.until(`${rowCount} === 2`);
-  await fill('[placeholder="state is"]', 'done');
+  await fill('[placeholder="state equals"]', 'done');
   await browser.until(`${rowCount} === 1 && ${find('.item b')}.textContent === 'b'`);
   t.true(await browser.evaluate(`${find('.filters input')}.disabled`));
 });

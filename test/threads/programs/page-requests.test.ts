@@ -73,10 +73,10 @@ testWithBrowser('two clients write a key, and a node that was down gets its copy
   await press(0, 'Write');
   await browser.until(`${all('.step text')}.includes('hint for ${owner}')`);
   await browser.until(`document.querySelector('.kept .owed')`);
-  t.false((await browser.evaluate<string[]>(all('.step text'))).includes('hand-off'));
+  t.false((await browser.evaluate<string[]>(all('.step text'))).includes('handoff'));
   await browser.until(`${all('.copies .down .swatch')}.join() === '${owner}'`);
   await cluster.node(owner!).restart();
-  await browser.until(`${all('.step text')}.includes('hand-off')`);
+  await browser.until(`${all('.step text')}.includes('handoff')`);
   await browser.until(`document.querySelector('.kept') && !document.querySelector('.kept .owed')`);
   await browser.until(`${all('.copies .text')}.join('') === '<img src="x">'.repeat(3)`);
 

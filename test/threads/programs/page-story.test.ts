@@ -45,7 +45,10 @@ testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
   await browser!.until(hasRun);
   const { fingerprint } = recording.report;
   t.true((await browser!.evaluate<string>(textOf('#fingerprint'))).includes(fingerprint));
-  t.regex(await browser!.evaluate(textOf('#version')), /from Ringlet 0\.0\.0, this page from/);
+  t.regex(
+    await browser!.evaluate(textOf('#version')),
+    /by Ringlet 0\.0\.0, but this page is version/,
+  );
 
   // The last step is taken by keyboard.
   await browser!.evaluate(`{

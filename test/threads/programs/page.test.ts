@@ -157,7 +157,7 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await browser.press('Enter');
   t.is(await browser.evaluate(title), 'Node b');
   await browser.press('Tab');
-  t.is(await focused(), 'Link a to b: works');
+  t.is(await focused(), 'Link a to b: healthy');
   await browser.press('ArrowRight');
   await browser.press('Enter');
   t.is(await browser.evaluate(title), 'Nodes a, c');
@@ -207,7 +207,7 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await browser.until(`${count('.link.broken')} === 6`);
   await browser.until(`${count('.tile.cut-off')} === 2`);
   const summary = `document.querySelector('#summary').textContent`;
-  t.regex(await browser.evaluate(summary), /^5 of 5 nodes run, b, c cut off from the others · /);
+  t.regex(await browser.evaluate(summary), /^5 of 5 nodes running \(isolated: b, c\) · /);
   await click('[data-action=heal]');
   await browser.until(`${count('.link.broken')} === 0`);
 
@@ -239,7 +239,9 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await browser.until(`document.querySelector('#actions [role=alert]').textContent !== ''`);
   await browser.until(`${count('.outcome.failed')} === 1`);
   t.false(
-    await browser.evaluate(`document.querySelector('#journal').textContent.includes('files')`),
+    await browser.evaluate(
+      `document.querySelector('#journal').textContent.includes('opened its store')`,
+    ),
   );
 
   // Nobody can leave while a node is down. The page shows who wants to, and for whom that waits.
@@ -251,7 +253,10 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
     `document.querySelector('.down[data-node=g] .notes').textContent === 'leaving'`,
   );
   const waiting = `document.querySelector('#actions [role=status]').textContent`;
-  t.is(await browser.evaluate(waiting), 'c is leaving, g is leaving. This waits for c, g.');
+  t.is(
+    await browser.evaluate(waiting),
+    'c is leaving, g is leaving. The membership change is waiting for c, g to run again.',
+  );
   await click('[data-action=restart]');
   await browser.until(`${waiting} === '' && ${count('.tile')} === 5`);
 

@@ -74,18 +74,18 @@ const [a, b, c, d] = new World({ seed: 1, nodes: 4 }).nodes;
 
 const linkFaults: readonly (readonly [text: string, ...commands: object[]])[] = [
   [
-    'links lose 12 %, take 5 to about 25 ms',
+    'all links: 12% loss, latency 5 to about 25 ms',
     { type: 'set-default', settings: { loss: 0.12, latencyMs: 5, jitterMs: 10 } },
   ],
-  ['cut: a | b c d', { type: 'partition', groups: [[a]] }],
-  ['a → b c lost', { type: 'block', sources: [a], targets: [b, c] }],
+  ['network partition: a | b c d', { type: 'partition', groups: [[a]] }],
+  ['a → b c blocked', { type: 'block', sources: [a], targets: [b, c] }],
   [
-    'a b ↔ c d lost',
+    'a b ↔ c d blocked',
     { type: 'block', sources: [a, b], targets: [c, d] },
     { type: 'block', sources: [c, d], targets: [a, b] },
   ],
   [
-    'a → b held',
+    'a → b delayed',
     { type: 'rule', id: 'x', rule: { sources: [a], targets: [b], verdict: { type: 'hold' } } },
   ],
 ];

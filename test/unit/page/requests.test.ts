@@ -51,7 +51,7 @@ test.serial('a request is followed until the node that was down has its write', 
   t.true(over.isOver);
   const after = createSequence(over.spans);
   const [handoff, stored] = after.steps.slice(-2);
-  t.like(handoff, { to: owner, text: 'hand-off', isAnswer: false });
+  t.like(handoff, { to: owner, text: 'handoff', isAnswer: false });
   t.like(stored, { from: owner, text: 'stored', isAnswer: true });
   t.is(after.hints[0]!.toStep, after.steps.length - 1);
 
@@ -82,7 +82,7 @@ test.serial(
     await cluster.run(100);
     const { steps } = createSequence((await calls.follow(id))!.spans);
     const failed = steps.filter(({ hasFailed }) => hasFailed);
-    t.like(failed, [{ to: owner, text: 'copy: partition', isAnswer: false }]);
+    t.like(failed, [{ to: owner, text: 'replicate: partition', isAnswer: false }]);
 
     const [first, second, third] = await calls.copies(key);
     t.like(first, { state: 'stored', values: ['tea'], isBehind: false });

@@ -1,5 +1,5 @@
 /**
- * The panel "Faults met": the faults of a served cluster, which a person sets and heals here, and the requests that met them.
+ * The panel "Faults": the faults of a served cluster, which a person sets and heals here, and the requests that met them.
  *
  * Invariant: the server is asked only while the panel can be seen.
  */
@@ -8,25 +8,25 @@ import type { FaultName, FaultOptions, MetFault } from '../../../serve/fault-opt
 import { codeOfFaults, type FaultsNews } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
-import { formatCount, plural } from '../format.ts';
+import { formatCount } from '../format.ts';
 
 const LOOK_MS = 400;
 
 /** Faults as a person reads them, in the table and beside a request that met one. */
 const faultTitles: Readonly<Record<FaultName, string>> = {
-  staleReads: 'Old value read',
-  lostAnswers: 'Written, but answer lost',
-  throttled: 'Refused as too many',
-  partialBatches: 'Left out of a batch',
-  smallPages: 'Page of one item',
-  conflicts: 'Conflict of transactions',
-  indexLagMs: 'Late index',
-  tableLagMs: 'Table not there yet',
-  expiryLagMs: 'Expired items stay',
-  latencyMs: 'Slow links',
+  staleReads: 'Stale read',
+  lostAnswers: 'Lost response',
+  throttled: 'Throttling',
+  partialBatches: 'Partial batch',
+  smallPages: 'One-item page',
+  conflicts: 'Transaction conflict',
+  indexLagMs: 'Index lag',
+  tableLagMs: 'Table creation lag',
+  expiryLagMs: 'TTL expiry lag',
+  latencyMs: 'Network latency',
   burstSeconds: 'Throughput exceeded',
-  killed: 'Dead nodes',
-  cutOff: 'Nodes cut off',
+  killed: 'Killed nodes',
+  cutOff: 'Isolated nodes',
 };
 
 const percent = { text: '%', perUnit: 100, max: 100 };
@@ -48,6 +48,20 @@ const enteredFaults = {
 } as const;
 
 type EnteredFault = keyof typeof enteredFaults;
+
+/** The tooltip of each field. */
+const faultDescriptions: Readonly<Record<EnteredFault, string>> = {
+  staleReads: 'Percentage of eventually consistent reads that return an outdated value',
+  lostAnswers: 'Percentage of writes that are applied but respond with an error',
+  throttled: 'Percentage of requests that are rejected with a throttling error',
+  partialBatches: 'Percentage of batch items that are returned as unprocessed',
+  smallPages: 'Percentage of Query and Scan pages that end after one item although more exist',
+  conflicts: 'Percentage of transactions that fail with a conflict',
+  indexLagMs: 'Delay until a write appears in a global secondary index',
+  tableLagMs: 'Delay until a new table can be used',
+  expiryLagMs: 'Time for which expired items remain readable',
+  latencyMs: 'Latency of each message between nodes',
+};
 
 /** @param nodes Returns the nodes as they are now. */
 export function createFaultsPanel(
@@ -80,7 +94,7 @@ export function createFaultsPanel(
     // A person may be reading them, or copying a name.
     const isSame = kept.textContent === rows.map(({ textContent }) => textContent).join('');
     if (!isSame) kept.replaceChildren(...rows);
-    setText(requestCount, `Met by, of ${plural(news.requestCount, 'request')}`);
+    setText(requestCount, `Requests affected (of ${formatCount(news.requestCount)})`);
     updateList(news);
     preview();
   };
@@ -108,7 +122,7 @@ export function createFaultsPanel(
           'tr',
           {},
           html('th', { scope: 'col' }, 'Fault'),
-          html('th', { scope: 'col' }, 'Set to'),
+          html('th', { scope: 'col' }, 'Setting'),
           requestCount,
         ),
       ),
@@ -118,8 +132,14 @@ export function createFaultsPanel(
     html(
       'div',
       { class: 'buttons' },
-      html('button', { title: 'Replaces all faults, also those of links' }, 'Set'),
-      createButton('Heal all', () => void set({})),
+      html(
+        'button',
+        { title: 'Replace all faults, including network faults, with these settings' },
+        'Apply',
+      ),
+      createButton('Clear all', () => void set({}), {
+        title: 'Remove all faults, including network faults',
+      }),
     ),
     code,
     problem,
@@ -129,7 +149,11 @@ export function createFaultsPanel(
     event.preventDefault();
     void set(wanted());
   });
-  place.append(form, html('h2', { id: 'met-title' }, 'The last requests that met a fault'), list);
+  place.append(
+    form,
+    html('h2', { id: 'met-title' }, 'Recent requests with an injected fault'),
+    list,
+  );
   const follow = async (): Promise<void> => {
     // The page shows elsewhere that the cluster cannot be reached.
     if (!place.hidden && !document.hidden) await look().catch(() => {});
@@ -193,7 +217,11 @@ function createFieldRow(name: EnteredFault) {
     row: html(
       'tr',
       {},
-      html('th', { scope: 'row' }, html('label', { for: id }, faultTitles[name])),
+      html(
+        'th',
+        { scope: 'row' },
+        html('label', { for: id, title: faultDescriptions[name] }, faultTitles[name]),
+      ),
       html('td', { class: 'number' }, input, html('span', { id: `${id}-unit` }, unit)),
       count,
     ),
@@ -232,12 +260,12 @@ function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptio
 /** Rows for those of them that there are, or that requests met. */
 function createKeptRows({ present, counts }: FaultsNews): HTMLElement[] {
   const { burstSeconds, killed = [], cutOff = [], retriesSucceed } = keptFaults(present);
-  const saved = burstSeconds === undefined ? '' : `beyond ${burstSeconds} s`;
+  const saved = burstSeconds === undefined ? '' : `${burstSeconds} s of burst capacity`;
   const texts = { burstSeconds: saved, killed: killed.join(', '), cutOff: cutOff.join(', ') };
   const rows = (['burstSeconds', 'killed', 'cutOff'] as const)
     .filter((name) => texts[name] !== '' || counts[name] !== undefined)
     .map((name) => createTextRow(faultTitles[name], texts[name], countText(counts[name])));
-  if (retriesSucceed) rows.push(createTextRow('Sent again, a request goes through', 'yes', ''));
+  if (retriesSucceed) rows.push(createTextRow('Retries always succeed', 'yes', ''));
   return rows;
 }
 

@@ -35,7 +35,7 @@ const QUEUES_MS = 5000;
 const PAGE_COUNT = 50;
 
 const NO_QUEUES =
-  'No queue has jobs or workers. Those of a JobQueue from ringlet/jobs appear here by themselves.';
+  'No queues found. A JobQueue from ringlet/jobs appears here as soon as it has a job or a worker.';
 
 const states = Object.keys(changesOf) as JobState[];
 
@@ -55,7 +55,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
   let isChanging = false;
 
   const choice = html('select', { id: 'queue', 'aria-label': 'Queue' });
-  const label = 'Id begins with';
+  const label = 'Job ID starts with';
   const filter = html('input', { type: 'search', placeholder: label, 'aria-label': label });
   const counts = states.map((state) => {
     const count = html('b');
@@ -73,7 +73,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
   const note = html('p', { id: 'jobs-note' });
   const more = createButton('Show more', () => want({ listedMax: wanted.listedMax + PAGE_COUNT }));
   more.id = 'more-jobs';
-  const status = html('p', { id: 'jobs-status', role: 'status' }, 'Reading …');
+  const status = html('p', { id: 'jobs-status', role: 'status' }, 'Loading…');
   const body = html(
     'div',
     { id: 'queue-view', hidden: '' },
@@ -128,7 +128,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
       setText(status, view === null ? NO_QUEUES : '');
       for (const part of [status, body]) part.classList.remove('stale');
     } catch (error) {
-      setText(status, `${messageOf(error)} Trying again …`);
+      setText(status, `${messageOf(error)} Retrying…`);
       for (const part of [status, body]) part.classList.add('stale');
     }
     isReading = false;
@@ -150,7 +150,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
     all.offer(wanted.queue, wanted.state);
     all.element.hidden = true;
     more.hidden = true;
-    setText(note, 'Reading …');
+    setText(note, 'Loading…');
     if (!isChanging) outcome.replaceChildren();
   };
   const choose = (wish: Partial<QueueRequest>): void => {
@@ -164,7 +164,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
     body.ariaBusy = 'true';
     const code = codeOfChange(request);
     const tell = (text: Node | string) => outcome.replaceChildren(text, html('code', {}, code));
-    tell('Working …');
+    tell('Applying…');
     try {
       tell(outcomeOf(request, await call('changeJobs', request, code)));
     } catch (error) {
@@ -191,39 +191,43 @@ function factsOf({ stats, cutStates }: QueueView): string {
   const span = (ms: number) =>
     `${cutStates.includes('waiting') ? 'at least ' : ''}${formatSpan(ms)}`;
   return [
-    workers === 0 ? 'No worker' : plural(workers, 'worker'),
+    workers === 0 ? 'No workers' : plural(workers, 'worker'),
     ...(waiting > 0 || waitingMsMax > 0 ? [`longest wait ${span(waitingMsMax)}`] : []),
-    ...(running > 0 ? [`longest run ${span(runningMsMax)}`] : []),
+    ...(running > 0 ? [`longest running time ${span(runningMsMax)}`] : []),
   ].join(' · ');
 }
 
 function noteOf({ stats, cutStates, jobs }: QueueView, { state, prefix }: QueueRequest): string {
   const count = formatCount(stats[state]);
   if (cutStates.includes(state)) {
-    const found = jobs.length === 0 ? 'None found' : `${jobs.length} of at least ${count}`;
-    return `${found}. Of a long queue only the first jobs are read; the filter reaches the others.`;
+    const found =
+      jobs.length === 0 ? 'No jobs found' : `Showing ${jobs.length} of at least ${count} jobs`;
+    return `${found}. Only the start of a large queue is scanned. Filter by job ID to find the others.`;
   }
-  if (jobs.length < stats[state]) return `The first ${jobs.length} of ${count}, by their ids.`;
+  if (jobs.length < stats[state])
+    return `Showing the first ${jobs.length} of ${count} jobs, ordered by ID.`;
   if (jobs.length > 0) return '';
-  if (prefix !== '') return `No ${state} job has such an id.`;
-  return state === 'done' ? 'None. Only jobs with keepMs are kept.' : `No ${state} jobs.`;
+  if (prefix !== '') return `No ${state} jobs match this ID prefix.`;
+  return state === 'done'
+    ? 'No completed jobs. A completed job is kept only if it was added with the keepMs option.'
+    : `No ${state} jobs.`;
 }
 
 function outcomeOf({ change, state, id }: ChangeRequest, count: number): string {
   if (count > 0 || id === null) return `${plural(count, 'job')} ${pastOf[change]}.`;
   return change === 'retry' && state === 'dead'
-    ? 'Nothing changed: another job has this id now, or this one is gone.'
-    : 'Nothing changed: the job has gone on meanwhile.';
+    ? 'The job was not retried, because it was removed or another job now has the same ID.'
+    : 'Nothing was changed, because the job is no longer in this state.';
 }
 
 const questions: Readonly<Record<JobChange, (jobs: string) => string>> = {
-  retry: (jobs) => `Make ${jobs} due now?`,
-  cancel: (jobs) => `Cancel ${jobs}? They will be dead.`,
-  remove: (jobs) => `Remove ${jobs} for good?`,
+  retry: (jobs) => `Schedule ${jobs} to run now?`,
+  cancel: (jobs) => `Cancel ${jobs}? They will move to the dead-letter queue.`,
+  remove: (jobs) => `Permanently remove ${jobs}?`,
 };
 
 function labelOfAll(change: JobChange, state: JobState): string {
-  if (change === 'retry') return state === 'delayed' ? 'Run all now' : 'Try all again';
+  if (change === 'retry') return state === 'delayed' ? 'Run all now' : 'Retry all';
   return change === 'cancel' ? 'Cancel all' : 'Remove all';
 }
 
@@ -248,7 +252,7 @@ function createAllButtons(run: (request: ChangeRequest) => void) {
       run(request);
     });
     const no = createButton('No', end);
-    const question = questions[change](`all ${state} jobs of “${queue}”`);
+    const question = questions[change](`all ${state} jobs in “${queue}”`);
     const box = html(
       'div',
       { class: 'question', role: 'alertdialog', 'aria-label': question },
@@ -278,7 +282,7 @@ const textNames = {
 } as const;
 
 function labelOf(change: JobChange, state: JobState): string {
-  if (change === 'retry') return state === 'delayed' ? 'Run now' : 'Try again';
+  if (change === 'retry') return state === 'delayed' ? 'Run now' : 'Retry';
   return change === 'cancel' ? 'Cancel' : 'Remove';
 }
 

@@ -16,7 +16,7 @@ import { createButton, html, setText } from '../dom.ts';
 const formatNames: Readonly<Record<ValueFormat, string>> = {
   json: 'JSON',
   text: 'Text',
-  base64: 'Bytes as Base64',
+  base64: 'Binary (Base64)',
   hash: 'Hash',
   dynamodb: 'DynamoDB JSON',
 };
@@ -68,8 +68,8 @@ export function createItemEditor(
   const ttl = html('input', {
     type: 'number',
     min: 1,
-    placeholder: 'no end',
-    'aria-label': 'Seconds until it expires',
+    placeholder: 'none',
+    'aria-label': 'TTL (seconds until the item expires)',
   });
   const endMs = item?.expiresMs ?? null;
   if (endMs !== null) ttl.value = String(Math.max(1, Math.round((endMs - Date.now()) / 1000)));
@@ -114,15 +114,14 @@ export function createItemEditor(
       problem.replaceChildren(messageOf(error));
       const isOld = messageOf(error) === refusals.changed;
       editor.ariaBusy = 'false';
-      if (isOld && readAgain !== undefined)
-        problem.append(' ', createButton('Read again', readAgain));
+      if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
     }
   };
   const save = (): void => {
     if (lock !== null) return;
     const keyInput = keyInputs.at(-1);
     if (keyInput?.value === '') {
-      problem.replaceChildren('Give it a key.');
+      problem.replaceChildren('Enter a key.');
       keyInput.focus();
       return;
     }
@@ -179,7 +178,7 @@ export function createItemEditor(
         ...(item === null ? [] : [removeButton]),
         createButton('Close', close),
         format,
-        ...(store.kind === 'table' ? [] : [html('label', {}, 'Seconds left ', ttl)]),
+        ...(store.kind === 'table' ? [] : [html('label', {}, 'TTL (seconds) ', ttl)]),
       ],
     ),
     ...[problem, code],
@@ -206,12 +205,12 @@ function createSiblings(
     show(value);
   };
   buttons[0]!.ariaPressed = 'true';
-  const note = html('span', {}, 'The one you save replaces the others.');
+  const note = html('span', {}, 'Saving replaces all siblings with the value shown.');
   return html('div', { class: 'buttons' }, ...buttons, note);
 }
 
 function createKeyInputs(kind: StoreKind): HTMLInputElement[] {
-  const names = kind === 'map' ? ['Group, if there is one', 'Key'] : ['Key'];
+  const names = kind === 'map' ? ['Group (optional)', 'Key'] : ['Key'];
   return names.map((name) => html('input', { placeholder: name, 'aria-label': name }));
 }
 

@@ -76,7 +76,7 @@ function createRow(source: ViewSource, store: StoreName, first: ItemSummary): HT
   const read = async (): Promise<void> => {
     try {
       const found = await call('readItem', { store, key: item.key });
-      if (found === null) showRemoved('was deleted meanwhile');
+      if (found === null) showRemoved('no longer exists');
       else open(found);
     } catch (error) {
       row.replaceChildren(button, html('p', { role: 'alert' }, messageOf(error)));
@@ -118,10 +118,10 @@ function createRow(source: ViewSource, store: StoreName, first: ItemSummary): HT
         close();
         button.focus();
       } catch (error) {
-        showRemoved(`stays deleted: ${messageOf(error)}`);
+        showRemoved(`could not be restored. ${messageOf(error)}`);
       }
     });
-    showRemoved('deleted', undo, html('code', {}, code));
+    showRemoved('was deleted', undo, html('code', {}, code));
     undo.focus();
   };
   button.addEventListener('click', () => {
@@ -148,7 +148,7 @@ const units = [
 
 function spanUntil(endMs: number): string {
   const leftMs = endMs - Date.now();
-  if (leftMs <= 0) return 'has expired';
+  if (leftMs <= 0) return 'expired';
   const [unit, unitMs] = units.find(([, ms]) => leftMs >= ms) ?? units.at(-1)!;
-  return `${plural(Math.round(leftMs / unitMs), unit)} left`;
+  return `expires in ${plural(Math.round(leftMs / unitMs), unit)}`;
 }

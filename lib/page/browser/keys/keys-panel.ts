@@ -24,14 +24,14 @@ const AGAIN_MS = 1000;
 const FIRST_STORE: StoreName = { kind: 'map', name: 'entries' };
 
 const kindNames: Readonly<Record<StoreKind, string>> = {
-  table: 'Tables',
-  redis: 'Keys of Redis',
+  table: 'DynamoDB tables',
+  redis: 'Redis databases',
   bucket: 'Buckets',
   map: 'Maps',
 };
 
 const ONE_COPY =
-  'Too many nodes are away to tell the last writes. Single copies are shown, which may be old.';
+  'Too many nodes are unreachable for a quorum read. Values are read from a single replica and may be stale.';
 
 /** @param view `null` until the first one has come. */
 export function createKeysPanel(place: HTMLElement, given: ViewSource, view: ClusterView | null) {
@@ -43,8 +43,11 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   const source = { ...given, call };
   const note = html('p', { id: 'one-copy', role: 'note' }, ONE_COPY);
   note.hidden = !isOneCopy;
-  const choice = html('select', { id: 'store', 'aria-label': 'What is shown' });
-  const reload = html('button', { type: 'button', title: 'Read again' }, '↻');
+  const choice = html('select', {
+    id: 'store',
+    'aria-label': 'Map, bucket, table or Redis database',
+  });
+  const reload = html('button', { type: 'button', title: 'Reload', 'aria-label': 'Reload' }, '↻');
   const add = html('button', { type: 'button', id: 'add-item' }, 'Add');
   const filters = html('div', { class: 'filters' });
   const adding = html('div', { class: 'new' });
@@ -68,13 +71,13 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   let isFirstPage = true;
 
   const waitFor = async <T>(answer: Promise<T>): Promise<T> => {
-    const timer = setTimeout(() => setText(status, 'Reading …'), PATIENCE_MS);
+    const timer = setTimeout(() => setText(status, 'Loading…'), PATIENCE_MS);
     return answer.finally(() => clearTimeout(timer));
   };
   /** A node may be starting, or taken for alive although it is not. A person who looks here need not ask again. */
   const tryAgain = (error: unknown, read: () => Promise<void>): void => {
     const asked = askedCount;
-    setText(status, `${messageOf(error)} Trying again …`);
+    setText(status, `${messageOf(error)} Retrying…`);
     setTimeout(() => {
       if (asked === askedCount && !place.hidden) void read();
     }, AGAIN_MS);
@@ -108,8 +111,8 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
     const create = (label: string) =>
       html('input', { type: 'search', placeholder: label, 'aria-label': label });
     keyNames = names;
-    inputs = names.map((name) => create(`${name} begins with`));
-    indexInputs = new Map(indexes.map((name) => [name, create(`${name} is`)]));
+    inputs = names.map((name) => create(`${name} starts with`));
+    indexInputs = new Map(indexes.map((name) => [name, create(`${name} equals`)]));
     filters.replaceChildren(...inputs, ...indexInputs.values());
     showOrder();
   };
@@ -227,8 +230,8 @@ function emptyText(
   index: string | undefined,
   hasMore: boolean,
 ): string {
-  if (hasMore) return 'Nothing found so far.';
-  if (index !== undefined) return `Nothing has this value of “${index}”.`;
-  if (second !== '') return `Nothing in “${first}” begins like this.`;
-  return first === '' ? 'Nothing is stored here yet.' : 'Nothing begins like this.';
+  if (hasMore) return 'No matches so far. Click “Show more” to continue the scan.';
+  if (index !== undefined) return `No items have this value in the index “${index}”.`;
+  if (second !== '') return `No keys in “${first}” start with this prefix.`;
+  return first === '' ? 'Nothing is stored here yet.' : 'No keys start with this prefix.';
 }

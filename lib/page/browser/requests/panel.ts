@@ -101,10 +101,10 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   const known = html('ul', { class: 'known', 'aria-live': 'polite' });
   const value = html('input', {
     value: text,
-    'aria-label': `Text of ${name}`,
+    'aria-label': `Value for ${name} to write`,
     autocomplete: 'off',
   });
-  const coordinator = html('select', { 'aria-label': `Node that takes the requests of ${name}` });
+  const coordinator = html('select', { 'aria-label': `Coordinator node for ${name}` });
   let ids = '';
   const read = html('button', { type: 'button' }, 'Read');
   const write = html('button', {}, 'Write');
@@ -165,8 +165,8 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
       if (next === ids) return;
       ids = next;
       const { value: chosen } = coordinator;
-      const options = nodes.map(({ id }) => html('option', { value: id }, `through ${id}`));
-      coordinator.replaceChildren(html('option', { value: '' }, 'through any'), ...options);
+      const options = nodes.map(({ id }) => html('option', { value: id }, `via ${id}`));
+      coordinator.replaceChildren(html('option', { value: '' }, 'via any node'), ...options);
       coordinator.value = nodes.some(({ id }) => id === chosen) ? chosen : '';
     },
     /** The client has read nothing. */
@@ -180,10 +180,14 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
 
 function cardsOf(request: ClientRequest, { siblings, context }: ClientAnswer): HTMLElement[] {
   if (request.type === 'read') {
-    return siblings.length === 0 ? [card('nothing', 'none')] : siblings.map((text) => card(text));
+    return siblings.length === 0 ? [card('no value', 'none')] : siblings.map((text) => card(text));
   }
   // Without a context there are values that others have written.
-  const unread = html('li', { class: 'unread', title: 'not read yet' }, '?');
+  const unread = html(
+    'li',
+    { class: 'unread', title: 'The key has siblings that this client has not read yet' },
+    '?',
+  );
   return [card(request.value), ...(context === null ? [unread] : [])];
 }
 
@@ -193,7 +197,7 @@ function card(text: string, kind = 'sibling'): HTMLElement {
 
 /** The owners of the key, each with what it holds. One that lacks a write of another has a sign. */
 function createCopyList(nodes: () => readonly NodeView[]) {
-  const list = html('ul', { class: 'copies', 'aria-label': 'Copies' });
+  const list = html('ul', { class: 'copies', 'aria-label': 'Replicas' });
   let shown = '';
   return {
     list,
@@ -209,7 +213,11 @@ function createCopyList(nodes: () => readonly NodeView[]) {
 
 function createItem({ node, state, values, isBehind }: KeyCopy, index: number): HTMLElement {
   const swatch = html('span', { class: `swatch ${colorOf(Math.max(0, index))}` }, node);
-  const sign = html('b', { title: 'lacks a write that another node has' }, '≠');
+  const sign = html(
+    'b',
+    { title: 'This replica is missing a write that another replica has' },
+    '≠',
+  );
   const texts = values.map((text) => html('span', { class: 'text' }, text));
   const words = state === 'stored' ? texts : [state === 'missing' ? '–' : state];
   const held = html('span', { class: 'held', title: values.join('\n') }, ...words);

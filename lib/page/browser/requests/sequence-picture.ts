@@ -171,5 +171,5 @@ function drawHint(
 
 function describe({ from, to, text, isAnswer }: SequenceStep): string {
   const [source, target] = [from ?? 'client', to ?? 'client'];
-  return isAnswer ? `${source} answers ${target}: ${text}` : `${source} to ${target}: ${text}`;
+  return isAnswer ? `${source} responds to ${target}: ${text}` : `${source} to ${target}: ${text}`;
 }

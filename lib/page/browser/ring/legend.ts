@@ -2,18 +2,21 @@
 import { html, svg } from '../dom.ts';
 
 const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [
-  [() => segment('c0'), 'a partition: outside its first owner, inside the other copies'],
-  [() => segment('c0 gone'), 'a copy whose node is down'],
-  [() => segment('c0 moved'), 'a copy that has just got another node'],
-  [() => line('share'), 'around a node: its share of the work'],
+  [
+    () => segment('c0'),
+    'A ring partition. The outer track is its first replica, and the inner tracks are the others.',
+  ],
+  [() => segment('c0 gone'), 'A replica on a node that is down.'],
+  [() => segment('c0 moved'), 'A replica that has just moved to another node.'],
+  [() => line('share'), 'The arc around a node shows its load relative to the busiest node.'],
   [
     () => svg('g', { class: 'hints' }, svg('path', { d: 'M6 4h20v12h-20zl10 7l10 -7' })),
-    'writes that a node keeps for others until they are back',
+    'Hints: writes that a node stores for an unreachable node until it is back.',
   ],
-  [() => line('owed'), 'leads to the node that they are for'],
-  [() => line('link poor'), 'a link that is slow or loses messages'],
-  [() => line('link broken'), 'a link that is cut'],
-  [() => line('transfer'), 'a partition on its way to another node'],
+  [() => line('owed'), 'Connects a node that stores hints to the node that they are for.'],
+  [() => line('link poor'), 'A link with high latency or message loss.'],
+  [() => line('link broken'), 'A link that is down.'],
+  [() => line('transfer'), 'A ring partition that is being transferred to another node.'],
 ];
 
 export function createLegend(): HTMLElement {

@@ -70,7 +70,7 @@ export function createLinkTargets(choose: ChooseNodes) {
 
 /** Without numbers: a name that changes all the time would be read again and again. */
 function stateOf({ isCut, isSlow, loss }: LinkView): string {
-  if (isCut) return 'cut';
-  if (loss > 0) return 'loses messages';
-  return isSlow ? 'slow' : 'works';
+  if (isCut) return 'down';
+  if (loss > 0) return 'losing messages';
+  return isSlow ? 'slow' : 'healthy';
 }

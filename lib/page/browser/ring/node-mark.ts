@@ -17,12 +17,12 @@ const FULL_MESSAGES_PER_SECOND_MIN = 100;
 
 /** The state of a node in words. A node that is cut off runs, and clients still reach it. */
 export function stateOf({ state, isCutOff }: NodeView): string {
-  return state === 'running' && isCutOff ? 'cut off' : state;
+  return state === 'running' && isCutOff ? 'isolated' : state;
 }
 
 /** For whom its hints are, such as ` for b, d`. Nobody can tell for whom a damaged one was. */
 export function ownersOfHints({ hintCount, hintsFor }: NodeView): string {
-  return hintCount === 0 ? '' : ` for ${hintsFor.join(', ') || 'others'}`;
+  return hintCount === 0 ? '' : ` for ${hintsFor.join(', ') || 'other nodes'}`;
 }
 
 /** The messages a second that fill the arc of a node. */

@@ -150,7 +150,7 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
 function describe(nodes: readonly NodeView[]): string {
   const others = nodes.filter((node) => stateOf(node) !== 'running');
   const states = others.map((node) => `${node.id} is ${stateOf(node)}`);
-  return `${nodes.length} nodes; ${states.length === 0 ? 'all run' : states.join(', ')}`;
+  return `${nodes.length} nodes; ${states.length === 0 ? 'all running' : states.join(', ')}`;
 }
 
 // ----------------------------------------------------------------------------------------- partitions
@@ -226,10 +226,10 @@ function drawLinks(
 }
 
 function describeLink({ isCut, replyMs, loss }: LinkView): string {
-  if (isCut) return 'cut';
+  if (isCut) return 'down';
   const words = [
     ...(loss < 1 ? [formatMs(replyMs)] : []),
-    ...(loss > 0 ? [`${formatShare(loss)} lost`] : []),
+    ...(loss > 0 ? [`${formatShare(loss)} loss`] : []),
   ];
   return words.join(', ');
 }

@@ -23,6 +23,6 @@ if (typeof document === 'undefined') {
 } else if (document.getElementById('timeline') !== null) {
   openStory((document.currentScript as HTMLScriptElement).src);
 } else {
-  setText(document.querySelector('h1')!, 'Ringlet, simulated');
+  setText(document.querySelector('h1')!, 'Ringlet: simulated cluster');
   showCluster(openSimulatedSource());
 }

@@ -14,7 +14,7 @@ export interface LinkFault {
 interface Way {
   readonly from: readonly ActorAddress[];
   readonly to: readonly ActorAddress[];
-  readonly what: 'lost' | 'held';
+  readonly what: 'blocked' | 'delayed';
 }
 
 export function readLinkFaults({ linkFaults, nodes }: World): LinkFault[] {
@@ -28,7 +28,7 @@ export function readLinkFaults({ linkFaults, nodes }: World): LinkFault[] {
 
 function faultOf(command: NetworkCommand, nodes: readonly ActorAddress[]): LinkFault | null {
   if (command.type === 'set-default') {
-    return { text: `links ${describeSettings(command.settings)}`, cut: [] };
+    return { text: `all links: ${describeSettings(command.settings)}`, cut: [] };
   }
   if (command.type !== 'partition') return null;
   const others = nodes.filter((node) => !command.groups.some((group) => group.includes(node)));
@@ -37,16 +37,16 @@ function faultOf(command: NetworkCommand, nodes: readonly ActorAddress[]): LinkF
     const outside = nodes.filter((node) => !group.includes(node));
     return pairs(group, outside);
   });
-  return { text: `cut: ${groups.map(namesOf).join(' | ')}`, cut };
+  return { text: `network partition: ${groups.map(namesOf).join(' | ')}`, cut };
 }
 
 function wayOf(command: NetworkCommand, nodes: readonly ActorAddress[]): Way | null {
   if (command.type === 'block') {
-    return { from: command.sources, to: command.targets, what: 'lost' };
+    return { from: command.sources, to: command.targets, what: 'blocked' };
   }
   if (command.type !== 'rule' || command.rule.verdict.type !== 'hold') return null;
   const { sources, targets } = command.rule;
-  return { from: sources ?? nodes, to: targets ?? nodes, what: 'held' };
+  return { from: sources ?? nodes, to: targets ?? nodes, what: 'delayed' };
 }
 
 /** Makes one of all that are equal at one end. */
@@ -80,18 +80,18 @@ function describeSettings(settings: LinkSettings): string {
   const { loss, duplication, reordering, latencyMs, jitterMs, bandwidthBytesPerSecond } = settings;
   const isLate = latencyMs + jitterMs > 0;
   return [
-    ...(loss > 0 ? [`lose ${percent(loss)}`] : []),
-    ...(duplication > 0 ? [`repeat ${percent(duplication)}`] : []),
-    ...(reordering > 0 ? [`reorder ${percent(reordering)}`] : []),
-    ...(isLate ? [`take ${latencyMs} to about ${Math.round(latencyMs + 2 * jitterMs)} ms`] : []),
+    ...(loss > 0 ? [`${percent(loss)} loss`] : []),
+    ...(duplication > 0 ? [`${percent(duplication)} duplication`] : []),
+    ...(reordering > 0 ? [`${percent(reordering)} reordering`] : []),
+    ...(isLate ? [`latency ${latencyMs} to about ${Math.round(latencyMs + 2 * jitterMs)} ms`] : []),
     ...(bandwidthBytesPerSecond === null
       ? []
-      : [`carry ${Math.round(bandwidthBytesPerSecond / 1000)} KB/s`]),
+      : [`bandwidth ${Math.round(bandwidthBytesPerSecond / 1000)} KB/s`]),
   ].join(', ');
 }
 
 function percent(share: number): string {
-  return `${Math.max(1, Math.round(100 * share))} %`;
+  return `${Math.max(1, Math.round(100 * share))}%`;
 }
 
 function namesOf(nodes: readonly ActorAddress[]): string {

@@ -122,7 +122,7 @@ export class StoryReader {
   }
 
   private describeCopy(key: RecordKey, held: string | undefined): string {
-    if (held === undefined || held === '') return 'nothing';
+    if (held === undefined || held === '') return 'no value';
     if (held === DAMAGED) return held;
     const name = describeKey(key);
     return held

@@ -33,7 +33,7 @@ export function openStory(script: string): void {
       const { plan, version } = readStoryAddress(hash);
       const at = new URLSearchParams(hash).get('at');
       (byId('seed') as HTMLInputElement).value = String(plan.seed);
-      setText(byId('summary'), `Seed ${plan.seed} runs`);
+      setText(byId('summary'), `Running seed ${plan.seed}…`);
       setText(byId('version'), versionNote(version));
       showFaultKinds(plan);
       const recording = await record(plan, script);
@@ -93,7 +93,7 @@ function showFaultKinds(plan: Plan): void {
 
 function versionNote(version: string | null): string {
   if (version === null || version === RINGLET_VERSION) return '';
-  return `The link is from Ringlet ${version}, this page from ${RINGLET_VERSION}: the run may differ.`;
+  return `This link was created by Ringlet ${version}, but this page is version ${RINGLET_VERSION}, so the run may differ.`;
 }
 
 /** Pages that are opened from the disk have no workers in some browsers. Then the run stops the page for a while. */

@@ -7,7 +7,7 @@
  * Invariant: a recording is plain data, so that a worker can send it to its page.
  */
 import type { ActorAddress, RecordKey } from '../../../base/address.ts';
-import { messageOf } from '../../../errors.ts';
+import { problemOf } from '../../../errors.ts';
 import type {
   CommittedPut,
   NodeEvent,
@@ -144,8 +144,7 @@ class Recorder {
     // The line before says why.
     if (/^map: o\d+ failed$/.test(line)) return;
     const isRequest = /^(session|map)\b/.test(line);
-    // The advice in an error is for the callers of real clusters.
-    const text = line.replace(/^nemesis: | \([^)]*\)$/g, '');
+    const text = line.replace(/^nemesis: /, '');
     this.note({ kind: isRequest ? 'request' : 'fault', text, link: null });
     this.isAllTouched ||= !isRequest;
   }
@@ -259,10 +258,10 @@ class Recorder {
 }
 
 function describeEvent(event: NodeEvent): string {
-  if (event.type === 'stopped') return `stops: ${event.reason}`;
-  if (event.type === 'refused') return `does not start: ${messageOf(event.error)}`;
+  if (event.type === 'stopped') return `stopped: ${event.reason}`;
+  if (event.type === 'refused') return `failed to start: ${problemOf(event.error)}`;
   const { status, detail } = event.report;
-  return `starts, its store is ${status}${detail === '' ? '' : `: ${detail}`}`;
+  return `started (store status: ${status})${detail === '' ? '' : `: ${detail}`}`;
 }
 
 function isSameNode(a: NodeState, b: NodeState | undefined): boolean {

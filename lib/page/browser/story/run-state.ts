@@ -35,7 +35,7 @@ export interface KeyPlace {
 }
 
 /** A copy that cannot be read. No dot is written like this. */
-export const DAMAGED = 'damaged';
+export const DAMAGED = 'corrupt';
 
 export type Change =
   /** `null`: the node has left for good. */
@@ -107,9 +107,9 @@ export function readNode(world: World, node: ActorAddress): NodeState {
 function troublesOf(world: World, node: ActorAddress): string[] {
   const skewMs = world.isUp(node) ? world.cell(node).wallSkewMs : 0;
   return [
-    ...(world.disk(node).isFull ? ['its disk is full'] : []),
+    ...(world.disk(node).isFull ? ['disk is full'] : []),
     // How far would change all the time while a clock stands still.
-    ...(skewMs === 0 ? [] : [`its clock is ${skewMs > 0 ? 'ahead' : 'behind'}`]),
+    ...(skewMs === 0 ? [] : [`clock is ${skewMs > 0 ? 'ahead' : 'behind'}`]),
   ];
 }
 

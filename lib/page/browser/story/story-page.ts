@@ -67,15 +67,18 @@ function summaryOf({ report }: Recording): string {
   const { seed, nodes, n, r, w } = plan;
   return [
     `Seed ${seed}: ${resultOf(report)}`,
-    `${plural(nodes, 'node')}, ${n} copies, ${r} to read, ${w} to write`,
-    formatTime(simulatedMs),
+    `${plural(nodes, 'node')}, N=${n}, R=${r}, W=${w}`,
+    `${formatTime(simulatedMs)} of simulated time`,
   ].join(' · ');
 }
 
 function resultOf({ violation, lostWrites, lostToLaterWriter }: SeedReport): string {
-  if (violation !== null) return 'a promise was broken';
-  if (lostWrites === 0) return 'every promise was kept';
-  const reason = lostToLaterWriter > 0 ? 'to later writers' : 'to faults beyond the model';
+  if (violation !== null) return 'a guarantee was violated';
+  if (lostWrites === 0) return 'all guarantees held';
+  const reason =
+    lostToLaterWriter > 0
+      ? 'to last-writer-wins conflicts'
+      : 'to more faults than the configuration tolerates';
   return `lost ${plural(lostWrites, 'acknowledged write')} ${reason}`;
 }
 
@@ -84,7 +87,7 @@ function showViolation(violation: Violation | null): void {
   if (violation === null) return;
   setText(byId('violation-title'), violation.checker);
   setText(byId('violation-message'), violation.message);
-  setText(byId('violation-moment'), `Show it, at ${formatTime(violation.timeMs)}`);
+  setText(byId('violation-moment'), `Go to the violation at ${formatTime(violation.timeMs)}`);
   setText(byId('violation-story'), violation.story.join('\n'));
 }
 
@@ -121,21 +124,21 @@ function showKeys(keys: readonly KeyView[], { nodes }: ClusterView): void {
 function showRequests(reader: StoryReader): void {
   const counts = [
     `${formatCount(reader.countWrites('ok'))} acknowledged`,
-    `${formatCount(reader.countWrites('fail'))} refused`,
-    `${formatCount(reader.countWrites('info'))} unclear`,
+    `${formatCount(reader.countWrites('fail'))} failed`,
+    `${formatCount(reader.countWrites('info'))} with unknown outcome`,
   ];
-  setText(byId('write-counts'), `writes so far: ${counts.join(', ')}`);
+  setText(byId('write-counts'), `Writes so far: ${counts.join(', ')}`);
   const items = reader
     .latestRequests(REQUEST_COUNT_MAX)
     .map(({ text, isNow }) => html('li', isNow ? { class: 'now' } : {}, text));
-  fill('requests', items, REQUEST_COUNT_MAX, 'nothing yet');
+  fill('requests', items, REQUEST_COUNT_MAX, 'none yet');
 }
 
 const signs = { message: '', lost: '× ', request: '', fault: '⚡ ', node: '● ' } as const;
 
 function showEntries(entries: readonly Entry[]): void {
   const items = entries.map(({ kind, text }) => html('li', { class: kind }, signs[kind], text));
-  fill('entries', items, ENTRY_COUNT_MAX, 'nothing');
+  fill('entries', items, ENTRY_COUNT_MAX, 'none');
 }
 
 function fill(id: string, items: readonly HTMLElement[], countMax: number, none: string): void {
@@ -208,7 +211,7 @@ function createTimeline(
     min: 0,
     max: last,
     step: 1,
-    'aria-label': 'Time',
+    'aria-label': 'Simulated time',
   });
   const time = html('output', { for: 'moment' });
   let timer: ReturnType<typeof setInterval> | undefined;
@@ -265,9 +268,9 @@ function createTimeline(
       'Previous fault',
       jump((starts, at) => starts.findLast((from) => from < at)),
     ),
-    button('‹', 'Previous moment', move(-1)),
+    button('‹', 'Previous step', move(-1)),
     play,
-    button('›', 'Next moment', move(1)),
+    button('›', 'Next step', move(1)),
     button(
       'Fault ⇥',
       'Next fault',
