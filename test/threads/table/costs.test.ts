@@ -1,4 +1,4 @@
-/** The requests that each call sends to a table, as the guide lists them, and the items that it leaves there. */
+/** The requests that each call sends to a table, as the manual lists them, and the items that it leaves there. */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { readText } from '../../helpers/project/project-files.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -9,7 +9,7 @@ import { clientOf, startOwnServer, storeOn } from '../../helpers/table/table-ser
 const server = await startOwnServer();
 test.after.always(() => server[Symbol.asyncDispose]());
 
-test('the guide tells the requests of each call', async (t) => {
+test('the manual lists the requests that each call sends', async (t) => {
   const own = new InterceptedClient(server.url);
   // No record of a map is read again meanwhile.
   const options = { indexDelayMs: 600_000 };
@@ -34,11 +34,11 @@ test('the guide tells the requests of each call', async (t) => {
       () => map.update('b', () => 1),
       () => map.delete('c'),
     ],
-    'the same, if this store wrote the item last': [() => map.update('own', () => 1)],
-    '`setMany`, 100 new items': [() => map.setMany(keys.map((key) => [key, 1]))],
-    '`getMany`, 100 items': [() => map.getMany(keys)],
-    'a list of a group of 100': [() => listOf(map.entries({ group: 'g' }))],
-    'the first 10 items of a map': [() => listOf(map.entries({ limit: 10 }))],
+    'A write to an item that this store wrote last': [() => map.update('own', () => 1)],
+    '`setMany` with 100 new items': [() => map.setMany(keys.map((key) => [key, 1]))],
+    '`getMany` with 100 keys': [() => map.getMany(keys)],
+    'A scan of a group with 100 items': [() => listOf(map.entries({ group: 'g' }))],
+    'A scan of the first 10 items of a map': [() => listOf(map.entries({ limit: 10 }))],
     '`transaction`': [
       () =>
         store.transaction(
@@ -49,10 +49,12 @@ test('the guide tells the requests of each call', async (t) => {
           () => [2, 2],
         ),
     ],
-    'a change of an indexed field': [() => teas.set('tea', { color: 'green' })],
-    'a query with `equals`': [() => listOf(teas.entries({ index: 'color', equals: 'green' }))],
+    'A write that changes an indexed field': [() => teas.set('tea', { color: 'green' })],
+    'An index query with `equals`': [
+      () => listOf(teas.entries({ index: 'color', equals: 'green' })),
+    ],
   };
-  const guide = readText('docs/tables.md');
+  const guide = readText('docs/migrate-to-dynamodb.md');
   for (const [name, each] of Object.entries(calls)) {
     for (const call of each) {
       own.operations.length = 0;
