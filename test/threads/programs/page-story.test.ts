@@ -108,12 +108,15 @@ testWithBrowser('a folder of pages needs no server', async (t) => {
   // It may be written again, but not over files of others.
   t.is(await write(), ExitStatus.Ok);
   fs.writeFileSync(path.join(folder, 'index.html'), 'mine');
-  await t.throwsAsync(write, { instanceOf: InputError, message: /index\.html.* is not from/ });
+  await t.throwsAsync(write, {
+    instanceOf: InputError,
+    message: /index\.html.* was not written by Ringlet/,
+  });
 });
 
 test('a port that is taken is an error that says what to do', async (t) => {
   await using pages = await LocalPages.open({ port: 0, files: staticFiles });
   const port = Number(new URL(pages.url).port);
-  const message = `port ${port} is in use: if no other \`ringlet page\` runs there, choose another with --port`;
+  const message = `Port ${port} is in use. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`;
   await t.throwsAsync(page({ port }, terminal), { instanceOf: InputError, message });
 });
