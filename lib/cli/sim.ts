@@ -31,7 +31,7 @@ const replayOptions: readonly OptionName[] = ['trace', 'breakAtStep', 'shrink'];
 export async function sim(given: SimArguments, terminal: Terminal): Promise<ExitStatus> {
   const changes = parseChanges(given.off, given.set);
   if (given.seed !== undefined) {
-    if (given.seeds !== undefined) throw new InputError('give --seed or --seeds, not both');
+    if (given.seeds !== undefined) throw new InputError('Pass either --seed or --seeds, not both.');
     refuse(given, sweepOptions, '--seeds');
     const { replay } = await import('./sim/replay.ts');
     const { trace, breakAtStep, shrink } = given;
@@ -44,12 +44,16 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
     return replay(options, terminal);
   }
   if (given.seeds === undefined) {
-    throw new InputError('give --seeds to run many seeds, or --seed to run one');
+    throw new InputError(
+      'Pass --seeds <count> to run many simulations, or --seed <number> to run one.',
+    );
   }
   refuse(given, replayOptions, '--seed');
   const { seeds, from = 0, jobs = availableParallelism(), lastWriterWins = false } = given;
   if (seeds - 1 > Number.MAX_SAFE_INTEGER - from) {
-    throw new InputError(`--from ${from}: the last seed is ${Number.MAX_SAFE_INTEGER}`);
+    throw new InputError(
+      `--from ${from} with --seeds ${seeds} goes past the largest seed, ${Number.MAX_SAFE_INTEGER}. Lower one of them.`,
+    );
   }
   const { sweep } = await import('./sim/sweep.ts');
   return sweep({ seeds, from, jobs: Math.min(jobs, seeds), changes, lastWriterWins }, terminal);
@@ -60,5 +64,7 @@ function refuse(given: SimArguments, names: readonly OptionName[], needed: strin
   const name = names.find((candidate) => given[candidate] !== undefined);
   if (name === undefined) return;
   const option = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-  throw new InputError(`--${option} works only with ${needed}`);
+  throw new InputError(
+    `--${option} can only be used with ${needed}, which runs ${needed === '--seed' ? 'a single simulation' : 'many simulations'}.`,
+  );
 }

@@ -22,7 +22,7 @@ test.serial(
     for (const name of ['break-at-step', 'off', 'set', 'json', ...faultKinds, 'scheduler']) {
       t.true(stdout.includes(name), name);
     }
-    t.regex(stdout, /messagesPerSecond +of one core/);
+    t.regex(stdout, /messagesPerSecond +Simulator speed per core/);
   },
 );
 
@@ -62,9 +62,9 @@ test.serial('a sweep for people: a table, faults, and what it shows', async (t) 
   t.is(status, 0);
   t.true(stdout.startsWith('seeds     0 to 1, on 1 thread\n'));
   t.regex(stdout, /^failures +0$/m);
-  t.regex(stdout, /^messages per second and core +[\d,]+$/m);
+  t.regex(stdout, /^messages\/s per core +[\d,]+$/m);
   t.regex(stdout, /^ {2}[a-z-]+ [\d,]+ {2}[a-z-]+ [\d,]+/m);
-  t.regex(stdout, /^\d+ rare situations did not occur\./m);
+  t.regex(stdout, /^Coverage: \d+ rare conditions did not occur /m);
   t.regex(stdout, /\nEvery guarantee held: [^\n]+\n$/);
   t.true(stdout.split('\n').length < 30);
 });
@@ -119,7 +119,7 @@ test.serial('a break shows every node before the step, and ends there', async (t
     ...['sim', '--seed', '5', '--break-at-step', '200', ...QUICK],
   ]);
   t.is(status, 0);
-  t.regex(stdout, /^before step 200, at \d+\.\d{3} ms$/m);
+  t.regex(stdout, /^State before step 200, at \d+\.\d{3} ms$/m);
   t.is(stdout.match(/^[a-e] +(up|down|paused|syncing)\b/gm)?.length, 5);
   t.regex(stdout, /^p\d+ b0\/k\d+$/m);
   t.regex(stdout, /^ {2}[a-e] {2}\{/m);
@@ -127,7 +127,7 @@ test.serial('a break shows every node before the step, and ends there', async (t
   const late = await runBriefly([
     ...['sim', '--seed', '5', '--break-at-step', '1000000000', ...QUICK],
   ]);
-  t.regex(late.stdout, /^the run ended before step 1000000000$/m);
+  t.regex(late.stdout, /^The simulation finished before it reached step 1000000000\.$/m);
 });
 
 test.serial('--off takes faults out one by one', async (t) => {
@@ -140,31 +140,35 @@ test.serial('--off takes faults out one by one', async (t) => {
 test.serial('where nothing fails there is nothing to shrink', async (t) => {
   const { status, stdout } = await runBriefly(['sim', '--seed', '5', '--shrink', ...QUICK]);
   t.is(status, 0);
-  t.regex(stdout, /^nothing failed: there is nothing to shrink$/m);
+  t.regex(stdout, /^The simulation passed, so there is nothing to shrink\.$/m);
 });
 
 const badInput: [args: string[], message: RegExp][] = [
   [[], /--seeds .* --seed/],
-  [['--seed', 'x'], /--seed.*whole number from 0/],
-  [['--seed', '-1'], /whole number from 0/],
-  [['--seeds', '0'], /whole number from 1/],
+  [['--seed', 'x'], /--seed.*an integer from 0/],
+  [['--seed', '-1'], /an integer from 0/],
+  [['--seeds', '0'], /an integer from 1/],
   [['--seeds', '5', '--seed', '5'], /--seed or --seeds, not both/],
-  [['--seeds', '5', '--jobs', '0'], /whole number from 1/],
-  [['--seeds', '3', '--from', '9007199254740990'], /last seed is 9007199254740991/],
-  [['--seeds', '5', '--trace'], /--trace works only with --seed$/m],
-  [['--seeds', '5', '--break-at-step', '3'], /--break-at-step works only with --seed$/m],
-  [['--seeds', '5', '--shrink'], /--shrink works only with --seed$/m],
-  [['--seed', '5', '--jobs', '2'], /--jobs works only with --seeds$/m],
-  [['--seed', '5', '--from', '2'], /--from works only with --seeds$/m],
-  [['--seed', '5', '--last-writer-wins'], /--last-writer-wins works only with --seeds$/m],
-  [['--seed', '5', '--break-at-step', '0'], /whole number from 1/],
-  [['--seed', '5', '--off', 'los'], /there is no fault "los", did you mean `loss`\?/],
+  [['--seeds', '5', '--jobs', '0'], /an integer from 1/],
+  [['--seeds', '3', '--from', '9007199254740990'], /largest seed, 9007199254740991/],
+  [['--seeds', '5', '--trace'], /--trace can only be used with --seed, /],
+  [['--seeds', '5', '--break-at-step', '3'], /--break-at-step can only be used with --seed, /],
+  [['--seeds', '5', '--shrink'], /--shrink can only be used with --seed, /],
+  [['--seed', '5', '--jobs', '2'], /--jobs can only be used with --seeds, /],
+  [['--seed', '5', '--from', '2'], /--from can only be used with --seeds, /],
+  [['--seed', '5', '--last-writer-wins'], /--last-writer-wins can only be used with --seeds, /],
+  [['--seed', '5', '--break-at-step', '0'], /an integer from 1/],
+  [['--seed', '5', '--off', 'los'], /Unknown fault kind "los" in --off\. Did you mean `loss`\?/],
   [['--seed', '5', '--set', 'nodes=0'], /nodes: got 0.*RINGLET_OPTION_INVALID/],
-  [['--seed', '5', '--set', 'nods=3'], /did you mean `nodes`.*RINGLET_OPTION_UNKNOWN/],
+  [['--seed', '5', '--set', 'nods=3'], /Did you mean `nodes`.*RINGLET_OPTION_UNKNOWN/],
   [['--seed', '5', '--set', 'nodes'], /expected name=value/],
   [['--seed', '5', '--set', 'keys=some'], /expected a number/],
-  [['--seed', '5', '--set', 'n=2', '--set', 'w=3'], /W=3 > N=2.*RINGLET_QUORUM_IMPOSSIBLE/],
-  [['--sed', '5'], /unknown option '--sed'.*--seed/],
+  [
+    ['--seed', '5', '--set', 'n=2', '--set', 'w=3'],
+    /w=3 is greater than the replication factor n=2.*RINGLET_QUORUM_IMPOSSIBLE/,
+  ],
+  [['--sed', '5'], /Unknown option '--sed'\. Did you mean `--set`\?/],
+  [['--sead', '5'], /Unknown option '--sead'\. Did you mean `--seed`\?/],
 ];
 
 for (const [args, message] of badInput) {

@@ -118,11 +118,11 @@ function breakAt(
   write: (line: string) => void,
 ): void {
   if (world === undefined || world.stepCount + 1 < step) {
-    write(`the run ended before step ${step}`);
+    write(`The simulation finished before it reached step ${step}.`);
     write('');
     return;
   }
-  write(`before step ${step}, at ${world.nowMs.toFixed(3)} ms`);
+  write(`State before step ${step}, at ${world.nowMs.toFixed(3)} ms`);
   for (const line of describeWorld(world, keys.list())) write(line);
   write('');
   // biome-ignore lint/suspicious/noDebugger: what --break-at-step is for.
@@ -153,7 +153,7 @@ async function shrinkPlan(
   { output, signal }: Terminal,
 ): Promise<Shrunk | null> {
   if (violation === null) {
-    output.say('nothing failed: there is nothing to shrink');
+    output.say('The simulation passed, so there is nothing to shrink.');
     return null;
   }
   // I16 says that two runs of a plan are equal. Only if that failed does the search run each plan twice.
@@ -168,7 +168,7 @@ async function shrinkPlan(
     if (signal.aborted) break;
   }
   output.say();
-  output.say(`smallest after ${plural(shrunk.tried, 'run')}`);
+  output.say(`Smallest failing plan found in ${plural(shrunk.tried, 'run')}:`);
   output.say(`  ${reproduceCommand(shrunk.plan)}`);
   if (shrunk.violation !== null) {
     const { checker, message, step, timeMs } = shrunk.violation;
@@ -214,7 +214,7 @@ class RecentKeys {
 
 /** Describes every node, then each key with the records of all nodes that are up and have it. */
 function describeWorld(world: World, keys: readonly KeyPlace[]): string[] {
-  const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable', 'clock'];
+  const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable commits', 'clock skew'];
   const nodes = world.nodes.map((node) => describeNode(world, node));
   return [
     ...formatTable([head, ...nodes]),
@@ -247,5 +247,5 @@ function describePlace(world: World, { partition, key }: KeyPlace): string[] {
 }
 
 function describeStored(record: StoredRecord): string {
-  return record === CORRUPT ? 'damaged' : describeRecord(record);
+  return record === CORRUPT ? 'corrupt' : describeRecord(record);
 }

@@ -10,7 +10,9 @@ import type { RunResult } from './worker.ts';
 const STORY_LINES_MAX = 60;
 
 /** A row of {@link RunTotals.rows}. */
-export const LOST_TO_LATER_WRITER = 'lost to a later writer';
+export const LOST_TO_LATER_WRITER = 'lost to last-writer-wins';
+/** The row for lost writes that a guarantee covers. */
+export const LOST_IN_VIOLATION = 'lost despite the guarantees';
 
 export type SeedFailure = ReturnType<typeof failureOf>;
 
@@ -36,7 +38,7 @@ export function remarkFailure(
   const lines = story.flatMap((entry) => entry.split('\n'));
   const newest = lines.slice(-STORY_LINES_MAX);
   if (newest.length < lines.length)
-    remark(`      | … ${lines.length - newest.length} lines before`);
+    remark(`      | … ${lines.length - newest.length} earlier lines omitted`);
   for (const line of newest) remark(`      | ${line}`);
   remark(`      fingerprint ${fingerprint}`);
   remark(`      reproduce: ${command}`);
@@ -45,7 +47,7 @@ export function remarkFailure(
 
 /** Names the page that shows a run. */
 export function pageLine(page: string): string {
-  return `watch it: ${page} (\`npx ringlet page\` serves it)`;
+  return `timeline: ${page} (run \`npx ringlet page\`, then open this link)`;
 }
 
 /** Sums over runs. */
@@ -140,18 +142,18 @@ export class RunTotals {
   rows(): [name: string, value: string][] {
     return [
       ['acknowledged writes', formatCount(this.acknowledgedWrites)],
-      ['lost', formatCount(this.lost.promised)],
+      [LOST_IN_VIOLATION, formatCount(this.lost.promised)],
       [LOST_TO_LATER_WRITER, formatCount(this.lost.lastWriterWins)],
-      ['lost beyond the fault model', formatCount(this.lost.beyondModel)],
+      ['lost to faults beyond the guarantees', formatCount(this.lost.beyondModel)],
       ['failed writes', formatCount(this.failedWrites)],
-      ['indefinite writes', formatCount(this.indefiniteWrites)],
+      ['writes with unknown outcome', formatCount(this.indefiniteWrites)],
       ['reads', formatCount(this.reads)],
       ['stale reads', formatCount(this.staleReads)],
-      ['changes of maps', formatCount(this.itemChanges)],
-      ['transactions among them', formatCount(this.itemTransactions)],
+      ['map writes', formatCount(this.itemChanges)],
+      ['multi-item map transactions', formatCount(this.itemTransactions)],
       ['messages', formatCount(this.messages)],
-      ['messages per second and core', formatCount(this.messagesPerSecond)],
-      ['simulated seconds', formatSeconds(this.simulatedMs / 1000)],
+      ['messages/s per core', formatCount(this.messagesPerSecond)],
+      ['simulated time (s)', formatSeconds(this.simulatedMs / 1000)],
     ];
   }
 
@@ -173,7 +175,7 @@ function addTo<K>(counts: Map<K, number>, key: K, count: number): void {
 
 export function sayFaults(totals: RunTotals, output: Output): void {
   const counts = totals.faultCounts();
-  output.say(counts.length === 0 ? 'no faults' : 'faults');
+  output.say(counts.length === 0 ? 'No faults were injected.' : 'Injected faults:');
   for (const line of wrapWords(counts, '  ')) output.say(line);
 }
 

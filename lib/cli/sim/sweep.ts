@@ -21,6 +21,7 @@ import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import {
   failureOf,
+  LOST_IN_VIOLATION,
   LOST_TO_LATER_WRITER,
   RunTotals,
   remarkFailure,
@@ -172,7 +173,7 @@ function checkedPlan(seed: number, changes: PlanChanges): Plan {
   try {
     return planOf(seed, changes);
   } catch (error) {
-    throw new InputError(`seed ${seed}: ${messageOf(error)}`);
+    throw new InputError(`The options do not fit the plan of seed ${seed}: ${messageOf(error)}`);
   }
 }
 
@@ -188,7 +189,9 @@ async function runOne(
   } catch (error) {
     if (signal.aborted) return;
     // A run reports the violations that it finds. It throws only if the simulator itself is broken.
-    const message = limit.aborted ? `still runs after ${RUN_MS_MAX} ms` : messageOf(error);
+    const message = limit.aborted
+      ? `The simulation did not finish within ${RUN_MS_MAX} ms`
+      : messageOf(error);
     const violation = { checker: 'simulator', message, step: 0, timeMs: 0, story: [] };
     outcome.fail(failureOf(run.plan, violation, ''), []);
   }
@@ -215,7 +218,9 @@ function report(outcome: SweepOutcome, wallSeconds: number, output: Output): voi
   output.say();
   tellNeverSeen(outcome, output);
   if (failureCount === 0) {
-    output.say('Every guarantee held: no promised write was lost, and all copies became equal.');
+    output.say(
+      'Every guarantee held: no write covered by a guarantee was lost, and all replicas converged.',
+    );
   }
   for (const { failure, story } of failures.slice(0, FAILURES_DESCRIBED)) {
     remarkFailure(failure, story, output);
@@ -239,17 +244,19 @@ function rowsOf({ main, lastWriterWins, failureCount }: SweepOutcome, wallSecond
   const rows: string[][] = [
     ['seeds', formatCount(main.seeds)],
     ['failures', formatCount(failureCount)],
-    ['wall seconds', wallSeconds.toFixed(1)],
+    ['elapsed time (s)', wallSeconds.toFixed(1)],
   ];
   if (lastWriterWins === null) return [...rows, ...main.rows()];
   // Show the writes that lost to a later one beside those that were lost with siblings, of which there are none.
   const others = new Map(lastWriterWins.rows());
-  others.set('lost', others.get(LOST_TO_LATER_WRITER)!);
+  others.set(LOST_IN_VIOLATION, others.get(LOST_TO_LATER_WRITER)!);
   const compared = main.rows().filter(([name]) => name !== LOST_TO_LATER_WRITER);
+  // Writes that lose to a later one break no guarantee, so the shared row has a neutral label.
+  const labelOf = (name: string) => (name === LOST_IN_VIOLATION ? 'lost writes' : name);
   return [
     ['', 'siblings', 'last writer wins'],
     ...rows,
-    ...compared.map(([name, value]) => [name, value, others.get(name)!]),
+    ...compared.map(([name, value]) => [labelOf(name), value, others.get(name)!]),
   ];
 }
 
@@ -257,11 +264,11 @@ function tellNeverSeen({ neverSeen, isFull }: SweepOutcome, output: Output): voi
   if (neverSeen.length === 0) return;
   if (!isFull) {
     output.say(
-      `${plural(neverSeen.length, 'rare situation')} did not occur. About ${formatCount(FULL_SWEEP_SEED_COUNT)} seeds reach all; --json lists them.`,
+      `Coverage: ${plural(neverSeen.length, 'rare condition')} did not occur (listed as neverSeen with --json). Reaching all of them takes about ${formatCount(FULL_SWEEP_SEED_COUNT)} seeds.`,
     );
     return;
   }
-  output.remark('FAIL  never seen');
+  output.remark('FAIL  coverage: no seed reached these rare conditions');
   for (const id of neverSeen) output.remark(`  ${id}`);
 }
 

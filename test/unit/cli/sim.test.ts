@@ -103,16 +103,16 @@ test('a plan is what the seed draws, but for what was changed', (t) => {
 });
 
 const badChanges: [off: string[], set: string[], message: RegExp][] = [
-  [['los'], [], /^--off: there is no fault "los", did you mean `loss`\? /],
-  [['loss,'], [], /there is no fault "" /],
-  [[], ['faults=cras'], /^--set faults: .*did you mean `crash`\? /],
+  [['los'], [], /^Unknown fault kind "los" in --off\. Did you mean `loss`\?$/],
+  [['loss,'], [], /Unknown fault kind "" /],
+  [[], ['faults=cras'], / in --set faults\. Did you mean `crash`\?$/],
   [[], ['nodes'], /expected name=value/],
   [[], ['=3'], /expected name=value/],
   [[], ['nodes=three'], /--set nodes=three: expected a number/],
   [[], ['nodes= '], /expected a number/],
   [[], ['nodes=Infinity'], /expected a number/],
   [[], ['buggify=yes'], /expected true or false/],
-  [[], ['seed=3'], /use --seed/],
+  [[], ['seed=3'], /Use --seed/],
 ];
 
 for (const [off, set, message] of badChanges) {
@@ -124,8 +124,8 @@ for (const [off, set, message] of badChanges) {
 test('what is out of range, or no field, the plan refuses', (t) => {
   const plan = (set: string) => () => planOf(1, parseChanges([], [set]));
   t.throws(plan('nodes=0'), { message: /nodes: got 0/ });
-  t.throws(plan('nods=1'), { message: /did you mean `nodes`/ });
-  t.throws(plan('toString=1'), { message: /unknown plan option "toString"/ });
+  t.throws(plan('nods=1'), { message: /Did you mean `nodes`/ });
+  t.throws(plan('toString=1'), { message: /Unknown plan option "toString"/ });
   t.throws(plan('scheduler=fair'), { message: /ordered, random, priority/ });
 });
 
@@ -360,7 +360,10 @@ test('a change that does not suit a seed ends the sweep and names the seed', asy
     run: (plan) => reportOf(plan),
   });
   t.true(error instanceof InputError);
-  t.regex((error as Error).message, /^seed 0: W=9 > N=/);
+  t.regex(
+    (error as Error).message,
+    /^The options do not fit the plan of seed 0: The write quorum w=9 is greater than the replication factor n=/,
+  );
   t.is(closeCount, 1);
 });
 
@@ -424,7 +427,7 @@ test('last writer wins: each seed on both kinds of bucket, what was lost side by
     run: lastWriterLoses,
   });
   t.true(lines.some((line) => /^ +siblings +last writer wins$/.test(line)));
-  t.true(lines.some((line) => /^lost +0 +24$/.test(line)));
+  t.true(lines.some((line) => /^lost writes +0 +24$/.test(line)));
 });
 
 const [unseen] = requiredSometimes;
@@ -439,12 +442,15 @@ test('a state that is never seen fails a full sweep, and only that', async (t) =
   const small = await runSweep({ seeds: 10, run: almostAllSeen });
   t.is(small.status, ExitStatus.Ok);
   t.deepEqual(small.result.neverSeen, [unseen]);
-  t.true(small.lines.some((line) => line.startsWith('1 rare situation did not occur.')));
+  t.true(small.lines.some((line) => line.startsWith('Coverage: 1 rare condition did not occur ')));
   t.false(small.lines.includes(`  ${unseen}`));
 
   const full = await runSweep({ seeds: FULL_SWEEP_SEED_COUNT, run: almostAllSeen });
   t.is(full.status, ExitStatus.Failed);
-  t.deepEqual(full.remarks, ['FAIL  never seen', `  ${unseen}`]);
+  t.deepEqual(full.remarks, [
+    'FAIL  coverage: no seed reached these rare conditions',
+    `  ${unseen}`,
+  ]);
   t.is(full.result.failures, 0);
 
   const changed = await runSweep({
@@ -522,7 +528,7 @@ test('there is nothing to shrink where nothing fails', async (t) => {
   const plan = { ...brittlePlan, faults: [] };
   const options = { plan, trace: null, breakAtStep: null, shrink: true };
   t.is(await replay(options, { output, signal: never }, brittle), ExitStatus.Ok);
-  t.regex(lines.at(-1)!, /nothing failed/);
+  t.regex(lines.at(-1)!, /nothing to shrink/);
   t.false('shrunk' in results[0]!);
 });
 
