@@ -24,14 +24,15 @@ export async function paper(
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
   // Checked first: after a minute of work it would be too late.
-  asInput(`cannot write to ${quote(out)}`, () => mkdirSync(out, { recursive: true }));
+  const advice = 'Pass a writable directory with --out.';
+  asInput(`Cannot write to ${quote(out)}`, () => mkdirSync(out, { recursive: true }), advice);
   const report = await runExperiment(experiment, seed, signal);
   const files = {
     csv: resolve(out, `${experiment.name}.csv`),
     svg: resolve(out, `${experiment.name}.svg`),
   };
   const write = (file: string, text: string) =>
-    asInput(`cannot write to ${quote(file)}`, () => writeFileSync(file, text));
+    asInput(`Cannot write to ${quote(file)}`, () => writeFileSync(file, text), advice);
   write(files.csv, formatCsv(report.csv ?? report.table));
   write(files.svg, drawChart(report.chart));
 
@@ -47,7 +48,7 @@ export async function paper(
   output.say(`chart  ${files.svg}`);
   output.say();
   for (const deviation of deviations) output.say(deviation);
-  output.say(deviations.length === 0 ? expected : `not ${expected}`);
+  output.say(`The result is ${deviations.length === 0 ? '' : 'not '}${expected}.`);
   output.result({ experiment: experiment.name, seed, ...result, deviations, files });
   return deviations.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
 }

@@ -32,10 +32,16 @@ test.serial(
       t.regex(stdout, new RegExp(`^ +${name} `, 'm'));
       const help = await runBriefly(['paper', name, '--help']);
       t.is(help.status, 0);
-      t.regex(help.stdout, /^ +--out <folder> .*\w/m);
+      t.regex(help.stdout, /^ +--out <dir> .*\w/m);
       t.regex(help.stdout, /^Measures /m);
-      t.regex(help.stdout, /^What to look for: /m);
-      t.regex(help.stdout, new RegExp(`^Exit status: 0 ${expected}, 1 not ${expected},`, 'm'));
+      t.regex(help.stdout, /^Expected result: /m);
+      t.regex(
+        help.stdout,
+        new RegExp(
+          `^Exit status:\n  0    the result is "${expected}"\n  1    the result is not "${expected}"`,
+          'm',
+        ),
+      );
     }
   },
 );
@@ -97,7 +103,7 @@ test('fig8: a table, a CSV file and a chart', async (t) => {
   for (const row of rows) t.true(cells.includes(row), row);
   t.true(lines.includes(`table  ${path.join(folder, 'fig8.csv')}`));
   t.true(lines.includes(`chart  ${path.join(folder, 'fig8.svg')}`));
-  t.is(lines.at(-1), 'as in the paper');
+  t.is(lines.at(-1), 'The result is as in the paper.');
   t.regex(chart, /^<svg .*Strategy 3.*<\/svg>\n$/s);
 });
 
@@ -129,7 +135,7 @@ test('convergence: a table, one object, a CSV file and a chart', async (t) => {
   t.deepEqual(Object.keys(nodes[0]!), ['count', 'gossipMs', 'pushMs']);
   t.regex(lines[2]!, /^nodes +known: gossip ms +known: push ms/);
   t.regex(csv, /^nodes,.*\n5,\d+,\d+,/);
-  for (const text of ['Nodes', 'Time (ms)', 'Gossip alone, in the simulator']) {
+  for (const text of ['Nodes', 'Time (ms)', 'Gossip only, in the simulator']) {
     t.true(chart.includes(`>${text}</text>`), text);
   }
 });
@@ -178,15 +184,13 @@ test('latency: writes take longer than reads, and both follow the load', async (
     limit: { isKept: boolean; factor: number };
   };
   t.true(limit.isKept && limit.factor > 1);
-  t.true(
-    lines.some((line) => /: \d+\.\d times faster than the paper's limit of 300 ms$/.test(line)),
-  );
+  t.true(lines.some((line) => /, \d+\.\d× lower than the paper's limit of 300 ms\.$/.test(line)));
   const [high, low, all] = rows;
   t.deepEqual([high!.load, low!.load, all!.load, hours.length], ['high', 'low', 'all day', 24]);
   t.true(all!.write.meanMs > all!.read.meanMs);
   t.true(high!.read.meanMs > low!.read.meanMs);
   t.is(csv.trimEnd().split('\n').length, 25);
-  t.true(chart.includes('>Writes, 99.9th percentile</text>'));
+  t.true(chart.includes('>Writes, p99.9</text>'));
 });
 
 test("latency: what exceeds the paper's limit is reported as missed", async (t) => {
@@ -205,7 +209,7 @@ test("latency: what exceeds the paper's limit is reported as missed", async (t) 
   );
   t.is(status, ExitStatus.Failed);
   t.false((result as { limit: { isKept: boolean } }).limit.isKept);
-  t.true(lines.some((line) => /the paper's limit of 300 ms is missed$/.test(line)));
+  t.true(lines.some((line) => /exceeds the paper's limit of 300 ms\.$/.test(line)));
 });
 
 test('versions: programs that change a cart at once leave several, which become one again', async (t) => {
@@ -230,7 +234,7 @@ test('durable: one synced copy is quicker than three', async (t) => {
   t.true(all! > one! && one! < 2 * none!, `${all}, ${one}, ${none}`);
   t.true(ratios.mean > 1.5);
   t.regex(csv, /^synced copies,.*\nall,.*\none,.*\nnone,/);
-  t.true(chart.includes('>All three copies are synced</text>'));
+  t.true(chart.includes('>All three replicas fsync</text>'));
 });
 
 test('what is not as in the paper is said, and the status is 1', async (t) => {
@@ -259,17 +263,17 @@ test('what is not as in the paper is said, and the status is 1', async (t) => {
   const { signal } = new AbortController();
   const status = await paper(experiment, { out: folder, seed: 1 }, { output, signal });
   t.is(status, ExitStatus.Failed);
-  t.deepEqual(lines.slice(-2), ['2 instead of 3', 'not as in the paper']);
+  t.deepEqual(lines.slice(-2), ['2 instead of 3', 'The result is not as in the paper.']);
   t.is(fs.readFileSync(path.join(folder, 'sample.csv'), 'utf8'), '"a, b"\n1\n');
 });
 
 const badInput: [args: string[], message: RegExp][] = [
-  [['fig9'], /unknown command 'fig9'.*fig8/],
-  [['fig8', '--seed', 'x'], /--seed.*whole number from 0/],
+  [['fig9'], /Unknown command 'fig9'\. Did you mean `fig5`\?/],
+  [['fig8', '--seed', 'x'], /--seed.*an integer from 0/],
   [['fig8', '--out'], /argument missing/],
-  [['fig8', '--out', ''], /cannot write to ""/],
-  [['fig8', '--out', '/dev/null/x'], /cannot write to "\/dev\/null\/x"/],
-  [['fig8', 'x'], /too many arguments/],
+  [['fig8', '--out', ''], /Cannot write to ""/],
+  [['fig8', '--out', '/dev/null/x'], /Cannot write to "\/dev\/null\/x"/],
+  [['fig8', 'x'], /Too many arguments/],
 ];
 
 for (const [args, message] of badInput) {

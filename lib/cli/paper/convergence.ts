@@ -106,8 +106,13 @@ export async function convergence(
   }
   return {
     table: tableOf(nodes, inForce, threads),
+    notes: [
+      'known: time until all nodes have learned of the change, in the simulator',
+      'in force: time until the new ring is active on all nodes, in the simulator',
+      'on threads: time until all nodes have learned of the change, on real threads',
+    ],
     chart: {
-      title: 'Time until all nodes know of a change of the ring',
+      title: 'Time until all nodes learn of a ring change',
       x: { label: 'Nodes', scale: 'logarithmic' },
       y: { label: 'Time (ms)', scale: 'logarithmic' },
       series: [...seriesOf('in the simulator', nodes), ...seriesOf('on threads', threads)],
@@ -233,8 +238,8 @@ function tableOf(
 function seriesOf(where: string, times: readonly Times[]): Series[] {
   if (times.length === 0) return [];
   const lines = [
-    ['Gossip alone', 'gossipMs'],
-    ['Told by the steward', 'pushMs'],
+    ['Gossip only', 'gossipMs'],
+    ['Push from the steward', 'pushMs'],
   ] as const;
   return lines.map(([name, key]) => ({
     name: `${name}, ${where}`,
@@ -247,9 +252,13 @@ function seriesOf(where: string, times: readonly Times[]): Series[] {
 function deviationsOf({ count, gossipMs, pushMs }: Times): string[] {
   const gossipMsMax = ROUNDS_MAX * Math.log2(count) * defaultBackground.gossipMs;
   return [
-    ...(gossipMs > gossipMsMax ? [`${count} nodes: gossip takes ${gossipMs} ms`] : []),
+    ...(gossipMs > gossipMsMax
+      ? [
+          `With ${count} nodes, gossip took ${gossipMs} ms; expected at most ${Math.round(gossipMsMax)} ms.`,
+        ]
+      : []),
     ...(pushMs > gossipMs
-      ? [`${count} nodes: the steward takes ${pushMs} ms, longer than gossip`]
+      ? [`With ${count} nodes, push took ${pushMs} ms, which is slower than gossip.`]
       : []),
   ];
 }

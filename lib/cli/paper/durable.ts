@@ -33,9 +33,9 @@ const WRITE_MS = 5;
 const BATCH_COUNT = 500;
 
 const ways = [
-  { durable: 'all', name: 'All three copies are synced' },
-  { durable: 'one', name: 'One of them is, and the writer need not wait for it' },
-  { durable: 'none', name: 'None is' },
+  { durable: 'all', name: 'All three replicas fsync' },
+  { durable: 'one', name: 'One replica fsyncs, and the write need not wait for it' },
+  { durable: 'none', name: 'No replica fsyncs' },
 ] as const;
 type Durable = (typeof ways)[number]['durable'];
 
@@ -74,7 +74,7 @@ export async function durable(
       ...rows.map((row) => [row.durable, ...cellsOf(row)]),
     ],
     chart: {
-      title: `Latency of writes by how many copies are synced, ${NODE_COUNT} nodes, N=3 W=2`,
+      title: `Write latency by number of replicas that fsync, ${NODE_COUNT} nodes, N=3 W=2`,
       x: rarityAxis,
       y: { label: 'Latency (ms)', scale: 'logarithmic' },
       series,
@@ -82,7 +82,10 @@ export async function durable(
     result: { nodes: NODE_COUNT, syncMs: SYNC_MS, rows, ratios },
     deviations: Object.entries(ratios)
       .filter(([, ratio]) => ratio <= 1)
-      .map(([name]) => `${name}: one synced copy is no quicker than three`),
+      .map(
+        ([name]) =>
+          `The ${name === 'mean' ? name : 'p99.9'} write latency is no lower with one replica that fsyncs than with three.`,
+      ),
   };
 }
 

@@ -46,7 +46,7 @@ export interface Experiment {
   readonly description: string;
   /** The measurement and its expected result, in lines of at most 80 columns. Begins with a line end. */
   readonly help: string;
-  /** The verdict if there is no deviation. With a "not" before it, it is the verdict otherwise. */
+  /** Completes the verdict "The result is ..." or, if there are deviations, "The result is not ...". */
   readonly expected: string;
   readonly run: (options: ExperimentOptions) => Promise<ExperimentReport>;
 }

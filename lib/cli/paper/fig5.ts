@@ -22,10 +22,10 @@ const GOAL = 2;
 
 const stores = [
   { name: 'direct', label: 'Direct writes', settings: { writesDirectly: true } },
-  { name: 'buffer', label: 'Object buffer, journal synced (Ringlet)', settings: {} },
+  { name: 'buffer', label: 'Write buffer, fsync before the response (Ringlet)', settings: {} },
   {
     name: 'buffer, unsynced',
-    label: 'Object buffer, journal synced later',
+    label: 'Write buffer, fsync after the response',
     settings: { durability: 'normal' },
   },
 ] as const satisfies { name: string; label: string; settings: Partial<StoreSettings> }[];
@@ -86,9 +86,9 @@ export async function fig5(options: ExperimentOptions, scale = fullScale): Promi
       ]),
     ],
     chart: {
-      title: `Slowest writes over a day, ${NODE_COUNT} nodes, N=3 R=2 W=2`,
+      title: `p99.9 write latency over a day, ${NODE_COUNT} nodes, N=3 R=2 W=2`,
       x: { label: 'Time of day (hours)', scale: 'linear' },
-      y: { label: '99.9th percentile of writes (ms)', scale: 'logarithmic' },
+      y: { label: 'p99.9 write latency (ms)', scale: 'logarithmic' },
       series: days.map((day, index) => ({
         name: stores[index]!.label,
         points: day
@@ -99,7 +99,11 @@ export async function fig5(options: ExperimentOptions, scale = fullScale): Promi
     },
     result: { nodes: NODE_COUNT, goal: GOAL, ratio, ratioSynced, rows },
     deviations:
-      ratio < GOAL ? [`the 99.9th percentile of writes is ${ratio} times lower, not ${GOAL}`] : [],
+      ratio < GOAL
+        ? [
+            `Direct writes have ${ratio}× the p99.9 latency of the unsynced buffer; expected at least ${GOAL}×.`,
+          ]
+        : [],
   };
 }
 

@@ -35,10 +35,10 @@ const policies: readonly (Omit<Policy, 'steward'> & { readonly name: string })[]
 ];
 /** Names of the policies in the chart. */
 const curveNames: Readonly<Record<string, string>> = {
-  'first in list': 'The first node of the list coordinates; all N are read',
-  random: 'A random one of the N does (the paper)',
-  'two choices': 'The less loaded of two random ones does',
-  'two choices, R of N': 'The same, and R of N are read (Ringlet)',
+  'first in list': 'First replica coordinates; reads go to all N replicas',
+  random: 'Random replica coordinates (the paper)',
+  'two choices': 'Less loaded of two random replicas coordinates',
+  'two choices, R of N': 'Less loaded of two coordinates; reads go to R replicas (Ringlet)',
 };
 
 /** The defaults of clusters. Only this result is judged. */
@@ -115,11 +115,18 @@ export async function fig6(
   const shares = workload.intervals.map(({ share }) => share);
   return {
     table: tableOf(results),
+    notes: [
+      'high, low: the busiest and the quietest quarter of the day',
+      'imbalanced %: nodes whose load is more than 15% from the mean',
+      'max/mean: load of the busiest node relative to the mean',
+      "p90 dev %: 90th percentile of the nodes' deviation from the mean load",
+      'swaps, traffic %: partition swaps by the steward, and the extra messages they cause',
+    ],
     csv: csvOf(shares, curves),
     chart: {
-      title: `Nodes out of balance by more than 15 %, over a day, ${NODE_COUNT} nodes, N=3`,
+      title: `Nodes more than 15% from the mean load, over a day, ${NODE_COUNT} nodes, N=3`,
       x: { label: 'Time of day (hours)', scale: 'linear' },
-      y: { label: 'Nodes out of balance; load (%)', scale: 'linear' },
+      y: { label: 'Imbalanced nodes (%); load (%)', scale: 'linear' },
       series: [
         ...[...curves].map(([name, intervals]) => ({
           name: curveNames[name]!,
@@ -129,7 +136,7 @@ export async function fig6(
           hasMarks: true,
         })),
         {
-          name: 'Load, in per cent of the peak',
+          name: 'Load (% of peak)',
           points: shares.map((share, index) => [index * HOURS_PER_INTERVAL, 100 * share] as const),
           hasMarks: false,
         },
@@ -193,9 +200,9 @@ function tableOf(results: readonly PolicyResult[]): string[][] {
     maxOverMean.toFixed(3),
     percent(deviation.p90),
   ];
-  const ends = ['high', 'low'].flatMap((end) => [`${end}: out %`, 'max/mean', 'p90 off %']);
+  const ends = ['high', 'low'].flatMap((end) => [`${end}: imbalanced %`, 'max/mean', 'p90 dev %']);
   return [
-    ['policy', 'steward', ...ends, 'exchanges', 'traffic %'],
+    ['policy', 'steward', ...ends, 'swaps', 'traffic %'],
     ...results.map(({ policy, steward, high, low, exchanges, extraTraffic }) => [
       ...[policy, steward, ...columnsOf(high), ...columnsOf(low)],
       ...[`${exchanges}`, percent(extraTraffic)],
@@ -230,14 +237,20 @@ function deviationsOf(results: readonly PolicyResult[]): string[] {
     .flatMap(({ high, low, extraTraffic }) => [
       ...Object.entries({ high, low }).flatMap(([end, { outOfBalance, maxOverMean }]) => [
         ...(outOfBalance > goal.outOfBalance
-          ? [`${end} load: ${percent(outOfBalance)} % of the nodes are out of balance`]
+          ? [
+              `At ${end} load, ${percent(outOfBalance)}% of the nodes are imbalanced; expected at most ${percent(goal.outOfBalance)}%.`,
+            ]
           : []),
         ...(maxOverMean > goal.maxOverMean
-          ? [`${end} load: the busiest node does ${maxOverMean.toFixed(2)} times the mean`]
+          ? [
+              `At ${end} load, the busiest node has ${maxOverMean.toFixed(2)}× the mean load; expected at most ${goal.maxOverMean}×.`,
+            ]
           : []),
       ]),
       ...(extraTraffic > goal.extraTraffic
-        ? [`${percent(extraTraffic)} % more messages for the balance`]
+        ? [
+            `Balancing adds ${percent(extraTraffic)}% more messages; expected at most ${percent(goal.extraTraffic)}%.`,
+          ]
         : []),
     ]);
 }

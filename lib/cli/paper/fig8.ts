@@ -72,7 +72,7 @@ const strategies: readonly Strategy[] = [
   },
   {
     strategy: 'ringlet',
-    name: 'Ringlet: equal partitions, a power of two, neighbours on distinct nodes',
+    name: 'Ringlet: equal partitions, a power of two, neighbors on distinct nodes',
     isRandom: false,
     partition: (metadata) =>
       partitionByOwners(
@@ -113,7 +113,7 @@ export async function fig8(
       x: { label: 'Metadata at each node (tokens or partitions)', scale: 'logarithmic' },
       y: { label: 'Efficiency (mean load / maximum load)', scale: 'linear' },
       series: curves.map(seriesOf),
-      referenceName: 'The Dynamo paper, read off its figure 8',
+      referenceName: 'The Dynamo paper (values read from Figure 8)',
     },
     result: { nodes: NODE_COUNT, replicationFactor: REPLICATION_FACTOR, strategies: curves },
     deviations: curves.flatMap(deviationsOf),
@@ -189,6 +189,6 @@ function deviationsOf({ strategy, points }: Curve): string[] {
     .filter(({ efficiency, paper }) => Math.abs(efficiency - (paper ?? efficiency)) > TOLERANCE)
     .map(
       ({ metadata, efficiency, paper }) =>
-        `strategy ${strategy} with metadata ${metadata}: ${efficiency}, in the paper ${paper}`,
+        `Strategy ${strategy} with metadata size ${metadata} has an efficiency of ${efficiency}; the paper has ${paper}.`,
     );
 }

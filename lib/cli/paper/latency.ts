@@ -84,8 +84,8 @@ export async function latency(
   const busyHours = hours.filter(({ requestsPerSecond }) => requestsPerSecond >= LIMIT_PER_SECOND);
   const limit = judgeLimit(latenciesOf(busyHours));
   const lines = [
-    ['Writes, 99.9th percentile', 'write', 'p999Ms'],
-    ['Reads, 99.9th percentile', 'read', 'p999Ms'],
+    ['Writes, p99.9', 'write', 'p999Ms'],
+    ['Reads, p99.9', 'read', 'p999Ms'],
     ['Writes, mean', 'write', 'meanMs'],
     ['Reads, mean', 'read', 'meanMs'],
   ] as const;
@@ -169,11 +169,11 @@ function describeLimit({
   factor,
   isKept,
 }: ReturnType<typeof judgeLimit>): string {
-  const measured = `99.9 % of ${slowerOperation}s take up to ${p999Ms.toFixed(1)} ms at ${LIMIT_PER_SECOND} requests a second and more`;
+  const measured = `At ${LIMIT_PER_SECOND} requests/s and above, p99.9 ${slowerOperation} latency is ${p999Ms.toFixed(1)} ms`;
   const limit = `the paper's limit of ${LIMIT_MS} ms`;
   return isKept
-    ? `${measured}: ${factor.toFixed(1)} times faster than ${limit}`
-    : `${measured}: ${limit} is missed`;
+    ? `${measured}, ${factor.toFixed(1)}× lower than ${limit}.`
+    : `${measured}, which exceeds ${limit}.`;
 }
 
 // -------------------------------------------------------------------------------------------- the report
@@ -188,7 +188,7 @@ function ratioOf({ meanMs, p999Ms }: Latency): number {
 
 function tableOf(rows: readonly Row[]): string[][] {
   return [
-    ['load', ...loadOperations.flatMap((operation) => [...columnsOf(operation), 'ratio'])],
+    ['load', ...loadOperations.flatMap((operation) => [...columnsOf(operation), 'p99.9/mean'])],
     ...rows.map((row) => [
       row.load,
       ...loadOperations.flatMap((name) => [...cellsOf(row[name]), ratioOf(row[name]).toFixed(1)]),
@@ -205,14 +205,14 @@ function deviationsOf([high, low, all]: readonly Row[]): string[] {
     const ratio = ratioOf(all![operation]);
     return [
       ...(ratio < MAGNITUDE_MIN || ratio > MAGNITUDE_MAX
-        ? [`${operation}s: the 99.9th percentile is ${ratio} times the mean, not about ten times`]
+        ? [`The p99.9 ${operation} latency is ${ratio}× the mean; expected about 10×.`]
         : []),
       ...(high![operation].meanMs <= low![operation].meanMs
-        ? [`${operation}s: the mean does not follow the load`]
+        ? [`The mean ${operation} latency does not rise with the load.`]
         : []),
     ];
   });
   return all!.write.meanMs > all!.read.meanMs
     ? deviations
-    : [...deviations, 'writes do not take longer than reads'];
+    : [...deviations, 'Writes are not slower than reads.'];
 }

@@ -60,7 +60,7 @@ const ways: readonly Way[] = [
     coordination: 'server-driven',
     operation: 'read',
     task: 'read',
-    name: 'Server-driven reads: a load balancer, a random node, an owner',
+    name: 'Server-driven reads: via load balancer and random node to a replica',
     paper: { meanMs: 3.9, p999Ms: 68.9 },
   },
   {
@@ -74,14 +74,14 @@ const ways: readonly Way[] = [
     coordination: 'any node reads',
     operation: 'read',
     task: 'read anywhere',
-    name: 'Reads by any node: a load balancer, a random node',
+    name: 'Reads by any node: via load balancer to a random node',
     paper: null,
   },
   {
     coordination: 'client-driven',
     operation: 'read',
     task: 'read',
-    name: 'Client-driven reads: an owner, chosen by the client',
+    name: 'Client-driven reads: directly to a replica',
     paper: { meanMs: 1.55, p999Ms: 30.4 },
   },
   {
@@ -127,11 +127,11 @@ export async function table2(
   return {
     table: tableOf(rows),
     chart: {
-      title: `Latency by who chooses the coordinator, ${NODE_COUNT} nodes, N=3 R=2 W=2`,
+      title: `Client-driven and server-driven coordination, ${NODE_COUNT} nodes, N=3 R=2 W=2`,
       x: rarityAxis,
       y: { label: 'Latency (ms)', scale: 'logarithmic' },
       series,
-      referenceName: 'The Dynamo paper, 99.9th percentiles of its table 2',
+      referenceName: 'The Dynamo paper (p99.9 from Table 2)',
     },
     result: { nodes: NODE_COUNT, goal, rows, ratios },
     deviations: ratios.flatMap(deviationsOf),
@@ -267,10 +267,14 @@ function tableOf(rows: readonly Row[]): string[][] {
 function deviationsOf({ operation, mean, p999 }: Ratio): string[] {
   return [
     ...(mean < goal.mean
-      ? [`${operation}s: the mean is ${mean} times lower, not ${goal.mean}`]
+      ? [
+          `Server-driven ${operation}s have ${mean}× the mean latency of client-driven ones; expected at least ${goal.mean}×.`,
+        ]
       : []),
     ...(p999 < goal.p999
-      ? [`${operation}s: the 99.9th percentile is ${p999} times lower, not ${goal.p999}`]
+      ? [
+          `Server-driven ${operation}s have ${p999}× the p99.9 latency of client-driven ones; expected at least ${goal.p999}×.`,
+        ]
       : []),
   ];
 }

@@ -67,12 +67,12 @@ export async function versions(
       ]),
     ],
     chart: {
-      title: 'Versions of a cart that a reader finds',
+      title: 'Number of cart versions (siblings) returned by a read',
       x: { label: 'Versions', scale: 'linear' },
       y: { label: 'Reads (%)', scale: 'logarithmic' },
       series: [
         {
-          name: 'Ringlet, where programs change carts at once',
+          name: 'Ringlet, with concurrent writers',
           points: rows.map(({ versions, percent }) => [versions, percent] as const),
           hasMarks: true,
           reference: paper.map((percent, index) => [index + 1, percent] as const),
@@ -172,11 +172,14 @@ function deviationsOf(rows: readonly Row[]): string[] {
   const [one, ...more] = rows;
   return [
     ...(one!.percent < GOAL_PERCENT
-      ? [`only ${one!.percent} % of the reads find one version`]
+      ? [`Only ${one!.percent}% of reads returned one version; expected at least ${GOAL_PERCENT}%.`]
       : []),
-    ...(more.length === 0 ? ['no read finds more than one version'] : []),
+    ...(more.length === 0 ? ['No read returned more than one version.'] : []),
     ...more
       .filter(({ reads }, index) => reads > rows[index]!.reads)
-      .map(({ versions }) => `${versions} versions are more frequent than fewer`),
+      .map(
+        ({ versions }) =>
+          `Reads returned ${versions} versions more often than the next lower number of versions.`,
+      ),
   ];
 }

@@ -8,7 +8,7 @@ export interface Latency {
 
 /** The x axis of a {@link distribution}: the 99.9th percentile is at 1000. */
 export const rarityAxis: Axis = {
-  label: 'One request in so many takes longer (1000: the 99.9th percentile)',
+  label: 'Percentile, as 1 in N requests (100 = p99, 1000 = p99.9)',
   scale: 'logarithmic',
 };
 
