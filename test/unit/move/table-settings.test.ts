@@ -155,9 +155,9 @@ test('an index with all attributes there does for one with some', (t) => {
   t.deepEqual(definitionDifferences(withIndex('ALL'), withIndex('ALL')), []);
   t.deepEqual(definitionDifferences(withIndex('ALL'), withIndex('KEYS_ONLY')), [
     'only the source has the global index by-day with HASH day (S), which projects ALL',
-    'only there: the global index by-day with HASH day (S), which projects KEYS_ONLY',
+    'only the target has the global index by-day with HASH day (S), which projects KEYS_ONLY',
   ]);
   t.deepEqual(definitionDifferences(plain, withIndex('ALL')), [
-    'only there: the global index by-day with HASH day (S), which projects ALL',
+    'only the target has the global index by-day with HASH day (S), which projects ALL',
   ]);
 });
