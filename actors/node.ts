@@ -42,15 +42,15 @@ import type { CollectorCounters } from './upkeep/collector.ts';
 import type { HandoffCounters } from './upkeep/hinted-handoff.ts';
 import type { ScrubCounters } from './upkeep/scrub.ts';
 
-/** The health of another node, as this one sees it, with that node's name. */
+/** The health of a peer node as one node sees it, together with the peer's ID. */
 export interface NamedPeerStats extends PeerStats {
-  /** The node's name in the cluster's options. */
+  /** The peer's node ID. */
   readonly id: string;
-  /** Hints that this node holds for it. */
+  /** The number of hints that this node holds for the peer. */
   readonly hintCount: number;
 }
 
-/** Counters since the node started, and gauges. */
+/** A node's counters, which start at 0 when the node starts, and its current gauges. */
 export interface NodeCounters
   extends CoordinatorCounters,
     ReplicaCounters,
@@ -62,21 +62,28 @@ export interface NodeCounters
     ReleaseCounters,
     TransferCounters,
     RecordCounters {
-  /** Copies that read repair has sent to nodes that lacked them. */
+  /** The number of records that read repair sent to stale replicas. */
   readonly repairCount: number;
-  /** Hints that the node holds for other nodes. */
+  /** The number of hints that this node currently holds for other nodes. */
   readonly hintCount: number;
-  /** The size of these hints and their keys. */
+  /** The total size in bytes of the hints that this node holds, including their keys. */
   readonly hintBytes: number;
   /**
-   * Partitions whose copy may lack something, until it has been compared with those of the other
-   * owners.
+   * The number of partitions in which this node may be missing writes until anti-entropy has
+   * compared them with the other replicas.
    */
   readonly behindCount: number;
-  /** Partitions that must be compared with their other owners, including those of `behindCount`. */
+  /**
+   * The number of partitions that are waiting for an anti-entropy comparison with the other
+   * replicas, including those in `behindCount`.
+   */
   readonly owedCount: number;
 }
 
+/**
+ * The actor that implements one node: it coordinates requests, stores replicas and runs background
+ * tasks.
+ */
 export class Node extends NodeParts implements Actor {
   start(context: Context): void {
     this.ids.start(context.random);

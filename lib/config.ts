@@ -24,192 +24,298 @@ import type { Steward } from './ring/steward.ts';
 export type { Steward } from './ring/steward.ts';
 
 /**
- * How many copies a record has, and how many of them must answer a request. With `strict` and
- * R + W > N, a read sees the last acknowledged write, unless a node has lost its file. Without `strict`, other nodes stand in for
- * owners that cannot be reached, and a read may miss what those hold (Dynamo §4.6). R and W do not
- * grow with N: write `{ n: 5, r: 3, w: 3 }`, not `{ n: 5 }`, or reads may miss writes.
+ * The replication factor (N) and the read and write quorums (R and W).
+ *
+ * With `strict` and R + W > N, a read sees the last acknowledged write, unless a node has lost its
+ * files. Without `strict`, quorums are sloppy: fallback nodes stand in for unreachable replica
+ * nodes, and a read can miss the writes that they hold (Dynamo §4.6).
+ *
+ * R and W do not grow with N. Write `{ n: 5, r: 3, w: 3 }`, not `{ n: 5 }`, or reads can be stale.
  */
 export interface Replication {
   /**
-   * Copies of each record (N), 1 to 16. The N nodes that keep them are its owners. With more than
-   * 3, raise R and W to more than half of N too. N may exceed the number of nodes: then each node
-   * has a copy, and nodes that join later get the missing ones.
-   * @default 3, or the number of nodes if there are fewer.
+   * The replication factor (N): the number of nodes that store each key, from 1 to 16. If you set
+   * it above 3, also raise `r` and `w` to a majority of N. N may exceed the number of nodes: every
+   * node then stores a replica, and nodes that join later receive the remaining ones.
+   *
+   * @default 3, or the number of nodes if there are fewer
    */
   readonly n: number;
   /**
-   * Copies that a read waits for (R), 1 to N. Fewer make reads faster, more make them see newer
-   * writes.
-   * @default 2, or N if that is smaller.
+   * The read quorum (R): the number of replicas that must respond to a read, from 1 to N. A lower
+   * value makes reads faster, and a higher value makes stale reads less likely.
+   *
+   * @default 2, or N if that is smaller
    */
   readonly r: number;
   /**
-   * Nodes that must have stored a write before it is acknowledged (W), 1 to N. `durability` says
-   * what stored means.
-   * @default 2, or N if that is smaller.
+   * The write quorum (W): the number of nodes that must store a write before it is acknowledged,
+   * from 1 to N. The `durability` option determines whether that includes an fsync.
+   *
+   * @default 2, or N if that is smaller
    */
   readonly w: number;
-  /** How many of the R must be owners, not nodes that stand in for them. 0 to R. @default 0 */
+  /**
+   * The primary read quorum: how many of the R responses must come from the key's own replica nodes
+   * rather than fallback nodes, from 0 to R.
+   *
+   * @default 0
+   */
   readonly pr: number;
-  /** How many of the W must be owners, not nodes that stand in for them. 0 to W. @default 0 */
+  /**
+   * The primary write quorum: how many of the W acknowledgments must come from the key's own
+   * replica nodes rather than fallback nodes, from 0 to W.
+   *
+   * @default 0
+   */
   readonly pw: number;
   /**
-   * How many of the W must have synced the write, where the durability is `full`; 1 to W. The
-   * others do so a moment later. Fewer make writes faster. If the power fails, an acknowledged
-   * write is on DW disks at least, and the other nodes get it from there.
+   * The durable write quorum: how many of the W nodes must fsync a write before it is acknowledged,
+   * from 1 to W. It applies only with `durability: 'full'`. The other nodes fsync shortly
+   * afterward, so a lower value makes writes faster. After a power loss, an acknowledged write
+   * survives on at least DW nodes, and the others recover it from them.
+   *
    * @default W
    */
   readonly dw?: number;
   /**
-   * Only owners count for reads and writes; no other node stands in for one. Requests fail sooner
-   * when nodes are down.
+   * Whether to use strict quorums, in which only the key's own replica nodes count. With `false`,
+   * quorums are sloppy: fallback nodes stand in for unreachable replica nodes, so requests keep
+   * succeeding when more nodes are down.
+   *
    * @default false
    */
   readonly strict: boolean;
 }
 
 /**
- * The writes that a crash can destroy. `full`: no acknowledged write is lost, not even in a power
- * failure. `normal`: nothing is lost if the process dies; a power failure loses the last moments.
- * `memory`: a node loses everything when its thread ends.
+ * The durability level, which determines what a crash can lose.
+ *
+ * - `full`: Writes are fsynced before they are acknowledged. No acknowledged write is lost, even
+ *   after a power loss.
+ * - `normal`: Nothing is lost if the process crashes, but a power loss can lose the latest writes.
+ * - `memory`: Nothing is written to disk. A node loses all its data when its thread exits.
  */
 export type Durability = 'full' | 'normal' | 'memory';
 
 export const durabilities: readonly Durability[] = ['full', 'normal', 'memory'];
 
-/** One node of a cluster. */
+/** The options of one node, as an element of the cluster's `nodes` option. */
 export interface NodeOptions {
-  /** The node's name: 1 to 63 of `a-z`, `0-9`, `-`. */
+  /** The node's unique ID: 1 to 63 lowercase letters, digits or hyphens. */
   readonly id: string;
   /**
-   * The node's share of partitions and requests, relative to other nodes. 0.01 to 100.
+   * The node's capacity relative to other nodes, from 0.01 to 100. It determines the node's share
+   * of partitions and requests.
+   *
    * @default 1
    */
   readonly weight?: number | undefined;
   /**
-   * Names nodes that may fail together, such as those on one disk: 1 to 63 of `a-z`, `0-9`, `-`.
-   * The copies of a record are kept in different racks as far as there are enough (Dynamo §4.6).
-   * @default a rack of its own
+   * The node's failure domain, named with 1 to 63 lowercase letters, digits or hyphens. Give the
+   * same rack to nodes that can fail together, such as those on one disk. The replicas of a key are
+   * placed in different racks if there are enough racks (Dynamo §4.6).
+   *
+   * @default a separate rack for each node
    */
   readonly rack?: string | null | undefined;
   /**
-   * The folder for the node's files, such as one on [a disk of its own](disks.md). The node's rack is
-   * then its disk.
+   * The directory for this node's files, for example on [a separate disk](disks.md). If you set it,
+   * the directory's disk becomes the node's rack.
+   *
    * @default `dataDir`
    */
   readonly folder?: string | undefined;
 }
 
-/** Bounds on memory and queues. */
+/**
+ * Limits on the sizes of keys and values, on memory use and on queue lengths. Each is an integer of
+ * at least 1, unless its description gives another range.
+ */
 export interface Limits {
-  /** Longest key, in bytes of UTF-8. At most 65536. @default 1024 */
+  /**
+   * The maximum size of a key in bytes, up to 65536. String keys are measured as UTF-8.
+   *
+   * @default 1024
+   */
   readonly keyBytesMax: number;
-  /** Largest value, in bytes after encoding. At most 1 GiB. @default 8388608 (8 MiB) */
+  /** The maximum size of an encoded value in bytes, up to 1 GiB. @default 8388608 (8 MiB) */
   readonly valueBytesMax: number;
-  /** Siblings that a key can have. @default 100 */
+  /**
+   * The maximum number of siblings (concurrent values) of one key in a bucket. A write that would
+   * add another fails with RINGLET_TOO_MANY_SIBLINGS.
+   *
+   * @default 100
+   */
   readonly siblingCountMax: number;
-  /** Longest context that a request accepts. @default 16384 */
+  /** The maximum size in bytes of the `context` that is passed to a bucket write. @default 16384 */
   readonly contextBytesMax: number;
   /**
-   * Messages that can wait in each queue of a node but that for control. Keep it well above N, or
-   * requests that need all replies never succeed.
+   * The maximum number of messages in each of a node's mailbox queues, except the control queue.
+   * Keep it well above the replication factor, or requests that need a response from every replica
+   * can never succeed.
+   *
    * @default 10000
    */
   readonly mailboxCountMax: number;
   /**
-   * Bytes of values and records that can wait in each of these queues.
+   * The maximum total size in bytes of the values and records in each of a node's mailbox queues,
+   * except the control queue.
+   *
    * @default 33554432 (32 MiB)
    */
   readonly mailboxBytesMax: number;
-  /** Probes, gossip and the like that can wait at a node. @default 1000 */
+  /**
+   * The maximum number of control messages, such as health probes and gossip, that can be queued at
+   * a node.
+   *
+   * @default 1000
+   */
   readonly controlCountMax: number;
   /**
-   * Messages that the nodes of a thread handle in one turn, though each may handle 32. More raise
-   * throughput and latency.
+   * The maximum number of messages that the nodes of one thread process in one batch (a turn),
+   * although each node may always process 32. A higher value increases both throughput and latency.
+   *
    * @default 512
    */
   readonly turnCountMax: number;
-  /** Requests that a node coordinates at once. It refuses more. @default 10000 */
+  /**
+   * The maximum number of requests that one node coordinates concurrently. The node rejects further
+   * requests as overloaded.
+   *
+   * @default 10000
+   */
   readonly coordinatorCountMax: number;
-  /** Unfinished requests of one client, waiting ones included. It refuses more. @default 524288 */
+  /**
+   * The maximum number of pending requests of one client, both in flight and queued. Further
+   * requests fail with RINGLET_OVERLOADED.
+   *
+   * @default 524288
+   */
   readonly clientCountMax: number;
   /**
-   * Requests that one client sends before earlier ones are answered; fewer while nodes are
-   * overloaded. The others wait in the client.
+   * The maximum number of requests that one client has in flight. Further requests wait in the
+   * client's queue (backpressure). The client sends fewer while nodes are overloaded.
+   *
    * @default 1024
    */
   readonly clientSentCountMax: number;
   /**
-   * Requests that can wait in one client. With 0 a request that is too much for the nodes fails at
-   * once.
+   * The maximum number of requests in one client's queue. Further requests fail with
+   * RINGLET_OVERLOADED. With 0, a request fails immediately if the nodes have no capacity for it.
+   *
    * @default 262144
    */
   readonly clientHeldCountMax: number;
-  /** Bytes of values in the requests that wait in one client. @default 268435456 (256 MiB) */
+  /**
+   * The maximum total size in bytes of the values in one client's queued requests.
+   *
+   * @default 268435456 (256 MiB)
+   */
   readonly clientHeldBytesMax: number;
-  /** Bytes that a thread sends to another before that confirms some. @default 8388608 (8 MiB) */
+  /**
+   * The flow control window between threads: the number of bytes that one thread can send to
+   * another before it must wait for an acknowledgment.
+   *
+   * @default 8388608 (8 MiB)
+   */
   readonly linkCreditBytes: number;
   /**
-   * Bytes that can wait in a thread while it may not send. Further messages are refused.
+   * The maximum number of bytes that a thread queues while flow control stops it from sending to
+   * another thread. Further messages are rejected.
+   *
    * @default 33554432 (32 MiB)
    */
   readonly linkBacklogBytes: number;
   /**
-   * Messages that simulated links can hold or delay, for each thread. The newest are dropped beyond
-   * it.
+   * The maximum number of messages per thread that injected network faults can hold or delay.
+   * Beyond this limit, the newest messages are dropped.
+   *
    * @default 100000
    */
   readonly networkHeldCountMax: number;
   /**
-   * Records that a node gathers in memory before it writes them in key order. More make writing
-   * cheaper.
+   * The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
+   * key order. A larger buffer makes writes cheaper.
+   *
    * @default 262144
    */
   readonly bufferCountMax: number;
   /**
-   * Bytes of these records, replaced ones included. Each of a node's two log files grows to about
-   * this size, however little it holds: 640 MiB for five nodes. Less makes writing dearer.
+   * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
+   * node's two log files grows to about this size, however little data the node holds, which adds
+   * up to 640 MiB for five nodes by default. A smaller value makes writes more expensive.
+   *
    * @default 67108864 (64 MiB)
    */
   readonly bufferBytesMax: number;
   /**
-   * JavaScript heap of one thread, at least 32 MiB. A thread that needs more is started again.
-   * `--max-old-space-size` of Node.js replaces it.
+   * The maximum JavaScript heap size of each worker thread in bytes, at least 32 MiB. A thread that
+   * exceeds it is restarted. The Node.js flag `--max-old-space-size` overrides this limit.
+   *
    * @default 4294967296 (4 GiB)
    */
   readonly threadHeapBytesMax: number;
-  /** Records that background work writes after each turn. More delay requests. @default 64 */
+  /**
+   * The maximum number of records that a node's store writes in the background after each batch of
+   * messages. A higher value increases request latency.
+   *
+   * @default 64
+   */
   readonly maintainCountMax: number;
   /**
-   * Hints that a node keeps: writes for nodes that cannot be reached. A full node stands in for no
-   * further key.
+   * The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
+   * at this limit does not act as a fallback for additional keys.
+   *
    * @default 1000000
    */
   readonly hintCountMax: number;
-  /** Bytes of the hints that a node keeps for each partition. @default 67108864 (64 MiB) */
+  /**
+   * The maximum total size in bytes of the hints that a node stores for each partition.
+   *
+   * @default 67108864 (64 MiB)
+   */
   readonly hintBytesMax: number;
-  /** Hints that a node delivers before their owners confirm them. @default 64 */
+  /**
+   * The maximum number of unacknowledged hints that a node has in flight during hinted handoff.
+   *
+   * @default 64
+   */
   readonly handoffCountMax: number;
-  /** Keys in one message when two nodes compare their copies. @default 256 */
+  /** The maximum number of keys in one anti-entropy message. @default 256 */
   readonly syncCountMax: number;
-  /** Deleted keys that a node removes for good in one round. @default 256 */
+  /**
+   * The maximum number of deleted keys that a node removes permanently in one round of tombstone
+   * garbage collection.
+   *
+   * @default 256
+   */
   readonly collectCountMax: number;
   /**
-   * Unused version-vector entries that a record may have before they are removed. Each takes up
-   * to 16 bytes of the record and of its contexts.
+   * The number of unused version vector entries that a record can accumulate before they are
+   * pruned. Each entry adds up to 16 bytes to the record and to its contexts.
+   *
    * @default 32
    */
   readonly spentCountMax: number;
   /**
-   * Memory for changes that a reader of `map.watch` has not taken yet.
+   * The maximum size in bytes of the unread changes that are buffered for one `map.watch()`
+   * iterator. An iterator that falls further behind fails with RINGLET_WATCH_BEHIND.
+   *
    * @default 67108864 (64 MiB)
    */
   readonly watchBytesMax: number;
-  /** Keys that a session remembers. @default 1024 */
+  /**
+   * The maximum number of keys that one session tracks. A request for another key fails with
+   * RINGLET_SESSION_FULL.
+   *
+   * @default 1024
+   */
   readonly sessionKeyCountMax: number;
   /**
-   * Memory of all nodes for recently read records, which clients read without a message. 0 turns
-   * this off; at most 64 GiB.
+   * The total size in bytes of the shared-memory cache of recently read records, across all nodes,
+   * up to 64 GiB. Clients read cached records without sending a message. 0 disables the cache.
+   *
    * @default 134217728 (128 MiB)
    */
   readonly sharedBytesMax: number;
@@ -248,42 +354,79 @@ export const defaultLimits: Limits = Object.freeze({
 });
 
 /**
- * Periods of what nodes do by themselves, at least 1 ms. Shorter ones notice and repair sooner, and
- * cost more work. A node without requests looks once a second what is due, or more often if a
- * period is shorter.
+ * The timing of background tasks such as failure detection, hinted handoff, anti-entropy and
+ * gossip. All values are in milliseconds and must be at least 1.
+ *
+ * Shorter intervals detect and repair problems sooner, but use more CPU time. An idle node checks
+ * for due tasks once per second, or more often if an interval is shorter than that.
  */
 export interface Background {
-  /** Time between two probes of a node that does not answer. @default 250 */
+  /** The interval in milliseconds between health probes of an unresponsive node. @default 250 */
   readonly probeMs: number;
-  /** Silence after which a node is probed; longer beyond nine nodes. @default 1000 */
+  /**
+   * The time in milliseconds without any message from a node after which it gets a health probe.
+   * Clusters of more than nine nodes wait longer.
+   *
+   * @default 1000
+   */
   readonly idleProbeMs: number;
   /**
-   * Time without an answer after which a node counts as down; more for one that is often slow.
-   * Raise it if busy nodes are taken for dead.
+   * The time in milliseconds without a response after which the failure detector marks a node as
+   * down. A node that is often slow gets more time. Increase it if busy nodes are wrongly marked as
+   * down.
+   *
    * @default 2000
    */
   readonly downMs: number;
-  /** Time between two attempts to deliver hints to nodes that are back. @default 100 */
+  /**
+   * The interval in milliseconds between attempts to deliver hints to nodes that have recovered
+   * (hinted handoff).
+   *
+   * @default 100
+   */
   readonly handoffMs: number;
-  /** Time between two comparisons of a node's partitions with another owner's. @default 10000 */
+  /**
+   * The interval in milliseconds between anti-entropy rounds, in which a node compares its
+   * partitions with another replica node and repairs the differences.
+   *
+   * @default 10000
+   */
   readonly antiEntropyMs: number;
   /**
-   * Time in which a node reads all that it has, to find damage while others still have a sound
-   * copy.
+   * The duration in milliseconds of one scrub pass, in which a node reads all its data to find
+   * corruption while other nodes still have intact replicas.
+   *
    * @default 86400000 (a day)
    */
   readonly scrubPeriodMs: number;
-  /** Time between two attempts to remove the deleted keys of a partition for good. @default 5000 */
+  /**
+   * The interval in milliseconds between attempts at tombstone garbage collection for a partition,
+   * which permanently removes deleted keys.
+   *
+   * @default 5000
+   */
   readonly collectMs: number;
-  /** Time between two exchanges with a random node about the ring. @default 1000 */
+  /**
+   * The interval in milliseconds between gossip rounds, in which a node exchanges ring membership
+   * with a random peer.
+   *
+   * @default 1000
+   */
   readonly gossipMs: number;
   /**
-   * Background work slows down while the 99th percentile of request latency is above this, or on a
-   * slow machine above one and a half times what requests take without it.
+   * The p99 request latency in milliseconds above which background work is throttled. On a slow
+   * machine, the threshold is instead 1.5 times the latency without background work, if that is
+   * higher.
+   *
    * @default 20
    */
   readonly latencyMsMax: number;
-  /** Time over which that percentile is measured. @default 60000 */
+  /**
+   * The length in milliseconds of the sliding window over which p99 latency is measured for
+   * `latencyMsMax`.
+   *
+   * @default 60000
+   */
   readonly latencyWindowMs: number;
 }
 
@@ -300,143 +443,209 @@ export const defaultBackground: Background = Object.freeze({
   latencyWindowMs: 60_000,
 });
 
-/** Settings as a user writes them. Absent and `undefined` ones get defaults. */
+/**
+ * A group of settings in which every member is optional. An omitted or `undefined` member gets its
+ * default.
+ */
 export type Given<Settings> = {
   readonly [Name in keyof Settings]?: Settings[Name] | undefined;
 };
 
-/** Options of `Cluster.open`. */
+/** The options of `Cluster.open()`. All of them are optional, and an unknown option is an error. */
 export interface ClusterOptions {
-  /** Folder for the files of nodes that have no `folder`. @default a temporary folder, removed on close */
+  /**
+   * The path of the data directory, which holds the files of all nodes that have no `folder`. It is
+   * created if it does not exist. If every node has a `folder`, it defaults to that of the first
+   * node.
+   *
+   * @default a temporary directory that is deleted on close
+   */
   readonly dataDir?: string | undefined;
   /**
-   * The nodes, or how many: then they are named `a`, `b`, … At most 1024. A data folder keeps its
-   * own; nodes join and leave it by `cluster.plan()`.
+   * The number of nodes, from 1 to 1024, or an array of node options such as
+   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a`, `b`, `c` and
+   * so on. An existing data directory keeps its nodes: use `cluster.plan()` to
+   * [add or remove nodes](membership.md).
+   *
    * @default 5
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
-   * Worker threads that the nodes share, up to 64 and at most one for each node. With durability
-   * `normal` two take more writes a second, but more memory, and more processor time for each of
-   * few. With 0 the nodes run in the program's thread: the cluster opens sooner, but no node
-   * answers while the program is busy.
-   * @default one for 8 nodes; 2 with durability `memory`; at most the number of cores or nodes, and 8
+   * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With
+   * `durability: 'normal'`, two threads give higher write throughput than one, but use more memory,
+   * and more CPU time per write at low load. With 0, the nodes run on the application's thread: the
+   * cluster opens faster, but nodes cannot respond while the application is busy.
+   *
+   * @default 1 per 8 nodes (at least 2 with durability `memory`), capped at 8 and at the number of
+   * cores and nodes
    */
   readonly threads?: number | undefined;
   /**
-   * Equal parts of the ring (Q): a power of two from 8 to 65536, at least N. More spread the data
-   * more evenly; fewer make scans faster, because a scan asks each. A data folder keeps its own.
-   * @default 32 for up to 8 nodes, then 4 for each node and rounded up, at most 256
+   * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
+   * factor. More partitions spread data more evenly. Fewer partitions make scans faster, because a
+   * scan queries every partition. An existing data directory keeps its partition count.
+   *
+   * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two, at most 256
    */
   readonly partitions?: number | undefined;
   /**
-   * How many copies a record has, and how many must answer: see [N, R, W](quorums.md).
+   * The [replication factor and quorums](replication.md). Buckets use them unless they are opened
+   * with their own. Maps use the replication factor `n`, and always read and write a majority.
+   *
    * @default { n: 3, r: 2, w: 2 }
    */
   readonly replication?: Given<Replication> | undefined;
-  /** What a crash can destroy: see [Durability](quorums.md#durability). @default 'full' */
+  /**
+   * The [durability level](replication.md). `'full'` fsyncs writes before acknowledging them, so
+   * they survive a power loss. `'normal'` survives a process crash, but a power loss can lose the
+   * latest writes. `'memory'` writes nothing to disk.
+   *
+   * @default 'full'
+   */
   readonly durability?: Durability | undefined;
   /**
-   * Time after which a request that was sent fails without an answer. More than 0, at most an hour.
+   * The default [request timeout](timeouts.md) in milliseconds, greater than 0 and at most one
+   * hour. A request that gets no response this long after it was sent fails with RINGLET_TIMEOUT.
+   *
    * @default 5000
    */
   readonly requestTimeoutMs?: number | undefined;
   /**
-   * Time without progress after which a thread is ended that starts, stops or changes its nodes.
-   * Raise it for very slow disks. More than 0, at most an hour. While a thread loads on a busy
-   * machine, the program's processor time counts, up to ten times this value.
+   * The time in milliseconds that a worker thread may go without progress while it starts, stops or
+   * reconfigures its nodes, after which it is terminated. It must be greater than 0 and at most one
+   * hour. Increase it for very slow disks. While a thread is loading on a busy machine, the timeout
+   * counts the process's CPU time, and waits up to ten times this value in real time.
+   *
    * @default 20000
    */
   readonly controlTimeoutMs?: number | undefined;
   /**
-   * Time to wait for a data folder that is still open elsewhere, as in a predecessor that is
-   * closing. At most an hour.
+   * The time in milliseconds to wait for a data directory that is still open elsewhere, for example
+   * in a previous process that is shutting down. It can be at most one hour. After that,
+   * `Cluster.open()` fails with RINGLET_DATADIR_LOCKED.
+   *
    * @default 0
    */
   readonly lockTimeoutMs?: number | undefined;
   /**
-   * Whether a folder without a cluster gets a new one. Set false where there has to be data, so
-   * that a disk that is not mounted is noticed.
+   * Whether to create a new cluster if the data directory does not contain one. Set it to `false`
+   * where data must already exist, so that an unmounted disk causes an error instead of an empty
+   * cluster.
+   *
    * @default true
    */
   readonly create?: boolean | undefined;
   /**
-   * Lets [several processes](embed.md#from-several-processes) of this user open the folder. All
-   * have to set it.
+   * Whether [multiple processes](multiple-processes.md) of the same operating system user can open
+   * the data directory at the same time. Every process must set it.
+   *
    * @default false
    */
   readonly shared?: boolean | undefined;
   /**
-   * Whether this process may run the nodes of a shared folder. With false it waits for one that
-   * does.
+   * Whether this process may become the host process, which runs the nodes of a shared data
+   * directory. With `false`, it is always a client process and waits for a host. `false` requires
+   * `shared: true`.
+   *
    * @default true
    */
   readonly host?: boolean | undefined;
   /**
-   * Seed for the placement of keys, the choice of coordinators and simulated links. A data folder
-   * keeps its own.
-   * @default drawn at random
+   * The random seed for key placement, coordinator selection and injected network faults, as a
+   * non-negative integer. An existing data directory keeps its seed.
+   *
+   * @default random
    */
   readonly seed?: number | undefined;
-  /** Starts nodes again after their thread died. @default true */
+  /** Whether to restart nodes automatically after their worker thread crashes. @default true */
   readonly restartNodes?: boolean | undefined;
   /**
-   * Share of reads that ask all N owners instead of R, so that read repair finds outdated copies.
-   * Reads from shared memory ask none. 0 to 1.
+   * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
+   * finds stale replicas. Reads that are served from the shared-memory cache query no replicas.
+   *
    * @default 0.01
    */
   readonly readRepairSample?: number | undefined;
   /**
-   * Time after which a read asks one more owner, from 0.1 to an hour. `auto` is the recent 95th
-   * percentile of answer times.
+   * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
+   * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time.
+   *
    * @default 'auto'
    */
   readonly hedgeAfterMs?: number | 'auto' | undefined;
   /**
-   * The node that tells all others of a changed ring at once. `auto`: the first node that is up.
-   * `pinned`: the first node, even while it is down. `off`: none; the news spreads by gossip alone.
+   * Selects the steward, the node that immediately broadcasts ring changes to all others. `'auto'`
+   * uses the first node that is up. `'pinned'` always uses the first node, even while it is down.
+   * `'off'` uses none, so that changes spread only by gossip.
+   *
    * @default 'auto'
    */
   readonly steward?: Steward | undefined;
+  /**
+   * The timing of background tasks such as failure detection, hinted handoff, anti-entropy and
+   * gossip.
+   */
   readonly background?: Given<Background> | undefined;
+  /** Limits on the sizes of keys and values, on memory use and on queue lengths. */
   readonly limits?: Given<Limits> | undefined;
 }
 
-/** {@link NodeOptions} with all defaults filled in. */
+/** The resolved configuration of a node: its {@link NodeOptions} with all defaults applied. */
 export interface NodeConfig {
+  /** The node's unique ID. */
   readonly id: string;
-  /** The node's share of the partitions, relative to other nodes. */
+  /** The node's capacity relative to other nodes, which determines its share of the partitions. */
   readonly weight: number;
-  /** `null`: a rack of its own. */
+  /** The node's failure domain, or `null` if it shares one with no other node. */
   readonly rack: string | null;
-  /** Absent for a node in `dataDir`. */
+  /** The directory of the node's files. It is absent if they are in `dataDir`. */
   readonly folder?: string;
 }
 
-/** {@link ClusterOptions} with all defaults filled in: checked, frozen, plain data. */
+/**
+ * The resolved configuration of a cluster: its {@link ClusterOptions}, validated and with all
+ * defaults applied, as frozen plain data.
+ */
 export interface ClusterConfig {
-  /** `null`: a temporary folder. */
+  /** The path of the data directory, or `null` if the cluster uses a temporary one. */
   readonly dataDir: string | null;
-  /** At least one; no two have the same id. */
+  /** The cluster's nodes. There is at least one, and their IDs are unique. */
   readonly nodes: readonly NodeConfig[];
+  /** The number of worker threads, or 0 if the nodes run on the application's thread. */
   readonly threads: number;
+  /** The number of ring partitions. */
   readonly partitions: number;
-  /** For buckets that have no replication of their own. */
+  /** The replication factor, and the quorums of buckets that do not set their own. */
   readonly replication: Replication;
+  /** The durability level, which determines what a crash can lose. */
   readonly durability: Durability;
+  /** The default request timeout in milliseconds. */
   readonly requestTimeoutMs: number;
+  /** The timeout in milliseconds for a worker thread that starts, stops or reconfigures nodes. */
   readonly controlTimeoutMs: number;
+  /** The time in milliseconds to wait for a data directory that is open elsewhere. */
   readonly lockTimeoutMs: number;
+  /** Whether a new cluster is created if the data directory does not contain one. */
   readonly create: boolean;
+  /** Whether multiple processes can open the data directory at the same time. */
   readonly shared: boolean;
+  /** Whether this process may run the nodes of a shared data directory. */
   readonly host: boolean;
+  /** The random seed for key placement, coordinator selection and injected network faults. */
   readonly seed: number;
+  /** Whether nodes are restarted automatically after their worker thread crashes. */
   readonly restartNodes: boolean;
+  /** The fraction of reads that query all replicas for read repair. */
   readonly readRepairSample: number;
-  /** -1 is `auto`. */
+  /**
+   * The delay in milliseconds before a slow read is sent to another replica, or -1 for `'auto'`.
+   */
   readonly hedgeAfterMs: number;
+  /** How the node that broadcasts ring changes is selected. */
   readonly steward: Steward;
+  /** The timing of background tasks. */
   readonly background: Background;
+  /** The limits on sizes, memory use and queue lengths. */
   readonly limits: Limits;
 }
 
@@ -503,6 +712,21 @@ const replicationOptionNames = {
   strict: true,
 } as const;
 
+/** The paths of the replication options, for suggestions. */
+export const replicationPaths = pathsOf('replication', replicationOptionNames);
+
+/** The paths of the options at all levels, suggested for an option that is at the wrong level. */
+const optionPaths = [
+  ...Object.keys(clusterOptionNames),
+  ...replicationPaths,
+  ...pathsOf('background', defaultBackground),
+  ...pathsOf('limits', defaultLimits),
+];
+
+function pathsOf(parent: keyof ClusterOptions, options: object): readonly string[] {
+  return Object.keys(options).map((name) => `${parent}.${name}`);
+}
+
 /**
  * Checks options and fills in the defaults.
  *
@@ -513,7 +737,7 @@ export function resolveConfig(
   options: ClusterOptions,
   environment: ConfigEnvironment,
 ): ClusterConfig {
-  const given = readOptions('option', options, clusterOptionNames);
+  const given = readOptions('option', options, clusterOptionNames, optionPaths);
   const nodes = resolveNodes(given.nodes);
   const {
     dataDir = nodes.every(({ folder }) => folder !== undefined) ? nodes[0]!.folder : undefined,
@@ -561,17 +785,24 @@ export function resolveConfig(
   };
   checkFolders(config, nodes);
   if (!config.create && config.dataDir === null) {
-    const problem =
-      'create: a temporary folder is always new; name the one with the data with `dataDir`';
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = '`create: false` needs an existing data directory, but `dataDir` is not set';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Set `dataDir`, or omit `create` to use a new temporary directory.',
+    });
   }
   if (!config.host && !config.shared) {
-    const problem = 'host: only of a shared folder can another process run the nodes';
-    throw new RingletError('RINGLET_OPTION_INVALID', `${problem}; set \`shared: true\` too`);
+    const problem =
+      '`host: false` needs a shared data directory, so that another process can run the nodes';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Set `shared: true` as well, or omit `host`.',
+    });
   }
   const { r, w } = config.replication;
   if (Math.max(r, w) > nodes.length) {
-    throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `R=${r}, W=${w} > nodes=${nodes.length}`);
+    const problem = `The quorums r=${r} and w=${w} cannot both be met, because the number of nodes is ${nodes.length}`;
+    throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', problem, {
+      advice: `Add nodes, or set \`replication.r\` and \`replication.w\` to at most ${nodes.length}.`,
+    });
   }
   if (config.threads > nodes.length) {
     throw invalidOption('threads', config.threads, `at most one per node (${nodes.length})`);
@@ -586,11 +817,17 @@ export function checkFolders(
 ): void {
   if (nodes.every(({ folder }) => folder === undefined)) return;
   if (dataDir !== null && durability !== 'memory') return;
-  const problem =
+  const [problem, advice] =
     durability === 'memory'
-      ? "with durability 'memory' nodes have no files"
-      : 'the other nodes would be in a temporary one; give each node a folder, or set `dataDir`';
-  throw new RingletError('RINGLET_OPTION_INVALID', `folder: ${problem}`);
+      ? [
+          "A node has a `folder`, but with `durability: 'memory'` nodes have no files",
+          'Omit `folder`, or choose another durability.',
+        ]
+      : [
+          'Only some nodes have a `folder`, so the others would keep their data in a temporary directory',
+          'Give every node a `folder`, or set `dataDir`.',
+        ];
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 /**
@@ -649,12 +886,12 @@ export function resolveReplication(
   const n = checkCopies('n', given.n === undefined ? defaults.n : given.n);
   const r = checkCopies('r', given.r === undefined ? Math.min(defaults.r, n) : given.r);
   const w = checkCopies('w', given.w === undefined ? Math.min(defaults.w, n) : given.w);
-  if (r > n) throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `R=${r} > N=${n}`);
-  if (w > n) throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `W=${w} > N=${n}`);
+  if (r > n) throw impossibleQuorum('r', r, 'n', n);
+  if (w > n) throw impossibleQuorum('w', w, 'n', n);
   const pr = checkPrimaries('pr', given.pr === undefined ? Math.min(defaults.pr, r) : given.pr);
   const pw = checkPrimaries('pw', given.pw === undefined ? Math.min(defaults.pw, w) : given.pw);
-  if (pr > r) throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `PR=${pr} > R=${r}`);
-  if (pw > w) throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `PW=${pw} > W=${w}`);
+  if (pr > r) throw impossibleQuorum('pr', pr, 'r', r);
+  if (pw > w) throw impossibleQuorum('pw', pw, 'w', w);
   const dw = checkSynced(given.dw, w, defaults);
   const strict = checkBoolean(
     'strict',
@@ -668,8 +905,31 @@ function checkSynced(value: number | undefined, w: number, defaults: Replication
   const { dw = defaults.w } = defaults;
   if (value === undefined) return dw === defaults.w ? w : Math.min(dw, w);
   const synced = checkCopies('dw', value);
-  if (synced > w) throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', `DW=${synced} > W=${w}`);
+  if (synced > w) throw impossibleQuorum('dw', synced, 'w', w);
   return synced;
+}
+
+const quorumTerms = {
+  n: 'replication factor',
+  r: 'read quorum',
+  w: 'write quorum',
+  pr: 'primary read quorum',
+  pw: 'primary write quorum',
+  dw: 'durable write quorum',
+} as const;
+
+type QuorumName = keyof typeof quorumTerms;
+
+function impossibleQuorum(
+  name: QuorumName,
+  value: number,
+  bound: QuorumName,
+  max: number,
+): RingletError {
+  const problem = `The ${quorumTerms[name]} ${name}=${value} is greater than the ${quorumTerms[bound]} ${bound}=${max}`;
+  return new RingletError('RINGLET_QUORUM_IMPOSSIBLE', problem, {
+    advice: `Set \`${name}\` to at most ${max}.`,
+  });
 }
 
 function checkPrimaries(name: string, value: unknown): number {
@@ -683,7 +943,7 @@ function checkCopies(name: string, value: unknown): number {
 /** @throws {RingletError} RINGLET_OPTION_DEADLINE */
 export function checkTimeout(name: string, timeoutMs: unknown): number {
   if (!isNumber(timeoutMs, Number.MIN_VALUE, REQUEST_TIMEOUT_MS_MAX)) {
-    const expected = `more than 0 and at most ${REQUEST_TIMEOUT_MS_MAX} ms`;
+    const expected = `a number of milliseconds greater than 0 and at most ${REQUEST_TIMEOUT_MS_MAX}`;
     throw invalidOption(name, timeoutMs, expected, 'RINGLET_OPTION_DEADLINE');
   }
   return timeoutMs;
@@ -695,10 +955,15 @@ export const TTL_MS_MAX = 20 * 365 * 86_400_000;
 /** Checks a bucket's or a value's `ttlMs`. @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkTtl(ttlMs: unknown): number {
   if (ttlMs === Number.POSITIVE_INFINITY || isNumber(ttlMs, 1, TTL_MS_MAX)) return ttlMs;
-  throw invalidOption('ttlMs', ttlMs, `a number from 1 to ${TTL_MS_MAX}, or Infinity`);
+  throw invalidOption(
+    'ttlMs',
+    ttlMs,
+    `a duration of 1 to ${TTL_MS_MAX} ms (20 years), or Infinity`,
+  );
 }
 
 const NODE_ID_PATTERN = /^[a-z0-9-]{1,63}$/;
+const NODE_ID_RULE = '1 to 63 lowercase letters, digits or hyphens';
 
 function resolveNodes(nodes: number | readonly NodeOptions[] = 5): readonly NodeConfig[] {
   if (typeof nodes === 'number') {
@@ -708,14 +973,21 @@ function resolveNodes(nodes: number | readonly NodeOptions[] = 5): readonly Node
     return Object.freeze(Array.from({ length: count }, createNode));
   }
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > NODE_COUNT_MAX) {
-    throw invalidOption('nodes', nodes, `a number or a list of 1 to ${NODE_COUNT_MAX} nodes`);
+    throw invalidOption('nodes', nodes, `a number or an array of 1 to ${NODE_COUNT_MAX} nodes`);
   }
   const seen = new Set<string>();
   const resolved = nodes.map((node: NodeOptions | string) => {
-    if (typeof node === 'string') throw invalidOption('nodes', node, `{ id: ${show(node)} }`);
+    if (typeof node === 'string')
+      throw invalidOption('nodes', node, `an object such as { id: ${show(node)} }`);
     const config = resolveNode(node);
     if (seen.has(config.id)) {
-      throw new RingletError('RINGLET_NODE_ID', `node id ${show(config.id)} is given twice`);
+      throw new RingletError(
+        'RINGLET_NODE_ID',
+        `The node ID ${show(config.id)} appears twice in \`nodes\``,
+        {
+          advice: 'Give each node a unique ID.',
+        },
+      );
     }
     seen.add(config.id);
     return config;
@@ -747,13 +1019,13 @@ export function checkRack(rack: unknown): string | null {
     const name = diskOf({ rack }) === null ? rack : rack.slice(DISK_PREFIX.length);
     if (NODE_ID_PATTERN.test(name)) return rack;
   }
-  throw invalidOption('rack', rack, '[a-z0-9-]{1,63}');
+  throw invalidOption('rack', rack, NODE_ID_RULE);
 }
 
 /** @throws {RingletError} RINGLET_NODE_ID */
 export function checkNodeId(id: unknown): asserts id is string {
   if (typeof id !== 'string' || !NODE_ID_PATTERN.test(id)) {
-    throw new RingletError('RINGLET_NODE_ID', `node id ${show(id)} is not [a-z0-9-]{1,63}`);
+    throw invalidOption('node ID', id, NODE_ID_RULE, 'RINGLET_NODE_ID');
   }
 }
 
@@ -784,7 +1056,7 @@ function resolveNumbers<T extends { readonly [Name in keyof T]: number }>(
 ): T {
   const names = Object.keys(defaults) as (keyof T & string)[];
   const known = Object.fromEntries(names.map((name) => [name, true])) as Record<keyof T, true>;
-  const given = readOptions<Given<T>>(what, options, known);
+  const given = readOptions<Given<T>>(what, options, known, optionPaths);
   const resolved = names.map((name) => {
     const { [name]: value = defaults[name] } = given;
     return [name, check(name, value)];
@@ -798,6 +1070,6 @@ function resolveHedge(hedge: number | 'auto'): number {
   throw invalidOption(
     'hedgeAfterMs',
     hedge,
-    `auto or a number from 0.1 to ${REQUEST_TIMEOUT_MS_MAX}`,
+    `'auto' or a number from 0.1 to ${REQUEST_TIMEOUT_MS_MAX}`,
   );
 }

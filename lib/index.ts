@@ -137,8 +137,10 @@ export type { TransferStatus } from './runtime/transfer.ts';
 export type { StoreStats } from './store/contract.ts';
 
 /**
- * A cluster of nodes that runs in this process (Dynamo §2.3: symmetric, decentralised, always
- * writable).
+ * A replicated key-value store whose nodes run inside this process. Create one with
+ * {@link Cluster.open}, then store data in its maps and buckets.
+ *
+ * As in Amazon's Dynamo, all nodes have the same role, and there is no leader (Dynamo §2.3).
  *
  * @example
  * await using cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
@@ -153,11 +155,13 @@ export class Cluster extends RunningCluster<NodeStats> {
   private readonly readStats: () => Promise<readonly ThreadStats[]>;
 
   /**
-   * Opens a cluster: its folder, its threads and its nodes. A new folder gets a new cluster.
+   * Opens the data directory and starts the cluster's worker threads and nodes. If the directory
+   * does not contain a cluster, it creates one. If opening fails, nothing is left open.
    *
-   * @throws {RingletError} RINGLET_NODE_VERSION, RINGLET_BUNDLED, RINGLET_FILES_MISSING; what is wrong with an
-   * option (RINGLET_OPTION_*, RINGLET_NODE_ID, RINGLET_RING_SIZE, RINGLET_QUORUM_IMPOSSIBLE) or with the
-   * folder (RINGLET_DATADIR*, RINGLET_FORMAT_NEWER). Nothing is left open then.
+   * @throws {RingletError} RINGLET_OPTION_*, RINGLET_NODE_ID, RINGLET_RING_SIZE or
+   * RINGLET_QUORUM_IMPOSSIBLE for an invalid option. RINGLET_DATADIR* or RINGLET_FORMAT_NEWER if
+   * the data directory cannot be used. RINGLET_NODE_VERSION, RINGLET_BUNDLED or
+   * RINGLET_FILES_MISSING for a problem with the installation.
    * @example await using cluster = await Cluster.open({ dataDir: './data', nodes: 5 });
    */
   static async open(options: ClusterOptions = {}): Promise<Cluster> {
@@ -178,8 +182,13 @@ export class Cluster extends RunningCluster<NodeStats> {
 
   private constructor(opened: OpenedHost) {
     if (!('host' in Object(opened))) {
-      const problem = '`new Cluster` opens nothing, `await Cluster.open(options)` does';
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      throw new RingletError(
+        'RINGLET_OPTION_INVALID',
+        'A cluster cannot be created with `new Cluster()`',
+        {
+          advice: 'Use `await Cluster.open(options)` instead.',
+        },
+      );
     }
     super(opened);
     this.openClientPort = () => opened.host.openClientPort();
@@ -191,8 +200,8 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Opens a port for a client in another worker thread. Transfer it there and pass it to
-   * {@link connect}. Each port serves one client.
+   * Creates a `MessagePort` through which another worker thread can use this cluster. Transfer the
+   * port to that thread and pass it to {@link connect}. Each port serves one client.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example
@@ -204,7 +213,7 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Returns gauges and counters of all threads and their nodes.
+   * Returns the current counters and gauges of every worker thread and its nodes.
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
@@ -213,8 +222,8 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Tells which folders the cluster has, which of them can be used, and whether acknowledged writes
-   * are on one disk only.
+   * Returns the status of each of the cluster's directories, and whether the loss of a single disk
+   * could lose acknowledged writes.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example const { isOnOneDisk, folders } = await cluster.disks();
@@ -224,8 +233,8 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Tells how long the reads and writes took that were made through this object's buckets. Clients
-   * in other threads keep their own figures.
+   * Returns latency statistics, such as p50 and p99, for the reads and writes made through this
+   * object. Clients in other threads keep their own statistics.
    *
    * @example console.log(cluster.latencies().put.p99Ms);
    */
@@ -234,8 +243,8 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Returns all counters and gauges in the text format of Prometheus, for an endpoint of the
-   * application.
+   * Returns all metrics in the Prometheus text format, ready to serve from your application's
+   * metrics endpoint.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example
@@ -247,9 +256,10 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Returns the same as {@link metrics} as data, for monitors that want another format.
+   * Returns the same metrics as {@link metrics} as structured data, for monitoring systems that
+   * need another format.
    *
-   * @param threads Saves reading {@link stats} once more, if they were read just now.
+   * @param threads A recent result of {@link stats}, to avoid collecting it again.
    * @throws {RingletError} RINGLET_CLOSED
    * @example const names = (await cluster.metricFamilies()).map(({ name }) => name);
    */
@@ -262,15 +272,17 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Copies the cluster into a new folder while it runs. The copy shows one moment after the call,
-   * with every write that was acknowledged before the call. `Cluster.open({ dataDir })` opens it,
-   * and `ringlet inspect` looks into it. A backup that fails leaves nothing behind.
+   * Writes an online backup of the cluster to a new directory. The backup is a consistent snapshot
+   * that includes every write acknowledged before the call.
    *
-   * @param folder It must be empty or not exist.
-   * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL, RINGLET_OPTION_INVALID with
-   * durability `memory`, RINGLET_NODE_STOPPED if a node started or stopped meanwhile,
-   * RINGLET_OVERLOADED if there is a backup already or too much is written, RINGLET_ABORTED,
-   * RINGLET_CLOSED
+   * Open the backup with `Cluster.open({ dataDir })`, or examine it with `ringlet inspect`. A
+   * failed backup leaves no files behind.
+   *
+   * @param folder The target directory. It must be empty or not exist.
+   * @throws {RingletError} RINGLET_DATADIR* or RINGLET_DISK_FULL if the target cannot be written.
+   * RINGLET_OPTION_INVALID with durability `memory`. RINGLET_NODE_STOPPED if a node starts or stops
+   * during the backup. RINGLET_OVERLOADED if another backup is running or the write rate is too
+   * high. RINGLET_ABORTED, RINGLET_CLOSED.
    * @example await cluster.backup('./monday', { onProgress: console.log });
    */
   backup(folder: string, options: BackupOptions = {}): Promise<BackupResult> {
@@ -279,13 +291,15 @@ export class Cluster extends RunningCluster<NodeStats> {
 }
 
 /**
- * Connects to a cluster that runs in another thread of this process. The client has buckets, maps
- * and sessions of its own and talks to the nodes directly. Only changes of maps go through the thread
- * that opened the cluster.
+ * Connects to a cluster that was opened in another thread of this process, and returns a client
+ * with its own maps, buckets and sessions.
  *
- * @param port The result of `cluster.client()`, transferred to this thread or not.
- * @throws {RingletError} RINGLET_OPTION_INVALID if it is no such port or was used before,
- * RINGLET_TIMEOUT if it is silent, RINGLET_CLOSED if the cluster is closed
+ * The client talks to the nodes directly. Only writes to maps go through the thread that opened the
+ * cluster.
+ *
+ * @param port A port from `cluster.client()`, usually transferred to this thread.
+ * @throws {RingletError} RINGLET_OPTION_INVALID if `port` is not such a port or was already used,
+ * RINGLET_TIMEOUT if the cluster does not respond, or RINGLET_CLOSED if it is closed.
  * @example
  * const client = await connect(port);
  * await client.bucket('carts').put('cart:42', value);

@@ -34,6 +34,7 @@ import { assert } from '../../lib/base/assert.ts';
 
 const backgroundWorks = ['handoff', 'anti-entropy', 'scrub', 'collection', 'transfer'] as const;
 
+/** A type of background work that admission control throttles. */
 export type BackgroundWork = (typeof backgroundWorks)[number];
 
 interface AdmissionOptions {
@@ -43,21 +44,27 @@ interface AdmissionOptions {
   readonly windowMs: number;
 }
 
+/** Counts the decisions of admission control for one type of background work. */
 interface WorkCounts {
+  /** The number of times that the work was allowed to run. */
   readonly grantedCount: number;
+  /** The number of times that the work was postponed. */
   readonly refusedCount: number;
 }
 
-/** The background work that a node allows. */
+/**
+ * The state of a node's admission control, which throttles background work to protect request
+ * latency.
+ */
 export interface AdmissionStats {
   /**
-   * 99th percentile of client requests' latencies over the window, in milliseconds, at most an
-   * eighth too high; 0 without requests.
+   * The p99 latency of client requests in milliseconds over `background.latencyWindowMs`, or 0 if
+   * there were none. It can be up to 12.5% too high.
    */
   readonly latencyMs: number;
-  /** The share of its full speed that background work gets, from 0.02 to 1. */
+  /** The fraction of its full rate at which background work may run, from 0.02 to 1. */
   readonly share: number;
-  /** How often each kind of work was granted and refused. */
+  /** How often each type of background work was allowed to run or postponed. */
   readonly works: Readonly<Record<BackgroundWork, WorkCounts>>;
 }
 

@@ -23,7 +23,10 @@
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/base/address.ts';
 import { assert } from '../../lib/base/assert.ts';
 
-/** Coordinators ask `slow` peers after the others, and replace `down` peers by fallbacks. */
+/**
+ * The failure detector's verdict on a peer. Coordinators query `slow` peers last, and replace
+ * `down` peers with fallback nodes.
+ */
 export type PeerHealth = 'up' | 'slow' | 'down';
 
 interface FailureDetectorOptions {
@@ -67,28 +70,40 @@ interface HealthSweep {
   readonly isCalm: boolean;
 }
 
-/** A peer's health, as of the last sweep. */
+/** The health of a peer node, as of the failure detector's last check. */
 export interface PeerStats {
-  /** The peer's index among the cluster's nodes, from 0. */
+  /** The peer's index among the cluster's nodes, starting at 0. */
   readonly peer: ActorAddress;
-  /** `slow` peers are asked after the others, `down` peers are replaced by fallbacks. */
+  /**
+   * The failure detector's verdict. Coordinators query `slow` peers last, and replace `down` peers
+   * with fallback nodes.
+   */
   readonly verdict: PeerHealth;
   /**
-   * The peer's silence, as a multiple of the expected time. At {@link DOWN_SUSPICION} the peer is
-   * down.
+   * How long the peer has been unresponsive, as a multiple of its expected response time. At
+   * {@link DOWN_SUSPICION} (8), the peer is marked as down.
    */
   readonly suspicion: number;
-  /** Running mean of its reply times in milliseconds; `null` before its first reply. */
+  /**
+   * The moving average of the peer's response time in milliseconds, or `null` before its first
+   * response.
+   */
   readonly replyMs: number | null;
-  /** Mean of its latest reply times in milliseconds; `null` before its first reply. */
+  /**
+   * The mean of the peer's most recent response times in milliseconds, or `null` before its first
+   * response.
+   */
   readonly latestReplyMs: number | null;
-  /** Milliseconds since the oldest request to which no reply came; 0 if there is none. */
+  /**
+   * The age in milliseconds of the oldest request that the peer has not responded to, or 0 if there
+   * is none.
+   */
   readonly unansweredMs: number;
-  /** How often it became `up`. */
+  /** The number of times that the peer's verdict changed to `up`. */
   readonly upCount: number;
-  /** How often it became `slow`. */
+  /** The number of times that the peer's verdict changed to `slow`. */
   readonly slowCount: number;
-  /** How often it became `down`. */
+  /** The number of times that the peer's verdict changed to `down`. */
   readonly downCount: number;
 }
 

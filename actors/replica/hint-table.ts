@@ -43,10 +43,11 @@ interface HintTableOptions {
   readonly published: Pick<PublishedCopies, 'close'> | null;
 }
 
+/** A node's counters for hints that it could not keep. */
 export interface HintCounters {
-  /** Hints that were refused because they did not fit. */
+  /** The number of hints that were rejected because the node's hint limits were reached. */
   hintRefusedCount: number;
-  /** Damaged hints that were given up. */
+  /** The number of hints that were discarded because they were corrupt. */
   hintDroppedCount: number;
 }
 

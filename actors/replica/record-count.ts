@@ -19,14 +19,18 @@ interface RecordCountOptions {
   readonly partitionCount: number;
 }
 
+/** Gauges for the amount of data in a node's store. */
 export interface RecordCounters {
-  /** Sound records in the node's store. See `uncountedCount`. */
+  /**
+   * The number of intact records in the node's store. It is an estimate while `uncountedCount` is
+   * above 0.
+   */
   readonly recordCount: number;
-  /** The size of these records. */
+  /** The total size in bytes of the intact records in the node's store. */
   readonly recordBytes: number;
   /**
-   * 0 if `recordCount` and `recordBytes` are exact. After the death of a process they are about
-   * right, and this is the number of partitions that the node has not counted yet.
+   * The number of partitions that the node has not yet recounted after a process crash.
+   * `recordCount` and `recordBytes` are exact when this is 0, and estimates otherwise.
    */
   readonly uncountedCount: number;
 }

@@ -129,22 +129,31 @@ const DISK_FULL: CoordinateResult = Object.freeze({ status: 'disk-full' });
  */
 const COORDINATED_ACTOR_COUNT_MAX = VECTOR_COUNT_MAX / 2;
 
+/** A node's counters for its work as a replica, which stores and merges records. */
 export interface ReplicaCounters {
-  /** Merges that changed the record. */
+  /** The number of merges of incoming versions that changed a stored record. */
   mergeCount: number;
-  /** Times the store found that it had forgotten something. */
+  /** The number of times that the node detected that its store had lost earlier writes. */
   amnesiaCount: number;
-  /** Damaged records that were replaced by another node's copy, or by a new write. */
+  /** The number of corrupt records that were replaced by another replica or by a new write. */
   replacedCount: number;
-  /** Records that were refused because they were read before a collection. */
+  /**
+   * The number of incoming records that were rejected because they were read before a tombstone
+   * garbage collection.
+   */
   staleCount: number;
-  /** Partitions that were emptied, because collections went on without them. */
+  /**
+   * The number of partitions that the node emptied because it had missed tombstone garbage
+   * collections for them.
+   */
   emptiedCount: number;
-  /** Times a timestamp from too far in the future was met. */
+  /**
+   * The number of received timestamps that were too far in the future, which indicates clock skew.
+   */
   skewCount: number;
-  /** The most versions that any record had. */
+  /** The largest number of siblings that any record on this node has had. */
   siblingCountMax: number;
-  /** The most entries that any version vector had. */
+  /** The largest number of entries that any version vector on this node has had. */
   vectorCountMax: number;
 }
 

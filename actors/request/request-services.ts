@@ -52,19 +52,33 @@ export interface CoordinatorOptions {
   readonly hedgeAfterMs: number;
 }
 
+/** A node's counters for the client requests that it coordinates. */
 export interface CoordinatorCounters {
+  /** The number of reads that this node received as coordinator. */
   getCount: number;
+  /** The number of writes that this node received as coordinator. */
   putCount: number;
-  /** Pages of partitions that were listed. */
+  /** The number of scan pages that this node coordinated. Each page covers one partition. */
   scanCount: number;
+  /**
+   * The number of hedged reads, in which an additional replica was queried because one was slow.
+   */
   hedgeCount: number;
+  /** The number of requests that timed out while this node coordinated them. */
   timeoutCount: number;
+  /**
+   * The number of requests that this node rejected because it was overloaded or too few nodes were
+   * up.
+   */
   refusedCount: number;
-  /** Copies that were sent to fallbacks instead of owners. */
+  /** The number of times that a write was sent to a fallback node instead of a replica node. */
   fallbackCount: number;
-  /** Reads that were answered together with an equal one. */
+  /** The number of reads that were coalesced with an identical concurrent read. */
   joinedCount: number;
-  /** Reads that asked further nodes, because the first replies lacked what the session had seen. */
+  /**
+   * The number of reads that queried additional nodes because the first responses were older than
+   * what the session had seen.
+   */
   sessionSearchCount: number;
 }
 

@@ -50,10 +50,16 @@ interface PartitionHandoverOptions {
   readonly limits: Pick<Limits, 'syncCountMax'>;
 }
 
+/** A node's counters for the records that it gives up after a ring change. */
 export interface ReleaseCounters {
-  /** Records that were removed because other nodes own them now. */
+  /**
+   * The number of records that were removed from this node because they now belong to other nodes.
+   */
   releasedCount: number;
-  /** Records that were first sent to an owner that lacked them. */
+  /**
+   * The number of records that this node sent to a new replica node before removing them, because
+   * that node was missing them.
+   */
   releaseSentCount: number;
 }
 

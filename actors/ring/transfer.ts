@@ -57,14 +57,17 @@ interface TransfersOptions {
   readonly limits: Pick<Limits, 'mailboxBytesMax'>;
 }
 
+/** A node's counters for partition transfers during ring changes. */
 export interface TransferCounters {
-  /** Records that this node received in batches, for its new partitions. */
+  /**
+   * The number of records that this node received for partitions that were newly assigned to it.
+   */
   transferRecordCount: number;
-  /** The bytes of these records. */
+  /** The total size in bytes of the records that this node received in partition transfers. */
   transferBytes: number;
-  /** Records that this node sent in batches. */
+  /** The number of records that this node sent to other nodes in partition transfers. */
   transferSentCount: number;
-  /** Questions for a batch that failed. */
+  /** The number of failed requests for a batch of records in partition transfers. */
   transferFailedCount: number;
 }
 

@@ -71,20 +71,21 @@ interface AntiEntropyOptions {
   readonly background: Pick<Background, 'antiEntropyMs'>;
 }
 
+/** A node's counters for anti-entropy, the background comparison and repair of replicas. */
 export interface AntiEntropyCounters extends SentCounters {
-  /** Comparisons that this node began. */
+  /** The number of anti-entropy comparisons that this node started. */
   syncCount: number;
-  /** Comparisons in which the peer did not answer. */
+  /** The number of anti-entropy comparisons that failed because the peer did not respond. */
   syncFailedCount: number;
-  /** Ranges that this node compared. */
+  /** The number of key ranges that this node compared with a peer. */
   syncRangeCount: number;
-  /** Compared ranges that differed. */
+  /** The number of compared key ranges that differed between this node and the peer. */
   syncDifferentCount: number;
-  /** Keys that this node named to others. */
+  /** The number of keys that this node sent to peers for comparison. */
   syncKeyCount: number;
-  /** Records that others sent in answer, as they say. */
+  /** The number of records that peers reported sending to this node during anti-entropy. */
   syncReceivedCount: number;
-  /** Owed partitions that were found to be in sync. */
+  /** The number of partitions that were waiting for a comparison and were found to be in sync. */
   syncSettledCount: number;
 }
 

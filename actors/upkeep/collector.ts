@@ -95,20 +95,26 @@ interface CollectorOptions extends CollectionMemberOptions {
   readonly background: Pick<Background, 'collectMs'>;
 }
 
+/** A node's counters for tombstone garbage collection, which permanently removes deleted keys. */
 export interface CollectorCounters {
-  /** Collections that this node began. */
+  /** The number of tombstone garbage collection rounds that this node started. */
   collectionCount: number;
-  /** Deleted and expired keys that were removed from this node. */
+  /** The number of deleted or expired keys that were permanently removed from this node. */
   collectedCount: number;
-  /** Records of this node whose version vectors were shortened. */
+  /** The number of records on this node whose version vectors were pruned. */
   shortenedCount: number;
-  /** Keys that stayed because a member did not confirm them. */
+  /**
+   * The number of deleted keys that were kept because another node did not confirm their removal.
+   */
   collectUnconfirmedCount: number;
-  /** Collections abandoned, or not begun, because a member was not clear. */
+  /**
+   * The number of collection rounds that were skipped or abandoned because another node reported
+   * that it was not yet safe to remove tombstones.
+   */
   collectNotClearCount: number;
-  /** Collections abandoned because a member did not answer in time. */
+  /** The number of collection rounds that were abandoned because a node did not respond in time. */
   collectTimeoutCount: number;
-  /** Collections abandoned because a member was down. */
+  /** The number of collection rounds that were abandoned because a node was down. */
   collectDownCount: number;
 }
 

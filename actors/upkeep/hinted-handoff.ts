@@ -61,18 +61,22 @@ interface HintedHandoffOptions {
   readonly background: Pick<Background, 'handoffMs'>;
 }
 
+/** A node's counters for hinted handoff, which delivers writes to nodes that missed them. */
 export interface HandoffCounters {
-  /** Records that were sent to owners that lacked them. */
+  /** The number of records that hinted handoff sent to replica nodes that had missed them. */
   handoffSentCount: number;
-  /** The bytes of these records. */
+  /** The total size in bytes of the records that hinted handoff sent. */
   handoffSentBytes: number;
-  /** Records that an owner took. */
+  /** The number of handed-off records that the target node accepted. */
   handoffDeliveredCount: number;
-  /** Answers of owners that knew of a later collection epoch. */
+  /**
+   * The number of handoffs that the target node rejected because it had seen a later tombstone
+   * garbage collection.
+   */
   handoffStaleCount: number;
-  /** Answers of owners whose disk or mailbox was full. */
+  /** The number of handoffs that the target node rejected because its disk or mailbox was full. */
   handoffRefusedCount: number;
-  /** Records that were sent and not answered. */
+  /** The number of handed-off records for which the target node did not respond in time. */
   handoffTimeoutCount: number;
 }
 

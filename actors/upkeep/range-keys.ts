@@ -31,10 +31,13 @@ interface RangeKeysOptions {
   readonly limits: Pick<Limits, 'syncCountMax'>;
 }
 
+/** A node's counters for the records that it sends during anti-entropy. */
 export interface SentCounters {
-  /** Records that were sent to an owner that lacked them or had different ones. */
+  /**
+   * The number of records that anti-entropy sent to replicas where they were missing or different.
+   */
   syncSentCount: number;
-  /** The bytes of these records. */
+  /** The total size in bytes of the records that anti-entropy sent. */
   syncSentBytes: number;
 }
 

@@ -36,18 +36,28 @@ interface ScrubOptions {
   readonly scrubDelayMs?: number | undefined;
 }
 
+/**
+ * A node's counters for the scrub, which reads all stored data in the background to find
+ * corruption.
+ */
 export interface ScrubCounters {
-  /** Passes that were completed. */
+  /** The number of complete scrub passes over the node's data. */
   scrubPassCount: number;
-  /** Records and hints that were read. */
+  /** The number of records and hints that the scrub has read. */
   scrubReadCount: number;
-  /** Damaged records and hints, counted each time that one was read. */
+  /** The number of times that the scrub read a corrupt record or hint. */
   scrubCorruptCount: number;
-  /** Partitions whose trees were built, for the first time or again. */
+  /** The number of times that the scrub built or rebuilt a partition's Merkle trees. */
   scrubBuiltCount: number;
-  /** Partitions without damage whose trees did not match their records. */
+  /**
+   * The number of partitions whose Merkle trees did not match their records, although no record was
+   * corrupt.
+   */
   scrubMismatchCount: number;
-  /** Records that the last completed pass found although this node is not their owner. */
+  /**
+   * The number of records that the last complete scrub pass found on this node although it is not
+   * one of their replica nodes.
+   */
   scrubStrayCount: number;
 }
 

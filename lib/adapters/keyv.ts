@@ -12,32 +12,34 @@ import { type BucketSource, deleteRange, lastValues } from './last-values.ts';
 
 export type { BucketSource } from './last-values.ts';
 
-/** An entry that Keyv passes to `setMany`. */
+/** An entry that Keyv passes to {@link RingletStore.setMany}. */
 export interface StoreEntry {
-  /** The key as Keyv has it, namespace included. */
+  /** The full key, including Keyv's namespace prefix. */
   readonly key: string;
-  /** The value as Keyv's serializer wrote it. */
+  /** The value, already serialized by Keyv. */
   readonly value: string;
-  /** Milliseconds until the value expires. @default until it is deleted */
+  /** The value's time to live in milliseconds. @default no expiry */
   readonly ttl?: number | null | undefined;
 }
 
-/** Options of {@link RingletStore}. */
+/** The options of the {@link RingletStore} constructor. */
 export interface RingletStoreOptions {
   /**
-   * Keeps the values in a map, which `ringlet move --maps` takes along to a table. It does not see those of the bucket.
+   * Whether to store the values in a map instead of a bucket. A map can be migrated to a DynamoDB
+   * table with `ringlet move --maps`. It does not contain values that were stored in the bucket of
+   * the same name.
    *
-   * @default true for a table of `ringlet/dynamodb`, which has no buckets
+   * @default false, or true for a `ringlet/dynamodb` table, which has no buckets
    */
   readonly inMap?: boolean | undefined;
 }
 
 /**
- * A bucket or a map as a store for Keyv. Of two writes at the same time the later one stays.
- * `keyv.disconnect()` leaves the cluster open.
+ * A Keyv storage adapter that keeps its values in a Ringlet bucket or map. For concurrent writes to
+ * a key, the last writer wins. `keyv.disconnect()` does not close the cluster.
  *
- * Its methods reject with the errors of a bucket: reads as `bucket.get`, writes as `bucket.put`.
- * Keyv catches them and emits `error`.
+ * Reads reject with the errors of `bucket.get()`, and writes with those of `bucket.put()`. Keyv
+ * catches these errors and emits them as `error` events.
  *
  * @example const sessions = new Keyv({ store: new RingletStore(cluster, 'sessions') });
  */
@@ -49,7 +51,11 @@ export class RingletStore {
   /** A Keyv 6 has seen {@link setMany}, and calls it from then on without looking again. */
   private isSetManyKnown = false;
 
-  /** @throws {RingletError} RINGLET_OPTION_INVALID if `name` cannot be a bucket's name */
+  /**
+   * Creates an adapter for the bucket or map called `name`.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if `name` is not a valid bucket or map name.
+   */
   constructor(
     cluster: BucketSource | Pick<MapStore, 'map'>,
     name: string,
@@ -59,16 +65,21 @@ export class RingletStore {
     const given = readOptions('store option', options, { inMap: true });
     const isInMap = checkBoolean('inMap', given.inMap ?? source?.bucket === undefined);
     if (typeof (isInMap ? source?.map : source?.bucket) !== 'function') {
-      throw invalidOption('cluster', cluster, `a store with ${isInMap ? 'maps' : 'buckets'}`);
+      throw invalidOption(
+        'cluster',
+        cluster,
+        `a cluster or store with ${isInMap ? 'maps' : 'buckets'}`,
+      );
     }
     this.values = isInMap ? valuesInMap(source, name) : valuesInBucket(source, name);
   }
 
   /**
-   * The namespace that `clear()` deletes. Keyv 4 and 5 set it, and begin their keys with it; later
-   * versions give each key its prefix themselves.
+   * The namespace that `clear()` deletes by default. Keyv 4 and 5 set this property and prefix
+   * their keys with it. Later versions add the prefix without setting it.
    *
-   * If it has had several values, several Keyvs share the store, and `clear()` is refused.
+   * If it has been set to different values, several Keyv instances share this store, and `clear()`
+   * without a namespace is rejected.
    */
   get namespace(): string | undefined {
     return this.latestNamespace;
@@ -82,31 +93,34 @@ export class RingletStore {
     if (!this.isSetManyKnown) Object.defineProperty(this, 'setMany', { value: undefined });
   }
 
-  /** Keyv 6 reads this when it is given the store, and no other version does. */
+  /**
+   * Always `undefined`. Only Keyv 6 reads this property, which lets the store detect that version.
+   */
   get capabilities(): undefined {
     this.isSetManyKnown ||= this.namespaces.size === 0;
     return undefined;
   }
 
-  /** @returns the value, or `undefined` if there is none */
+  /** Returns the value of a key, or `undefined` if the key does not exist. */
   async get(key: string): Promise<string | undefined> {
     return this.values.get(key);
   }
 
-  /** @returns the value of each key, in their order; `undefined` where there is none */
+  /** Returns the values of several keys in the same order, with `undefined` for missing keys. */
   async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     return this.values.getMany(keys);
   }
 
+  /** Returns whether a key exists. */
   async has(key: string): Promise<boolean> {
     return this.values.has(key);
   }
 
   /**
-   * Stores a value.
+   * Stores a value and returns `true`.
    *
-   * @param ttl Milliseconds until the value expires; if none are left, it expires at once. `null`,
-   * nothing or more than twenty years: it stays.
+   * @param ttl The time to live in milliseconds. With 0 or less, the value expires immediately. If
+   * it is omitted, `null` or more than 20 years, the value never expires.
    */
   async set(key: string, value: string, ttl?: number | null): Promise<boolean> {
     const isLasting = ttl == null || ttl > TTL_MS_MAX;
@@ -116,11 +130,13 @@ export class RingletStore {
   }
 
   /**
-   * Stores several values. If a key occurs more than once, its last entry counts. Once a
-   * {@link namespace} is set there is no such method, unless a Keyv 6 had the store before.
+   * Stores several values. If a key appears more than once, its last entry wins.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID if Keyvs of several versions share the store, and a
-   * key does not say which of them calls
+   * Setting {@link namespace} removes this method, because some Keyv 5 releases call it with
+   * unprefixed keys. It remains if the store was passed to Keyv 6 first.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if different Keyv versions share the store, and a
+   * key is in none of its namespaces.
    */
   async setMany(entries: readonly StoreEntry[]): Promise<boolean[]> {
     this.checkNamespaces(entries);
@@ -140,17 +156,17 @@ export class RingletStore {
     const stray = entries.find(({ key }) => !prefixes.some((prefix) => key.startsWith(prefix)));
     if (stray === undefined) return;
     const names = [...this.namespaces].join(', ');
-    const problem = `setMany: the store has the namespaces ${names}, and the key ${JSON.stringify(stray.key)} is in none of them: give each Keyv its own RingletStore`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `setMany(): the key ${JSON.stringify(stray.key)} is in none of this store's namespaces (${names})`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: ONE_STORE_EACH });
   }
 
-  /** Deletes a key. @returns whether the key existed */
+  /** Deletes a key and returns whether it existed. */
   async delete(key: string | undefined): Promise<boolean> {
     // `@keyvhq/core` passes on the key that it was called with, even if there was none.
     return key !== undefined && this.values.delete(key);
   }
 
-  /** Deletes several keys. @returns for each key whether it existed, in their order */
+  /** Deletes several keys and returns whether each one existed, in the same order. */
   async deleteMany(keys: readonly string[]): Promise<boolean[]> {
     try {
       return await requestEach('keys', keys, (key) => this.delete(key));
@@ -160,21 +176,21 @@ export class RingletStore {
   }
 
   /**
-   * Deletes all keys, or those of a namespace.
+   * Deletes all keys, or all keys in a namespace.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID if no namespace is given and several Keyvs of
-   * version 4 or 5 share the store, because they do not say which of them calls
+   * @throws {RingletError} RINGLET_OPTION_INVALID if no namespace is given and several Keyv 4 or 5
+   * instances share the store, because the store cannot tell which one is calling.
    */
   async clear(namespace?: string | null): Promise<void> {
     if (namespace == null && this.namespaces.size > 1) {
       const names = [...this.namespaces].map((name) => name ?? 'none').join(', ');
-      const problem = `clear: the store has the namespaces ${names}, and the call names none: give each Keyv its own RingletStore`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      const problem = `clear(): several Keyv namespaces share this store (${names}), and the call does not say which one to clear`;
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: ONE_STORE_EACH });
     }
     await this.values.clear({ prefix: prefixOf(namespace ?? this.namespace) });
   }
 
-  /** Lists all keys with their values, or those of a namespace, in the order of the keys. */
+  /** Iterates over all `[key, value]` pairs, or those in a namespace, in key order. */
   async *iterator(
     namespace?: string | null,
   ): AsyncGenerator<[key: string, value: string], void, void> {
@@ -183,6 +199,8 @@ export class RingletStore {
     }
   }
 }
+
+const ONE_STORE_EACH = 'Create a separate RingletStore for each Keyv instance.';
 
 function prefixOf(namespace: string | null | undefined): string {
   return namespace == null ? '' : `${namespace}:`;

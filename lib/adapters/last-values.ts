@@ -9,9 +9,11 @@ import type { Codec } from '../base/codec.ts';
 import { indefinite } from '../errors.ts';
 import type { BatchOperation, Bucket, BucketOptions, ScanOptions } from '../index.ts';
 
-/** Anything with buckets: a cluster, or a client of it in another thread. */
+/** An object that can open buckets: a cluster, or a client in another thread. */
 export interface BucketSource {
-  /** Opens a bucket, as `cluster.bucket()` does and with the same errors. */
+  /**
+   * Opens a bucket. It takes the same arguments and throws the same errors as `cluster.bucket()`.
+   */
   bucket<T>(name: string, options: BucketOptions<T>): Bucket<T>;
 }
 

@@ -20,17 +20,18 @@ import { type BucketSource, deleteRange, lastValues, writeAll } from './last-val
 
 export type { BucketSource } from './last-values.ts';
 
-/** The options of a range, as abstract-level passes them on. */
+/** The range options that `abstract-level` passes to an iterator or to `clear()`. */
 interface LevelRange {
   readonly gt?: Uint8Array;
   readonly gte?: Uint8Array;
   readonly lt?: Uint8Array;
   readonly lte?: Uint8Array;
   readonly reverse: boolean;
-  /** -1 for no limit. */
+  /** The maximum number of entries, or -1 for no limit. */
   readonly limit: number;
 }
 
+/** One operation of a batch, as `abstract-level` passes it. */
 type LevelOperation =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };
@@ -39,8 +40,10 @@ type LevelOperation =
 type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array } & { reverse: boolean };
 
 /**
- * A bucket as a database of abstract-level. Of two writes at the same time the later one stays.
- * Batches are not atomic, and there are no snapshots. `close()` leaves the cluster open.
+ * An `abstract-level` database that keeps its data in a Ringlet bucket. For concurrent writes to a
+ * key, the last writer wins.
+ *
+ * Batches are not atomic, and snapshots are not supported. `close()` does not close the cluster.
  *
  * @example
  * const users = new RingletLevel<string, User>(cluster, 'users', { valueEncoding: 'json' });
@@ -48,41 +51,53 @@ type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array } & { r
 export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Array, K, V> {
   private readonly bucket: Bucket<Uint8Array>;
 
-  /** @throws {RingletError} RINGLET_OPTION_INVALID if `name` cannot be a bucket's name */
+  /**
+   * Creates a database for the bucket called `name`.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if `name` is not a valid bucket name.
+   */
   constructor(cluster: BucketSource, name: string, options?: AbstractDatabaseOptions<K, V>) {
     const bucket = lastValues(cluster, name, bytes);
     super({ encodings: { view: true }, has: true, implicitSnapshots: false }, options);
     this.bucket = bucket;
   }
 
-  // The methods that abstract-level calls, with keys and values as bytes.
-
   // abstract-level calls the methods with an underscore, with keys and values as bytes.
+
+  /** Implements `get()` for `abstract-level`. */
   protected async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
     return (await this.bucket.get(storedKey(key))).value;
   }
 
+  /** Implements `getMany()` for `abstract-level`. */
   protected async _getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     return (await this.bucket.getMany(keys.map(storedKey))).map(({ value }) => value);
   }
 
+  /** Implements `has()` for `abstract-level`. */
   protected async _has(key: Uint8Array): Promise<boolean> {
     return this.bucket.has(storedKey(key));
   }
 
+  /** Implements `hasMany()` for `abstract-level`. */
   protected async _hasMany(keys: readonly Uint8Array[]): Promise<boolean[]> {
     return (await this._getMany(keys)).map((value) => value !== undefined);
   }
 
+  /** Implements `put()` for `abstract-level`. */
   protected async _put(key: Uint8Array, value: Uint8Array): Promise<void> {
     await this.bucket.put(storedKey(key), value);
   }
 
+  /** Implements `del()` for `abstract-level`. */
   protected async _del(key: Uint8Array): Promise<void> {
     await this.bucket.delete(storedKey(key));
   }
 
-  /** If a key occurs more than once, its last operation counts. */
+  /**
+   * Implements `batch()` for `abstract-level`. If a key appears more than once, its last operation
+   * wins.
+   */
   protected async _batch(operations: readonly LevelOperation[]): Promise<void> {
     const last = new Map(operations.map((operation) => [binaryStringOf(operation.key), operation]));
     const writes = [...last.values()].map((operation) => {
@@ -94,11 +109,13 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
     await writeAll(this.bucket, writes);
   }
 
+  /** Implements `clear()` for `abstract-level`. */
   protected async _clear(options: LevelRange): Promise<void> {
     const { limit } = options;
     await deleteRange(this.bucket, { ...storedRange(options), ...(limit >= 0 && { limit }) });
   }
 
+  /** Implements `iterator()` for `abstract-level`. */
   protected _iterator(
     options: AbstractIteratorOptions<K, V> & LevelRange,
   ): AbstractIterator<this, K, V> {

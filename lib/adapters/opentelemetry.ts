@@ -20,12 +20,14 @@ import type { Cluster, LatencyReport, MetricFamily, Trace, TraceSpan } from '../
 const quantiles = { p50Ms: 0.5, p99Ms: 0.99, p999Ms: 0.999 } as const;
 
 /**
- * Lets a meter read all that `cluster.metrics()` tells, each time it collects.
+ * Registers the cluster's metrics as observable instruments on an OpenTelemetry meter, which reads
+ * them on every collection.
  *
- * Names are those of Prometheus, with `ringlet.` in front and without `_total`. Latencies are
- * `ringlet.request.duration`, in seconds by `quantile`.
+ * Instruments have the same names as in `cluster.metrics()`, but with the prefix `ringlet.` and
+ * without the suffix `_total`. Latency is reported as `ringlet.request.duration`, in seconds, with
+ * a `quantile` attribute.
  *
- * @returns a function that ends it. Call it before the cluster is closed.
+ * @returns A function that stops reporting. Call it before you close the cluster.
  * @throws {RingletError} RINGLET_CLOSED
  * @example const stop = await observeCluster(cluster, metrics.getMeter('ringlet'));
  */
@@ -35,10 +37,10 @@ export async function observeCluster(cluster: Cluster, meter: Meter): Promise<()
     if (family.type !== 'histogram') instruments.set(family.name, createInstrument(meter, family));
   }
   const requests = meter.createObservableCounter('ringlet.requests', {
-    description: 'Requests of the application that have ended.',
+    description: 'Number of completed requests, including failed ones.',
   });
   const duration = meter.createObservableGauge('ringlet.request.duration', {
-    description: 'How long requests of the application took.',
+    description: 'Request latency as seen by the application, by quantile.',
     unit: 's',
   });
   const callback: BatchObservableCallback = async (result) => {
@@ -70,8 +72,8 @@ function createInstrument(meter: Meter, { type, name, help }: MetricFamily): Obs
 }
 
 /**
- * Gives a tracer the spans of a trace, with their times. Requests become children of the span that
- * is active, if there is one.
+ * Records the spans of a `cluster.trace()` result on an OpenTelemetry tracer, with their original
+ * timestamps. If a span is active, the traced requests become its children.
  *
  * @example
  * const found = await cluster.trace(() => carts.get('cart:42'));

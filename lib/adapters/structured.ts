@@ -60,17 +60,18 @@ class ValueDeserializer extends Deserializer {
     const bytes = Uint8Array.from(this.readRawBytes(this.readUint32()));
     if (name === 'Buffer') return Buffer.from(bytes.buffer);
     const View = (globalThis as unknown as Record<string, ViewClass | undefined>)[name];
-    if (View === undefined) throw new TypeError(`this Node.js has no ${name}`);
+    if (View === undefined) throw new TypeError(`This version of Node.js does not support ${name}`);
     return new View(bytes.buffer);
   }
 }
 
 /**
- * Values are whatever `structuredClone` takes: dates, maps, sets, bigints, typed arrays, buffers,
- * cycles. They come back as they were, but instances of a class as plain objects. Other programs than
- * those on Node.js cannot read them.
+ * Returns a codec for values that `structuredClone()` supports, including Dates, Maps, Sets,
+ * bigints, typed arrays, Buffers and circular references.
  *
- * Refuses functions and whatever else would be lost.
+ * Values are restored with their original types, except that class instances become plain objects.
+ * The codec rejects functions and other values whose contents would be lost. It uses V8's
+ * serialization format, so only Node.js applications can read the stored bytes.
  *
  * @example const visits = cluster.map('visits', { codec: structured<Map<string, Date>>() });
  */
@@ -88,12 +89,17 @@ export function structured<T>(): Codec<T> {
       } catch (error) {
         if (error instanceof RingletError) throw error;
         // The message may show a function whole.
-        const problem = `value: ${messageOf(error).slice(0, 200)}`;
-        throw new RingletError('RINGLET_VALUE_TYPE', problem, { cause: error });
+        const problem = `The \`structured\` codec cannot encode the value: ${messageOf(error).slice(0, 200)}`;
+        throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+          cause: error,
+          advice:
+            'Store only data that `structuredClone()` accepts, and use null for an empty value.',
+        });
       }
     },
     decode(encoded: Uint8Array): T {
-      if (encoded[0] !== FORMAT) throw new TypeError('the codec `structured` did not write it');
+      if (encoded[0] !== FORMAT)
+        throw new TypeError('The bytes were not written by the `structured` codec');
       const deserializer = new ValueDeserializer(encoded.subarray(1));
       deserializer.readHeader();
       return deserializer.readValue() as T;
@@ -103,7 +109,7 @@ export function structured<T>(): Codec<T> {
 
 /** Refuses `undefined`, which would look like no value, and objects of which V8 would store nothing. */
 function checkContent(value: unknown): void {
-  if (value === undefined) throw new TypeError('undefined is no value');
+  if (value === undefined) throw new TypeError('it is undefined');
   const found = new Set<unknown>([value]);
   // A set hands out what is added while it is walked.
   for (const part of found) {
@@ -114,8 +120,10 @@ function checkContent(value: unknown): void {
     else if (Array.isArray(part)) addAll(found, part);
     else if (!clonedTypes.has(type)) {
       if (hidesContent(part)) {
-        const problem = `value: an instance of ${classOf(part)} would lose its content`;
-        throw new RingletError('RINGLET_VALUE_TYPE', problem);
+        const problem = `The \`structured\` codec cannot encode an instance of ${classOf(part)}, whose contents would be lost`;
+        throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+          advice: 'Convert it to a plain object or a string first.',
+        });
       }
       addAll(found, Object.values(part));
     }

@@ -7,10 +7,10 @@
  */
 import { assert } from './assert.ts';
 
-/** Identifies a node or a client. */
+/** The numeric address of a node or a client within a cluster. */
 export type ActorAddress = number & { readonly brand: 'ActorAddress' };
 
-/** Numbers the ring's Q equal partitions, from 0 to Q - 1. */
+/** The index of a ring partition, from 0 to the number of partitions minus 1. */
 export type PartitionId = number & { readonly brand: 'PartitionId' };
 
 /**
@@ -19,7 +19,10 @@ export type PartitionId = number & { readonly brand: 'PartitionId' };
  */
 export type RequestId = number & { readonly brand: 'RequestId' };
 
-/** A bucket's name and a key in one binary string: see {@link recordKey}. */
+/**
+ * The internal key of a record: a binary string that joins the name of a bucket or map with a key.
+ * See {@link recordKey}.
+ */
 export type RecordKey = string & { readonly brand: 'RecordKey' };
 
 export const CLIENT_ADDRESS_MIN = 0x8000;

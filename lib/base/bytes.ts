@@ -317,7 +317,7 @@ export class ByteReader {
   /** Skips `size` bytes. @returns where they begin */
   skip(size: number): number {
     const start = this.offset;
-    if (size > this.end - start) throw new MalformedError('cut off');
+    if (size > this.end - start) throw new MalformedError('unexpected end of data');
     this.offset = start + size;
     return start;
   }

@@ -3,7 +3,7 @@
  * what was passed and says what is expected.
  */
 import { type ErrorCode, messageOf, RingletError, typeName } from '../errors.ts';
-import { suggestion } from './suggestion.ts';
+import { equivalentName, suggestion } from './suggestion.ts';
 
 /** Stands for options that a caller did not pass. */
 export const noOptions = Object.freeze({});
@@ -13,6 +13,8 @@ export const noOptions = Object.freeze({});
  * properties: a polluted prototype must not set options.
  *
  * @param what The kind of option for error messages, such as `node option`.
+ * @param elsewhere The paths of related options at other levels, such as `limits.keyBytesMax`. They
+ * are suggested if the user has put one of them at this level.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN if a name is not in `known`, RINGLET_OPTION_INVALID
  * if `options` is no plain object or cannot be read
  */
@@ -20,16 +22,29 @@ export function readOptions<T extends object>(
   what: string,
   options: T,
   known: Readonly<Record<keyof T, true>>,
+  elsewhere?: readonly string[],
 ): T {
   if (options === noOptions) return options;
   const own = copyProperties(what, options);
   for (const name of Object.keys(own)) {
     if (Object.hasOwn(known, name)) continue;
-    const names = Object.keys(known);
-    const advice = suggestion(name, names) || listValidNames(names);
+    const advice = adviseOnUnknown(name, Object.keys(known), elsewhere ?? []);
     throw new RingletError('RINGLET_OPTION_UNKNOWN', `Unknown ${what} ${show(name)}`, { advice });
   }
   return own;
+}
+
+/** An equivalent name at any level is a better guess than a similar spelling at this level. */
+function adviseOnUnknown(
+  name: string,
+  names: readonly string[],
+  elsewhere: readonly string[],
+): string {
+  const otherNames = elsewhere.map((path) => path.slice(path.lastIndexOf('.') + 1));
+  const other = equivalentName(name, names) === null ? equivalentName(name, otherNames) : null;
+  if (other === null) return suggestion(name, names) || listValidNames(names);
+  const path = elsewhere[otherNames.indexOf(other)]!;
+  return `Did you mean ${path === other ? 'the top-level option ' : ''}\`${path}\`?`;
 }
 
 /** A longer list would make the error message hard to read. */
@@ -49,7 +64,7 @@ function copyProperties<T extends object>(what: string, options: T): T {
     throw new RingletError(
       'RINGLET_OPTION_INVALID',
       `The ${what}s could not be read because a getter threw: ${messageOf(cause)}`,
-      { cause },
+      { cause, advice: 'Pass a plain object with data properties.' },
     );
   }
 }
@@ -131,6 +146,25 @@ export function invalidOption(
   code: ErrorCode = 'RINGLET_OPTION_INVALID',
 ): RingletError {
   return new RingletError(code, `Invalid ${name}: got ${show(value)}, expected ${expected}`);
+}
+
+/** The error for two options that exclude each other. */
+export function conflictingOptions(first: string, second: string): RingletError {
+  const problem = `The options \`${first}\` and \`${second}\` cannot be used together`;
+  return new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Pass only one of them.' });
+}
+
+/** Internal operations that do not correspond to one public method. */
+const operationNames: ReadonlyMap<string, string> = new Map([
+  ['scan', 'Scan'],
+  ['change', 'Ring change'],
+  ['map', 'Map request'],
+  ['maps', 'Map request'],
+]);
+
+/** Names an operation at the start of an error message: `set` becomes `set()`. */
+export function callName(operation: string): string {
+  return operationNames.get(operation) ?? operation.replace(/^\w+/, '$&()');
 }
 
 /** Describes a value for an error message, in one short line. Never throws. */

@@ -1,20 +1,29 @@
 /** The interface of codecs. */
 
-/** Turns values of one type into bytes and back. */
+/**
+ * Serializes values of type `T` to bytes and back. The built-in codecs are `json()`, `string`,
+ * `bytes`, and `structured()` from `ringlet/structured`.
+ */
 export interface Codec<T> {
-  /** Shown in errors. */
+  /** The codec's name. It appears in error messages, and is stored with a map's indexes. */
   readonly name: string;
-  /** @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_DEPTH, RINGLET_VALUE_BUFFER */
+  /**
+   * Serializes a value to bytes.
+   *
+   * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_DEPTH or RINGLET_VALUE_BUFFER if the
+   * value cannot be encoded.
+   */
   encode(value: T): Uint8Array;
   /**
-   * Must not keep `bytes`. It may throw anything if it cannot read them; the bucket then reports
-   * RINGLET_VALUE_UNREADABLE.
+   * Deserializes a value. It must not keep a reference to `bytes`. If it throws, the read fails
+   * with RINGLET_VALUE_UNREADABLE.
    */
   decode(bytes: Uint8Array): T;
   /**
-   * What an index of a map finds at a path such as `owner.id`; `undefined` if there is nothing.
+   * Returns the field at a path such as `owner.id` for a map's secondary indexes, or `undefined` if
+   * the value has no such field. Implement it if fields are not plain object properties.
    *
-   * @default the field of an object, by its name
+   * @default looks up the value's own properties by name
    */
   fieldAt?(value: T, path: string): unknown;
 }

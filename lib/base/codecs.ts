@@ -8,28 +8,30 @@ import { RingletError, typeName } from '../errors.ts';
 import { isBytes } from './bytes.ts';
 import { type Codec, exclusiveEncode } from './codec.ts';
 
-/** Values are byte arrays. Buckets use this codec unless they are opened with another. */
+/** The codec for `Uint8Array` values, which it stores unchanged. It is the default for buckets. */
 export const bytes: Codec<Uint8Array> = Object.freeze({
   name: 'bytes',
   encode(value: Uint8Array): Uint8Array {
     if (!isBytes(value)) {
       throw new RingletError(
         'RINGLET_VALUE_TYPE',
-        `value: got ${typeName(value)}, expected a Uint8Array; for text open the bucket with { codec: string }, for other values with { codec: json() }`,
+        `The \`bytes\` codec needs a Uint8Array, but the value is of type ${typeName(value)}`,
+        {
+          advice:
+            'Open the bucket or map with `codec: string` for strings, or with `codec: json()` for other values.',
+        },
       );
     }
     const { buffer } = value;
     if (!(buffer instanceof ArrayBuffer) && isSharedBuffer(buffer)) {
-      throw new RingletError(
-        'RINGLET_VALUE_BUFFER',
-        'value: its memory is shared with other threads',
-      );
+      throw unstableBuffer('is a SharedArrayBuffer, so another thread could change it');
     }
-    if (buffer.resizable) {
-      throw new RingletError('RINGLET_VALUE_BUFFER', 'value: its buffer may be resized');
-    }
+    if (buffer.resizable) throw unstableBuffer('is resizable, so its length could change');
     if (buffer.detached) {
-      throw new RingletError('RINGLET_VALUE_BUFFER', 'value: its buffer was transferred away');
+      const problem = "The value's ArrayBuffer is detached, because it was transferred";
+      throw new RingletError('RINGLET_VALUE_BUFFER', problem, {
+        advice: 'Copy the bytes with `new Uint8Array(value)` before you transfer the buffer.',
+      });
     }
     return value;
   },
@@ -37,6 +39,13 @@ export const bytes: Codec<Uint8Array> = Object.freeze({
     return encoded.slice();
   },
 });
+
+function unstableBuffer(reason: string): RingletError {
+  const problem = `The value's buffer ${reason} during the write`;
+  return new RingletError('RINGLET_VALUE_BUFFER', problem, {
+    advice: 'Pass a copy, such as `new Uint8Array(value)`.',
+  });
+}
 
 /** True for a shared buffer of any JavaScript realm, which `instanceof` would miss. */
 function isSharedBuffer(buffer: ArrayBufferLike): buffer is SharedArrayBuffer {
@@ -47,8 +56,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * Values are strings, stored as UTF-8. A string with a lone surrogate cannot be encoded and is
- * refused.
+ * The codec for string values, which it stores as UTF-8. It rejects strings that contain a lone
+ * surrogate.
  */
 export const string: Codec<string> = Object.freeze({
   name: 'string',
@@ -56,11 +65,15 @@ export const string: Codec<string> = Object.freeze({
     if (typeof value !== 'string') {
       throw new RingletError(
         'RINGLET_VALUE_TYPE',
-        `value: got ${typeName(value)}, expected a string`,
+        `The \`string\` codec needs a string, but the value is of type ${typeName(value)}`,
+        { advice: 'Pass a string, or open the bucket or map with `codec: json()`.' },
       );
     }
     if (!value.isWellFormed()) {
-      throw new RingletError('RINGLET_VALUE_TYPE', 'value: a lone surrogate is no text');
+      const problem = 'The value contains a lone surrogate, which cannot be encoded as UTF-8';
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        advice: 'Call `toWellFormed()` on the string, or use the `json()` codec, which escapes it.',
+      });
     }
     return encoder.encode(value);
   }),

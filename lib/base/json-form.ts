@@ -71,12 +71,12 @@ export function parseItemKey(key: unknown): ItemKey {
 
 export function parseKey(key: unknown): Key {
   if (typeof key === 'string') return key;
-  if (key === undefined) throw new Error('key: it is missing');
+  if (key === undefined) throw new Error('The field `key` is missing');
   if (typeName(key) !== 'Object') {
-    throw new Error(`key: got ${typeName(key)}, expected text or {"base64": "…"}`);
+    throw new Error(`Invalid key: got ${typeName(key)}, expected a string or {"base64": "…"}`);
   }
   const given = key as { base64?: string };
-  const { base64 } = readOptions<{ base64?: string }>('member of a key', given, { base64: true });
+  const { base64 } = readOptions<{ base64?: string }>('key field', given, { base64: true });
   return parseBase64(base64);
 }
 
@@ -84,14 +84,17 @@ export function parseKey(key: unknown): Key {
 export function parseBytes(members: ContentMembers): Uint8Array {
   const [name, ...others] = Object.keys(members);
   if (name === undefined || others.length > 0) {
-    throw new Error('value: expected one of `json`, `text` and `base64`');
+    throw new Error('A value needs exactly one of the fields `json`, `text` and `base64`');
   }
   const { json, text, base64 } = members;
   if (name === 'json') return encoder.encode(JSON.stringify(json));
   if (name === 'base64') return parseBase64(base64);
-  if (typeof text !== 'string') throw new Error(`text: got ${typeName(text)}, expected text`);
-  if (!text.isWellFormed())
-    throw new Error('text: it has a lone surrogate, which is half a character');
+  if (typeof text !== 'string') {
+    throw new Error(`Invalid \`text\` field: got ${typeName(text)}, expected a string`);
+  }
+  if (!text.isWellFormed()) {
+    throw new Error('The field `text` contains a lone surrogate, which cannot be encoded as UTF-8');
+  }
   return encoder.encode(text);
 }
 
@@ -101,5 +104,5 @@ function parseBase64(base64: unknown): Uint8Array {
   } catch {
     // Refused below, like every other value that is not base64.
   }
-  throw new Error('base64: this is not base64');
+  throw new Error('The field `base64` is not a valid base64 string');
 }

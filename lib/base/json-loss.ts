@@ -26,7 +26,7 @@ export function findJsonLoss(text: string): string | null {
       const names = around.at(-1);
       if (names && isName(text, end)) {
         const name = JSON.parse(text.slice(index, end)) as string;
-        if (names.has(name)) return `${show(name)} is there twice`;
+        if (names.has(name)) return `the property ${show(name)} appears twice`;
         names.add(name);
       }
       index = end - 1;
@@ -40,7 +40,7 @@ export function findJsonLoss(text: string): string | null {
       NUMBER.lastIndex = index;
       const number = NUMBER.exec(text)![0];
       if (!isKept(number)) {
-        return `the number ${shorten(number)} would be changed, write it in quotes`;
+        return `the number ${shorten(number)} would lose precision in JavaScript, so write it as a string`;
       }
       index += number.length - 1;
     }

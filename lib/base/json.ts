@@ -18,15 +18,19 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * Values are whatever JSON can hold: objects, lists, strings, finite numbers, booleans and `null`. An
- * object with a `toJSON` method is stored as that says, and another instance of a class as its members:
- * both come back as plain objects. A `Date` and a `Buffer` come back as they were.
+ * Returns a codec that stores values as JSON: objects, arrays, strings, finite numbers, booleans
+ * and `null`. It is the default for maps.
  *
- * The codec refuses values that JSON would drop or change, and names the path to them: functions, symbols, bigints, NaN,
- * maps, sets, cycles. The codec `structured` of `ringlet/structured` takes most of them. Two changes are
- * accepted, as everywhere with JSON: a member that is `undefined` is left out, and -0 comes back as 0.
+ * `Date` and `Buffer` values are restored with their original types. An object with a `toJSON`
+ * method is stored as that method's result. Any other class instance is stored as its properties
+ * and read back as a plain object.
  *
- * @param options.depthMax Levels of nesting, from 1 to 1000. @default 64
+ * The codec rejects values that JSON would drop or change, and reports their path: functions,
+ * symbols, bigints, NaN, Maps, Sets and circular references. The `structured()` codec from
+ * `ringlet/structured` supports most of these. As usual with JSON, `undefined` properties are
+ * omitted, and -0 is read back as 0.
+ *
+ * @param options.depthMax The maximum nesting depth, from 1 to 1000. The default is 64.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  * @example const carts = cluster.bucket('carts', { codec: json<Cart>() });
  */
@@ -121,7 +125,7 @@ function isBuffer(value: unknown): value is Uint8Array {
 
 // ------------------------------------------------------------------------------------------- what is refused
 
-const CURE = 'open the bucket or map with the codec of `ringlet/structured`';
+const USE_STRUCTURED = 'use the `structured()` codec from `ringlet/structured`';
 
 /** Looks through a value before it is written. */
 class JsonCheck {
@@ -146,10 +150,11 @@ class JsonCheck {
       case 'boolean':
         return;
       case 'number':
-        if (!Number.isFinite(value)) throw this.refuse(`${value} has no JSON`);
+        if (!Number.isFinite(value))
+          throw this.refuse(String(value), `Use a finite number or null, or ${USE_STRUCTURED}.`);
         return;
       case 'undefined':
-        throw this.refuse('undefined has no JSON');
+        throw this.refuse('undefined', 'Use null instead.');
       case 'object':
         if (value !== null) this.object(value);
         return;
@@ -157,15 +162,15 @@ class JsonCheck {
         this.bigint(value);
         return;
       default:
-        throw this.refuse(`a ${typeof value} has no JSON`);
+        throw this.refuse(`a ${typeof value}`, 'Remove it, or replace it with plain data.');
     }
   }
 
   private bigint(value: bigint): void {
     const { toJSON } = value as { toJSON?: unknown };
     if (typeof toJSON !== 'function') {
-      const problem = 'a bigint has no JSON, unless `BigInt.prototype.toJSON` says how';
-      throw this.refuse(`${problem}: ${CURE}`);
+      const advice = `Convert it to a string, define \`BigInt.prototype.toJSON\`, or ${USE_STRUCTURED}.`;
+      throw this.refuse('a bigint', advice);
     }
     if (this.path.length >= this.depthMax) throw this.tooDeep();
     this.member('toJSON()', toJSON.call(value, this.name));
@@ -177,14 +182,18 @@ class JsonCheck {
       for (const [index, item] of value.entries()) this.member(index, item);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
       if (isDate(value) && Number.isNaN(value.getTime())) {
-        throw this.refuse('an invalid date has no JSON');
+        throw this.refuse('an invalid Date', 'Use a valid Date or null.');
       }
       if (isBuffer(value)) this.buffer(value);
       if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;
       else this.member('toJSON()', value.toJSON(this.name));
     } else if (hidesContent(value)) {
-      if (typeName(value) === 'Promise') throw this.refuse('a promise has no JSON: `await` it');
-      throw this.refuse(`an instance of ${classOf(value)} would lose its content: ${CURE}`);
+      if (typeName(value) === 'Promise')
+        throw this.refuse('a Promise', 'Await it, and store its result.');
+      throw this.refuse(
+        `an instance of ${classOf(value)}, whose contents would be lost`,
+        `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
+      );
     } else {
       for (const [name, item] of Object.entries(value)) {
         if (item !== undefined) this.member(name, item);
@@ -196,8 +205,10 @@ class JsonCheck {
   private buffer({ length }: Uint8Array): void {
     this.bufferBytes += 4 * Math.ceil(length / 3);
     if (this.bufferBytes <= this.bytesMax) return;
-    const problem = `value: got at least ${this.bufferBytes} bytes, as base64, max ${this.bytesMax}`;
-    throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem);
+    const problem = `The value's Buffers take at least ${this.bufferBytes} bytes as base64, but the limit is ${this.bytesMax} bytes`;
+    throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
+      advice: 'Split the value across several keys, or store binary data with the `bytes` codec.',
+    });
   }
 
   private member(name: string | number, item: unknown): void {
@@ -207,8 +218,10 @@ class JsonCheck {
   }
 
   private tooDeep(): RingletError {
-    const problem = `nested deeper than ${this.depthMax}, or in a circle`;
-    return new RingletError('RINGLET_VALUE_DEPTH', `${showPath(this.path)}: ${problem}`);
+    const problem = `Cannot encode ${showPath(this.path)} as JSON: it is circular, or nested deeper than ${this.depthMax} levels`;
+    return new RingletError('RINGLET_VALUE_DEPTH', problem, {
+      advice: 'Remove the circular reference, flatten the value, or increase `json({ depthMax })`.',
+    });
   }
 
   /** The name of the member that holds the value: `JSON.stringify` passes it to `toJSON`. */
@@ -216,8 +229,9 @@ class JsonCheck {
     return String(this.path.at(-1) ?? '');
   }
 
-  private refuse(reason: string): RingletError {
-    return new RingletError('RINGLET_VALUE_TYPE', `${showPath(this.path)}: ${reason}`);
+  private refuse(found: string, advice: string): RingletError {
+    const problem = `Cannot encode ${showPath(this.path)} as JSON: it is ${found}`;
+    return new RingletError('RINGLET_VALUE_TYPE', problem, { advice });
   }
 }
 

@@ -8,6 +8,7 @@
  */
 import { abortError, RingletError, withCaller } from '../errors.ts';
 import { Alarm } from './alarm.ts';
+import { callName } from './check.ts';
 import type { StepTiming } from './time.ts';
 
 /** A request that wants keys, and how long it waits for them. */
@@ -207,7 +208,7 @@ export class KeyQueue {
   ): void {
     const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0 } = caller;
     if (signal?.aborted === true) {
-      refuse(abortError(operation, signal, true));
+      refuse(abortError(callName(operation), signal, true));
       return;
     }
     const { waitingCountMax = WAITING_COUNT_MAX, time } = this.options;
@@ -234,7 +235,7 @@ export class KeyQueue {
     this.heldBytes += bytes;
     if (signal) {
       waiting.onAbort = () => {
-        this.refuse(waiting, abortError(operation, signal, true));
+        this.refuse(waiting, abortError(callName(operation), signal, true));
         this.beginNext();
       };
       signal.addEventListener('abort', waiting.onAbort);
@@ -313,8 +314,12 @@ export class KeyQueue {
       const { waiting } = entry;
       const { operation, patienceMs = Number.POSITIVE_INFINITY } = waiting.caller;
       if (nowMs - Math.max(waiting.sinceMs, line.succeededMs) < patienceMs) continue;
-      const problem = `${operation}: not begun, for requests before it with the same key got no answer`;
-      this.refuse(waiting, new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+      const problem = `${callName(operation)}: timed out waiting for earlier requests on the same key, which got no response`;
+      const advice = 'Check `cluster.stats()` for slow or unreachable nodes, then retry.';
+      this.refuse(
+        waiting,
+        new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
+      );
     }
   }
 
@@ -328,8 +333,13 @@ export class KeyQueue {
     }
     this.alarm.set(Math.max(nextMs, nowMs + (this.timed.size - late.length) / LOOKED_AT_PER_MS));
     for (const waiting of late) {
-      const problem = `${waiting.caller.operation}: not begun, for requests before it with the same key took too long`;
-      this.refuse(waiting, new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+      const problem = `${callName(waiting.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
+      const advice =
+        'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
+      this.refuse(
+        waiting,
+        new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
+      );
     }
     this.beginNext();
   }
@@ -342,8 +352,11 @@ export class KeyQueue {
 
   private overload({ operation, bytes = 0 }: Caller): RingletError {
     const cause = this.hasRoom(bytes)
-      ? `${this.waitingCount} requests wait for others with the same key`
-      : `the values of earlier requests have ${this.heldBytes} bytes`;
-    return new RingletError('RINGLET_OVERLOADED', `${operation}: ${cause}, and no more can wait`);
+      ? `${this.waitingCount} requests are already waiting for earlier requests on the same keys`
+      : `pending writes already hold ${this.heldBytes} bytes of values`;
+    const problem = `${callName(operation)}: the request queue is full, because ${cause}`;
+    return new RingletError('RINGLET_OVERLOADED', problem, {
+      advice: 'Await earlier requests before you start more, then retry.',
+    });
   }
 }

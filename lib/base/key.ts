@@ -8,13 +8,16 @@ import { RingletError, typeName } from '../errors.ts';
 import { type RecordKey, splitRecordKey } from './address.ts';
 import { binaryStringOf, isBytes } from './bytes.ts';
 
-/** A key of a bucket: text, or bytes if it is not text. */
+/** A key in a bucket or map: a string, or a `Uint8Array` for binary keys. */
 export type Key = string | Uint8Array;
 
-/** The key of an item that a map keeps in a group. */
+/**
+ * A composite map key, `[group, key]`. Items in the same group are stored on the same nodes in key
+ * order, so a group can be scanned efficiently.
+ */
 export type GroupedKey = readonly [group: Key, key: Key];
 
-/** The key of an item of a map: by itself, or in a group. */
+/** The key of a map item: either a single key or a `[group, key]` pair. */
 export type ItemKey = Key | GroupedKey;
 
 /** Between a group and a key in it, as maps store them. */
@@ -35,11 +38,14 @@ export function binaryKey(key: unknown, bytesMax: number): string {
   if (!isText && !isBytes(key)) {
     throw new RingletError(
       'RINGLET_KEY_TYPE',
-      `key: got ${typeName(key)}, expected a string or a Uint8Array`,
+      `Invalid key: got ${typeName(key)}, expected a string or a Uint8Array`,
+      { advice: typeof key === 'number' ? 'Convert a numeric ID with `String(id)`.' : undefined },
     );
   }
   if (key.length === 0) {
-    throw new RingletError('RINGLET_KEY_EMPTY', `key: got 0 bytes, expected 1 to ${bytesMax}`);
+    throw new RingletError('RINGLET_KEY_EMPTY', 'The key is empty', {
+      advice: `Pass a key of 1 to ${bytesMax} bytes.`,
+    });
   }
   // Text has at least as many bytes as characters, so that longer text need not be converted.
   if (key.length > bytesMax) throw tooLarge(key.length, isText ? 'characters' : 'bytes', bytesMax);
@@ -50,13 +56,18 @@ export function binaryKey(key: unknown, bytesMax: number): string {
 }
 
 function tooLarge(count: number, unit: string, bytesMax: number): RingletError {
-  const problem = `key: got ${count} ${unit}, max ${bytesMax} bytes`;
-  return new RingletError('RINGLET_KEY_TOO_LARGE', problem);
+  const problem = `The key is ${count} ${unit} long, but the limit is ${bytesMax} bytes`;
+  return new RingletError('RINGLET_KEY_TOO_LARGE', problem, {
+    advice: 'Use a shorter key, such as a hash of this one.',
+  });
 }
 
 function encodeText(key: string): Uint8Array {
   if (key.isWellFormed()) return encoder.encode(key);
-  throw new RingletError('RINGLET_KEY_ENCODING', 'key: a lone surrogate is no text');
+  const problem = 'The key contains a lone surrogate, which cannot be encoded as UTF-8';
+  throw new RingletError('RINGLET_KEY_ENCODING', problem, {
+    advice: 'Pass a well-formed string, or a Uint8Array for a binary key.',
+  });
 }
 
 function isAscii(text: string): boolean {

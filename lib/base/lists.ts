@@ -5,8 +5,8 @@
  * Invariant: an error says which item of the list it is about by the item's number, because errors
  * must not show keys and values.
  */
-import { isRingletError, RingletError } from '../errors.ts';
-import { show } from './check.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../errors.ts';
+import { invalidOption } from './check.ts';
 import { inParallel } from './parallel.ts';
 
 /** Requests of one call that run at the same time. */
@@ -27,15 +27,12 @@ export function checkEach<Item, Checked>(
   items: readonly Item[],
   check: (item: Item, index: number) => Checked,
 ): Checked[] {
-  if (!Array.isArray(items)) {
-    throw new RingletError(
-      'RINGLET_OPTION_INVALID',
-      `${name}: got ${show(items)}, expected a list`,
-    );
-  }
+  if (!Array.isArray(items)) throw invalidOption(name, items, 'an array');
   if (items.length > ITEM_COUNT_MAX) {
-    const problem = `${name}: got ${items.length}, expected at most ${ITEM_COUNT_MAX} at a time`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `Too many ${name}: got ${items.length}, but one call accepts at most ${ITEM_COUNT_MAX}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Split them across several calls.',
+    });
   }
   return Array.from(items as readonly Item[], (item, index) => {
     try {
@@ -69,8 +66,10 @@ export async function requestEach<Item, Result>(
   return results;
 }
 
-/** Names the item of a list that an error is about. */
+/** Prefixes an error with the array element that caused it: `keys[1]: The key is empty`. */
 export function withIndex(error: unknown, name: string, index: number): unknown {
-  if (isRingletError(error)) error.message = `${name}[${index}]: ${error.message}`;
-  return error;
+  if (!isRingletError(error)) return error;
+  const { code, definite, cause } = error;
+  const problem = `${name}[${index}]: ${problemOf(error)}`;
+  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
 }

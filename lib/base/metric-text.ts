@@ -1,48 +1,53 @@
 /** Metrics as data, and as text in the format of Prometheus, version 0.0.4. */
 
+/** The labels of a metric sample, as a mapping from label names to values. */
 export type Labels = Readonly<Record<string, string>>;
 
-/** One value of a {@link MetricFamily}. */
+/** One sample of a counter or gauge in a {@link MetricFamily}. */
 export interface MetricSample {
-  /** The labels of the value, such as `{ node: 'a' }`. */
+  /** The sample's labels, such as `{ node: 'a' }`. */
   readonly labels: Labels;
-  /** The present value. A counter starts at 0 again when its node or thread does. */
+  /** The current value. A counter resets to 0 when its node or thread restarts. */
   readonly value: number;
 }
 
-/** The distribution of the values of one operation. */
+/** One histogram in a {@link MetricFamily}, such as the latencies of one type of operation. */
 export interface HistogramSample {
-  /** The labels of the distribution, such as `{ operation: 'get' }`. */
+  /** The histogram's labels, such as `{ operation: 'get' }`. */
   readonly labels: Labels;
-  /** The buckets in ascending order of their bounds. */
+  /** The cumulative histogram buckets, in ascending order of their upper bounds. */
   readonly buckets: readonly {
-    /** The upper bound, in the unit with which the family's name ends. */
+    /** The bucket's upper bound, in the unit that the metric's name ends with. */
     readonly bound: number;
-    /** The number of values up to this bound, including those of lower buckets. */
+    /** The number of observations up to this bound, including those in lower buckets. */
     readonly count: number;
   }[];
-  /** The number of all values. */
+  /** The total number of observations. */
   readonly count: number;
-  /** The sum of all values. */
+  /** The sum of all observed values. */
   readonly sum: number;
 }
 
-/** All values of one metric. */
+/** A metric with all its samples, as returned by `cluster.metricFamilies()`. */
 export type MetricFamily = {
-  /** The name without the prefix `ringlet_`. Names of counters end in `_total`. */
+  /** The metric's name without the `ringlet_` prefix. Counter names end in `_total`. */
   readonly name: string;
-  /** One sentence that says what is counted. */
+  /** A one-sentence description of the metric. */
   readonly help: string;
 } & (
   | {
-      /** A counter only grows, until its node or thread starts again. A gauge may also fall. */
+      /**
+       * The metric's type. A counter only increases until its node or thread restarts. A gauge can
+       * also decrease.
+       */
       readonly type: 'counter' | 'gauge';
-      /** One for each node, thread or operation. */
+      /** The samples, one for each node, thread or type of operation. */
       readonly samples: readonly MetricSample[];
     }
   | {
+      /** Marks the metric as a histogram. */
       readonly type: 'histogram';
-      /** One for each operation. */
+      /** The histograms, one for each type of operation. */
       readonly samples: readonly HistogramSample[];
     }
 );

@@ -15,7 +15,7 @@ export function checkNodeVersion(version: string): string | null {
   const { major: majorMin, minor: minorMin } = NODE_VERSION_MIN;
   if (major > majorMin || (major === majorMin && minor >= minorMin)) return null;
   return (
-    `ringlet needs Node.js ${majorMin}.${minorMin} or newer, this is ${version}: ` +
-    'install a newer one, or run the command under `npx node@24`'
+    `Ringlet needs Node.js ${majorMin}.${minorMin} or later, but this is Node.js ${version}. ` +
+    'Install a newer version, or run the command with `npx node@24`.'
   );
 }

@@ -7,30 +7,34 @@ import type { PutResult } from './entry.ts';
 import type { Lifetime, WriteBasis } from './options.ts';
 
 /**
- * One operation of a batch. Its options have the same meaning as those of `bucket.set`,
- * `bucket.put` or `bucket.delete`.
+ * One write in `bucket.batch()`. Its fields mean the same as the arguments and options of
+ * `bucket.set()`, `bucket.put()` or `bucket.delete()`, depending on its `type`.
  */
 export type BatchOperation<T> =
   | ({ readonly type: 'set' } & BatchKey & BatchValue<T> & Lifetime)
   | ({ readonly type: 'put' } & BatchKey & BatchValue<T> & WriteBasis & Lifetime)
   | ({ readonly type: 'delete' } & BatchKey & WriteBasis);
 
+/** The key of a batch operation. */
 interface BatchKey {
-  /** Each key may occur only once in a batch. */
+  /** The key to write or delete. Each key may appear only once in a batch. */
   readonly key: Key;
 }
 
+/** The value of a `set` or `put` operation in a batch. */
 interface BatchValue<T> {
-  /** Copied when `batch` is called. */
+  /**
+   * The value to write. It is encoded when `batch()` is called, so later changes have no effect.
+   */
   readonly value: T;
 }
 
-/** How an operation of a batch ended. */
+/** The result of one operation in `bucket.batch()`, with the status `stored` or `failed`. */
 export type BatchOutcome =
   | ({ readonly status: 'stored' } & PutResult)
   | {
       readonly status: 'failed';
-      /** The error that a single `set`, `put` or `delete` would have thrown. */
+      /** The error that a single `set()`, `put()` or `delete()` would have thrown. */
       readonly error: RingletError;
     };
 
@@ -51,10 +55,10 @@ interface ReadOperation<T> {
 
 /** @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID */
 export function readOperation<T>(operation: BatchOperation<T>): ReadOperation<T> {
-  const given = readOptions('field of an operation', operation as PutOperation<T>, putNames);
+  const given = readOptions('batch operation field', operation as PutOperation<T>, putNames);
   const type = checkOneOf('type', given.type as string, ['set', 'put', 'delete']);
-  if (type === 'delete') readOptions<object>('field of a delete', given, deleteNames);
-  if (type === 'set') readOptions<object>('field of a set', given, setNames);
+  if (type === 'delete') readOptions<object>('delete operation field', given, deleteNames);
+  if (type === 'set') readOptions<object>('set operation field', given, setNames);
   const { key, value, context, ifContext, ttlMs } = given;
   return { type, key, value: type === 'delete' ? null : { value }, context, ifContext, ttlMs };
 }
@@ -67,8 +71,10 @@ export function checkDistinct(keys: readonly unknown[]): void {
   for (const [index, key] of keys.entries()) {
     const earlier = indexes.get(key);
     if (earlier !== undefined) {
-      const problem = `operations[${index}]: it has the same key as operations[${earlier}], expected each key once`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      const problem = `batch(): operations[${index}] has the same key as operations[${earlier}]`;
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+        advice: 'Use each key only once in a batch, because its operations run in no fixed order.',
+      });
     }
     indexes.set(key, index);
   }

@@ -7,7 +7,7 @@ import {
   checkBoolean,
   checkFunction,
   checkWhole,
-  invalidOption,
+  conflictingOptions,
   noOptions,
   readOptions,
 } from '../base/check.ts';
@@ -28,8 +28,14 @@ import {
   withoutExpired,
 } from '../clock/version-set.ts';
 import { NOTHING } from '../clock/version-vector.ts';
-import { checkTtl, type Limits, type Replication, resolveReplication } from '../config.ts';
-import { RingletError, withCaller } from '../errors.ts';
+import {
+  checkTtl,
+  type Limits,
+  type Replication,
+  replicationPaths,
+  resolveReplication,
+} from '../config.ts';
+import { withCaller } from '../errors.ts';
 import type { Ring } from '../ring/ring.ts';
 import {
   type BatchOperation,
@@ -38,7 +44,7 @@ import {
   checkDistinct,
   readOperation,
 } from './batch.ts';
-import { Entry, type PutResult, refusePromise, tokenOf } from './entry.ts';
+import { Entry, nothingReturned, type PutResult, refusePromise, tokenOf } from './entry.ts';
 import { BucketFormat, type Located } from './format.ts';
 import {
   type BucketOptions,
@@ -81,7 +87,7 @@ export interface FewerCopies {
   readonly opened: number;
 }
 
-/** The parts that all buckets of a cluster share. */
+/** The internal services that all buckets of a cluster share. Applications do not use this type. */
 export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment {
   readonly client: Pick<Client, 'get' | 'scan' | 'startGet' | 'startPut'>;
   readonly ring: Ring;
@@ -97,28 +103,37 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
 
 const RETRY_COUNT_MAX = 1000;
 
-/** A value of a key that `bucket.items` lists. */
+/** One value of a key, as yielded by `bucket.items()`. */
 export interface ListedValue<T> {
+  /** The decoded value. */
   readonly value: T;
-  /** The moment at which it expires, in milliseconds since 1970. `null` if it never does. */
+  /** The value's expiry as Unix time in milliseconds, or `null` if it never expires. */
   readonly expiresMs: number | null;
 }
 
-/** A key as `bucket.items` lists it. */
+/** A key with its values and metadata, as yielded by `bucket.items()`. */
 export interface ListedKey<T> {
+  /** The key: a string if its bytes are valid UTF-8, otherwise a `Uint8Array`. */
   readonly key: Key;
-  /** As in {@link Entry}. */
+  /** An opaque token for the versions that were read. Pass it to `put()` to replace them. */
   readonly context: string;
-  /** The concurrent values of the key: usually one. */
+  /** The key's concurrent values. There is usually only one. */
   readonly siblings: readonly ListedValue<T>[];
-  /** How many copies the key has (N). */
+  /** The replication factor (N) that the key was written with. */
   readonly n: number;
-  /** True if the value was written through a bucket in which the last writer wins. */
+  /** Whether the value was written through a bucket that was opened with `lastWriterWins`. */
   readonly lastWriterWins: boolean;
 }
 
-/** A name space of keys whose values share one codec. `cluster.bucket(name, options)` opens one. */
+/**
+ * An eventually consistent collection of keys and values with tunable quorums, as in Amazon's
+ * Dynamo. Open one with `cluster.bucket(name, options)`.
+ *
+ * Concurrent writes to a key are kept as siblings until they are merged. For atomic updates, use a
+ * map instead.
+ */
 export class Bucket<T> {
+  /** The bucket's name. */
   readonly name: string;
   private readonly environment: BucketEnvironment;
   private readonly format: BucketFormat;
@@ -130,9 +145,9 @@ export class Bucket<T> {
   /** The settings of requests without options. */
   private readonly settings: Settings;
 
-  /** Use `cluster.bucket(name, options)`. */
+  /** Internal. Applications open a bucket with `cluster.bucket(name, options)`. */
   constructor(name: string, options: BucketOptions<T>, environment: BucketEnvironment) {
-    const given = readOptions('bucket option', options, bucketOptionNames);
+    const given = readOptions('bucket option', options, bucketOptionNames, replicationPaths);
     const { codec = bytesCodec as unknown as Codec<T>, replication = {} } = given;
     const { resolve, lastWriterWins = false, ttlMs = Number.POSITIVE_INFINITY } = given;
     if (resolve !== undefined) checkFunction('resolve', resolve);
@@ -155,17 +170,19 @@ export class Bucket<T> {
     });
   }
 
+  /** The codec that serializes this bucket's values. */
   get codec(): Codec<T> {
     return this.valueFormat.codec;
   }
 
   /**
-   * Reads a key from R nodes and merges what they hold (Dynamo §4.5). If the key does not exist,
-   * the entry has no value.
+   * Reads a key from R replicas and returns an entry with its value, siblings and context (Dynamo
+   * §4.5). If the key does not exist, the entry's `value` is `undefined`.
    *
    * @throws {RingletError} RINGLET_TIMEOUT, RINGLET_QUORUM_UNMET, RINGLET_UNAVAILABLE,
    * RINGLET_OVERLOADED, RINGLET_NODE_STOPPED, RINGLET_RECORD_CORRUPT, RINGLET_SESSION_BEHIND,
-   * RINGLET_SESSION_FULL, RINGLET_VALUE_UNREADABLE, RINGLET_ABORTED, RINGLET_CLOSED; all definite
+   * RINGLET_SESSION_FULL, RINGLET_VALUE_UNREADABLE, RINGLET_ABORTED or RINGLET_CLOSED. All are
+   * definite.
    * @example const { value, context } = await carts.get('cart:42');
    */
   get(key: Key, options: GetOptions = noOptions): Promise<Entry<T>> {
@@ -178,10 +195,10 @@ export class Bucket<T> {
   }
 
   /**
-   * Tells whether a key exists, without decoding its value. In a session this counts as a read: the
-   * session has then seen what is there.
+   * Returns whether a key exists, without decoding its value. In a session, this counts as having
+   * read the key.
    *
-   * @throws {RingletError} as {@link get}, except RINGLET_VALUE_UNREADABLE
+   * @throws {RingletError} The same errors as {@link get}, except RINGLET_VALUE_UNREADABLE.
    * @example if (!(await carts.has('cart:42'))) console.log('empty');
    */
   async has(key: Key, options: GetOptions = noOptions): Promise<boolean> {
@@ -194,13 +211,12 @@ export class Bucket<T> {
   }
 
   /**
-   * Reads up to 100,000 keys. Each is a request with its own quorum and deadline; up to 256 run at
-   * the same time.
+   * Reads up to 100,000 keys. Each key is a separate request with its own quorum and timeout, and
+   * up to 256 run concurrently.
    *
-   * @returns an entry for each key, in the order of the keys. The entry of a key that does not
-   * exist has no value.
-   * @throws {RingletError} as {@link get}. If one key cannot be read, the whole call fails, and the
-   * message has the key's index in the list.
+   * @returns One entry for each key, in the same order. A missing key has an entry without a value.
+   * @throws {RingletError} The same errors as {@link get}. If any key cannot be read, the whole
+   * call fails, and the message gives that key's index.
    * @example const [first, second] = await carts.getMany(['cart:42', 'cart:43']);
    */
   async getMany(keys: readonly Key[], options: GetOptions = noOptions): Promise<Entry<T>[]> {
@@ -212,18 +228,18 @@ export class Bucket<T> {
   }
 
   /**
-   * Replaces whatever a key holds, whoever wrote it. Resolves when W nodes have stored the value.
+   * Writes a value that replaces the key's current value and all its siblings. It resolves when W
+   * nodes have stored the value.
    *
-   * Calls of one client for the same key run one after the other, so the value of the last call
-   * stays.
+   * One client's calls for the same key run in order, so the last call wins.
    *
-   * The key is read first, so R nodes must answer as well. The write replaces every acknowledged
-   * value that this read sees: all of them with `strict` and R + W > N. If two clients set a key at
-   * the same moment, the later value stays. Both can stay, as siblings until the next `set`, only
-   * if the clients disagree about which nodes are up.
+   * `set()` reads the key first, so R nodes must respond as well. It replaces every acknowledged
+   * value that this read sees, which is all of them with `strict` and R + W > N. If two clients set
+   * a key concurrently, the later write wins. Only if the clients disagree about which nodes are up
+   * can both values remain, as siblings until the next `set()`.
    *
-   * @throws {RingletError} as {@link get}, definite; as {@link put}, except RINGLET_CONFLICT and
-   * RINGLET_TOO_MANY_SIBLINGS
+   * @throws {RingletError} The errors of {@link get}, which are definite, and those of {@link put}
+   * except RINGLET_CONFLICT and RINGLET_TOO_MANY_SIBLINGS.
    * @example await carts.set('cart:42', { items: ['book'] });
    */
   async set(key: Key, value: T, options: SetOptions = noOptions): Promise<PutResult> {
@@ -233,18 +249,18 @@ export class Bucket<T> {
   }
 
   /**
-   * Writes a value that is based on what was read, to W nodes (Dynamo §4.5). To replace a value
-   * whatever it is, use {@link set}.
+   * Writes a value to W nodes, replacing only the versions that `options.context` covers (Dynamo
+   * §4.5). To overwrite a key unconditionally, use {@link set}.
    *
-   * With the `context` of a read, the write replaces what that read saw. Without a context the
-   * value becomes a sibling of whatever is there; in a session, only of what the session has not
-   * seen.
+   * Pass the `context` of the read that the value is based on. Without a context, the value becomes
+   * a sibling of any existing values. In a session, it also replaces the versions that the session
+   * has seen.
    *
-   * @throws {RingletError} RINGLET_TIMEOUT, RINGLET_QUORUM_UNMET, RINGLET_NODE_STOPPED,
-   * RINGLET_ABORTED: indefinite, the value may appear later. RINGLET_UNAVAILABLE,
-   * RINGLET_OVERLOADED, RINGLET_TOO_MANY_SIBLINGS, RINGLET_DISK_FULL, RINGLET_CLOSED,
-   * RINGLET_CONFLICT if the session has unread siblings beside its own last write,
-   * RINGLET_CONTEXT_STALE with `ifContext`, and what is wrong with an argument: definite.
+   * @throws {RingletError} Indefinite errors, after which the value may still appear:
+   * RINGLET_TIMEOUT, RINGLET_QUORUM_UNMET, RINGLET_NODE_STOPPED and RINGLET_ABORTED. Definite
+   * errors: RINGLET_UNAVAILABLE, RINGLET_OVERLOADED, RINGLET_TOO_MANY_SIBLINGS, RINGLET_DISK_FULL,
+   * RINGLET_CLOSED, RINGLET_CONFLICT if the session has not read the siblings of its own last
+   * write, RINGLET_CONTEXT_STALE with `ifContext`, and errors for invalid arguments.
    * @example await carts.put('cart:42', cart, { context });
    */
   put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
@@ -258,11 +274,13 @@ export class Bucket<T> {
   }
 
   /**
-   * Deletes a key by writing a tombstone. With a context the delete removes what that read saw, and
-   * concurrent writes stay. Without one the key is read first. A key of which too many copies are
-   * damaged to be read can still be deleted.
+   * Deletes a key by writing a tombstone.
    *
-   * @throws {RingletError} as {@link get} and {@link put}
+   * With a `context`, it deletes only the versions that were read, and concurrent writes survive.
+   * Without one, it reads the key first. A key can be deleted even if too many of its replicas are
+   * corrupt to read it.
+   *
+   * @throws {RingletError} The same errors as {@link get} and {@link put}.
    * @example await carts.delete('cart:42');
    */
   async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
@@ -271,14 +289,15 @@ export class Bucket<T> {
   }
 
   /**
-   * Writes and deletes up to 100,000 keys. This is no transaction: each operation is a request that
-   * succeeds or fails by itself. Up to 256 run at the same time, in no order, so each key may occur
-   * only once.
+   * Writes or deletes up to 100,000 keys. A batch is not atomic: each operation succeeds or fails
+   * independently.
    *
-   * @returns the outcome of each operation, in their order. If one failed, `error.definite` tells
-   * whether it certainly changed nothing.
-   * @throws {RingletError} what is wrong with an argument, with the operation's index in the list.
-   * Nothing was sent then.
+   * Up to 256 operations run concurrently and in no fixed order, so each key may appear only once.
+   *
+   * @returns One outcome for each operation, in the same order. For a failed operation,
+   * `error.definite` is true if it certainly was not applied.
+   * @throws {RingletError} If an argument is invalid. The message gives the operation's index, and
+   * nothing has been written.
    * @example
    * const outcomes = await carts.batch([
    *   { type: 'set', key: 'cart:42', value: cart },
@@ -303,15 +322,17 @@ export class Bucket<T> {
   }
 
   /**
-   * Reads a key, reconciles its siblings, changes the value and writes it back. Concurrent updates
-   * become siblings, which the next update reconciles, so none is lost.
+   * Reads a key, passes its value to a callback, and writes the result back. The update is not
+   * atomic: concurrent updates become siblings, which the bucket's resolver merges on the next
+   * read, so none is lost.
    *
-   * @param change Gets the value, or `undefined` if there is none, and returns the new one, not a
-   * promise. It should not modify the value that it gets. With `retries` it may be called several
-   * times.
-   * @returns the value that was written
-   * @throws {RingletError} as {@link get} and {@link put}; RINGLET_CONFLICT if there are siblings
-   * and no resolver. What `change` throws passes through, and nothing is written.
+   * @param change A synchronous callback that receives the current value, or `undefined` if the key
+   * does not exist, and returns the new value. It should not mutate its argument. With `retries`,
+   * it may be called more than once.
+   * @returns The value that was written.
+   * @throws {RingletError} The same errors as {@link get} and {@link put}, and RINGLET_CONFLICT if
+   * the key has siblings and the bucket has no resolver. If `change` throws, nothing is written and
+   * its error is rethrown.
    * @example await carts.update('cart:42', (cart) => addItem(cart, item));
    */
   async update(
@@ -330,8 +351,7 @@ export class Bucket<T> {
     const attempt = async (timeoutMs: number): Promise<T> => {
       const timed = { ...settings, timeoutMs };
       const entry = await this.read(located, 'quorum', timed);
-      const code = 'RINGLET_VALUE_TYPE';
-      const changed = refusePromise('change', change(entry.value), 'the new value', code);
+      const changed = refusePromise('update', change(entry.value));
       const write = { located, value: this.encodeChanged(changed), ttlMs };
       await this.requests.write(write, this.seenOf(located, entry.context), timed);
       return changed;
@@ -347,14 +367,13 @@ export class Bucket<T> {
       return this.valueFormat.encode(changed);
     } catch (cause) {
       if (changed !== undefined) throw cause;
-      const problem = 'change: it returned nothing, expected the new value';
-      throw new RingletError('RINGLET_VALUE_TYPE', problem, { cause });
+      throw nothingReturned(cause);
     }
   }
 
   /**
-   * A short random name that no other call returns. Values can use it to keep apart what several
-   * writers did.
+   * Returns a short, random, unique ID. Store such IDs in values to tell apart the changes of
+   * different writers when you merge siblings.
    *
    * @example const item = { id: carts.createId(), title: 'book' };
    */
@@ -364,15 +383,15 @@ export class Bucket<T> {
   }
 
   /**
-   * Lists the bucket: each key with the entry that {@link get} would give, in the order of the
-   * keys' bytes. Deleted keys are left out.
+   * Scans the bucket in byte order of its keys, and yields `[key, entry]` pairs with the entry that
+   * {@link get} would return. Deleted keys are skipped.
    *
-   * This is no snapshot. A key that exists during the whole iteration comes exactly once; one that
-   * is written or deleted meanwhile may come or not. R owners of each partition must answer. Writes
-   * that a fallback holds for an owner come once the owner has them. After a failure, a new
-   * iteration can continue with `gt` set to the last key.
+   * A scan is not a snapshot. A key that exists throughout the scan appears exactly once, but a key
+   * that is written or deleted concurrently may or may not appear. R replica nodes of each
+   * partition must respond. Writes that are held as hints appear only after hinted handoff. To
+   * paginate or to resume after an error, set `gt` to the last key that you received.
    *
-   * @throws {RingletError} as {@link get}, from the iterator
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
    * @example
    * for await (const [key, { value }] of carts.entries({ prefix: 'cart:' })) {
    *   console.log(key, value);
@@ -386,10 +405,10 @@ export class Bucket<T> {
   }
 
   /**
-   * Lists the keys of {@link entries} with the moments at which their values expire, and with the
-   * options of the bucket that has written them.
+   * Scans the bucket like {@link entries}, and yields each key with its values, their expiry times,
+   * and the bucket options that it was written with.
    *
-   * @throws {RingletError} as {@link entries}
+   * @throws {RingletError} The same errors as {@link entries}.
    * @example
    * for await (const { key, siblings } of carts.items()) {
    *   console.log(key, siblings.map(({ expiresMs }) => expiresMs));
@@ -427,9 +446,9 @@ export class Bucket<T> {
   }
 
   /**
-   * Lists the keys of {@link entries}. Nodes do not send the values.
+   * Scans the bucket like {@link entries}, and yields only the keys. Nodes do not send the values.
    *
-   * @throws {RingletError} as {@link entries}, except RINGLET_VALUE_UNREADABLE
+   * @throws {RingletError} The same errors as {@link entries}, except RINGLET_VALUE_UNREADABLE.
    * @example for await (const key of carts.keys({ limit: 10 })) console.log(key);
    */
   async *keys(options: ScanOptions = noOptions): AsyncGenerator<Key, void, void> {
@@ -437,16 +456,17 @@ export class Bucket<T> {
   }
 
   /**
-   * Lists the values of {@link entries}.
+   * Scans the bucket like {@link entries}, and yields only the values.
    *
-   * @throws {RingletError} as {@link entries}; RINGLET_CONFLICT if a key has siblings and the
-   * bucket has no resolver
+   * @throws {RingletError} The same errors as {@link entries}, and RINGLET_CONFLICT if a key has
+   * siblings and the bucket has no resolver.
    * @example for await (const cart of carts.values()) console.log(cart);
    */
   async *values(options: ScanOptions = noOptions): AsyncGenerator<T, void, void> {
     for await (const [, { value }] of this.entries(options)) yield value as T;
   }
 
+  /** Returns the summary that `console.log()` prints for the bucket. */
   [inspect](): string {
     const { n, r, w } = this.settings.replication;
     return `Bucket(${this.name}, codec ${this.codec.name}, N=${n} R=${r} W=${w})`;
@@ -468,9 +488,7 @@ export class Bucket<T> {
     { context, ifContext, ttlMs }: WriteBasis & Lifetime,
   ): CheckedWrite {
     const isConditional = ifContext !== undefined;
-    if (isConditional && context !== undefined) {
-      throw invalidOption('context', context, 'nothing beside `ifContext`');
-    }
+    if (isConditional && context !== undefined) throw conflictingOptions('context', 'ifContext');
     const located = this.format.locate(key);
     const token = isConditional ? ifContext : context;
     const ownTtlMs = ttlMs === undefined ? this.ttlMs : checkTtl(ttlMs);

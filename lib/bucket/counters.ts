@@ -30,12 +30,16 @@ type Total = readonly [added: number, taken: number];
 /** The record of a counter: the total of each writer, by its name. */
 export type Count = Readonly<Record<string, Total>>;
 
-/** Options of {@link Counters}. */
+/** The options of the {@link Counters} constructor. */
 export interface CountersOptions {
-  /** Copies and quorums, as for a bucket. @default the cluster's */
+  /**
+   * The replication factor and quorums of the bucket that holds the counters.
+   *
+   * @default the cluster's `replication`
+   */
   readonly replication?: Given<Replication> | undefined;
   /**
-   * Milliseconds until a read fails. An addition is retried for up to twice as long.
+   * The timeout of `get()` in milliseconds. `add()` keeps retrying for up to twice as long.
    *
    * @default the cluster's `requestTimeoutMs`
    */
@@ -43,10 +47,13 @@ export interface CountersOptions {
 }
 
 /**
- * Anything with buckets: a cluster, a client in another thread, a simulated cluster or its clients.
+ * An object that can open buckets: a cluster, a client in another thread, or a simulated cluster or
+ * one of its clients.
  */
 export interface BucketSource {
-  /** Opens a bucket, as `cluster.bucket()` does and with the same errors. */
+  /**
+   * Opens a bucket. It takes the same arguments and throws the same errors as `cluster.bucket()`.
+   */
   bucket<T>(name: string, options?: BucketOptions<T>): Bucket<T>;
 }
 
@@ -70,7 +77,7 @@ const codec: Codec<Count> = Object.freeze({
   decode(bytes: Uint8Array): Count {
     const count = jsonCodec.decode(bytes);
     if (typeName(count) === 'Object' && Object.values(count).every(isTotal)) return count;
-    throw new Error('this is not a counter');
+    throw new Error('The stored value is not a counter');
   },
 });
 
@@ -93,11 +100,12 @@ function sumOf(count: Count): number {
 }
 
 /**
- * Counters that many writers can change at once, in a bucket of their own. No addition is lost, and
- * none counts twice.
+ * A set of named counters that many writers can increment and decrement concurrently (a PN-counter
+ * CRDT), stored in a dedicated bucket. No increment is lost or counted twice.
  *
- * Keep one object for as long as the thread runs: every object that ever added to a counter leaves
- * some forty bytes in its record. Counters do not expire and must not be deleted: see {@link add}.
+ * Create one instance per thread and reuse it, because every instance that adds to a counter
+ * permanently adds about 40 bytes to its record. Counters do not expire and must not be deleted:
+ * see {@link add}.
  *
  * @example
  * const visits = new Counters(cluster, 'visits');
@@ -111,9 +119,11 @@ export class Counters {
   private readonly writers = new Map<string, CounterWriter>();
 
   /**
-   * @param source The cluster, or the client that `connect` returned.
-   * @param name The name of a bucket that holds nothing but counters.
-   * @throws {RingletError} as `cluster.bucket`; RINGLET_OPTION_DEADLINE
+   * Opens the counters in the bucket called `name`.
+   *
+   * @param source The cluster, or a client from `connect()`.
+   * @param name The name of a bucket that holds only counters.
+   * @throws {RingletError} The same errors as `cluster.bucket()`, and RINGLET_OPTION_DEADLINE.
    */
   constructor(source: BucketSource, name: string, options: CountersOptions = {}) {
     const names = { replication: true, timeoutMs: true } as const;
@@ -124,10 +134,10 @@ export class Counters {
   }
 
   /**
-   * Reads a counter. It is 0 if nothing was added yet.
+   * Returns the value of a counter, or 0 if nothing has been added to it.
    *
-   * @throws {RingletError} as `bucket.get`: RINGLET_VALUE_UNREADABLE if the key holds something
-   * else
+   * @throws {RingletError} The same errors as `bucket.get()`, including RINGLET_VALUE_UNREADABLE if
+   * the key does not hold a counter.
    * @example console.log(await visits.get('home'));
    */
   async get(key: string): Promise<number> {
@@ -136,17 +146,18 @@ export class Counters {
   }
 
   /**
-   * Adds to a counter, or takes away from it. Retries failures that may pass, indefinite ones too,
-   * which does no harm to a counter. Additions to a counter that is being written are joined into
-   * its next write.
+   * Adds an amount to a counter, or subtracts it if it is negative.
    *
-   * To reset a counter, take away what it has. Do not delete its key: writers that remember their
-   * totals would bring them back.
+   * Transient failures are retried automatically, including indefinite ones, without counting
+   * twice. Calls that arrive while the counter is being written are combined into its next write.
    *
-   * @param amount A whole number, negative to take away. @default 1
-   * @throws {RingletError} as `bucket.update`. After a definite error the amount does not count and
-   * never will. After an indefinite one it may: adding it again may count it twice. A longer
-   * `timeoutMs` gives more attempts.
+   * To reset a counter, subtract its current value. Do not delete its key, because writers remember
+   * their totals and would restore them.
+   *
+   * @param amount An integer. The default is 1.
+   * @throws {RingletError} The same errors as `bucket.update()`. After a definite error, the amount
+   * was not counted and never will be. After an indefinite error, it may have been counted, so
+   * calling `add()` again may count it twice. A larger `timeoutMs` allows more retries.
    * @example await visits.add('home', 2);
    */
   async add(key: string, amount = 1): Promise<void> {
@@ -154,6 +165,7 @@ export class Counters {
     return this.writerOf(key).add(amount);
   }
 
+  /** Returns the summary that `console.log()` prints for the counters. */
   [inspect](): string {
     return `Counters(${this.bucket.name})`;
   }
@@ -185,7 +197,11 @@ export class Counters {
 function checkCount(count: Count): Count {
   const amounts = [sumOf(count), ...Object.values(count).flat()];
   if (amounts.every(Number.isSafeInteger)) return count;
-  throw new RingletError('RINGLET_OPTION_INVALID', 'amount: the counter cannot count that far');
+  const problem =
+    'add(): the counter would exceed the range of safe integers (Number.MAX_SAFE_INTEGER)';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'Use a smaller `amount`, or continue under a new key.',
+  });
 }
 
 interface CounterWriterOptions {

@@ -6,14 +6,14 @@ import type { KeyHash } from '../base/hash.ts';
 import type { Key } from '../base/key.ts';
 import { encodeContextToken } from '../clock/context-token.ts';
 import type { VersionVector } from '../clock/version-vector.ts';
-import { type ErrorCode, RingletError } from '../errors.ts';
+import { RingletError } from '../errors.ts';
 import type { BucketOptions } from './options.ts';
 
-/** The result of an acknowledged write. */
+/** The result of a successful write to a bucket. */
 export interface PutResult {
   /**
-   * Lets the next write replace this one without a read. `undefined` if the key has siblings that
-   * the writer has not seen.
+   * The key's new context. Pass it to the next write to replace this value without reading it
+   * first. It is `undefined` if the key has siblings that this writer has not seen.
    */
   readonly context: string | undefined;
 }
@@ -35,25 +35,33 @@ const entryContext = {
   enumerable: true,
 } as const;
 
-/** The result of a read. `JSON.stringify`, `structuredClone` and `{ ...entry }` keep all of it. */
+/**
+ * The result of reading a key from a bucket: its value, siblings and context. `JSON.stringify()`,
+ * `structuredClone()` and `{ ...entry }` preserve all three.
+ */
 export class Entry<T> {
   /**
-   * The value: `undefined` if the key does not exist, the resolver's result if there are siblings.
+   * The key's value, or `undefined` if the key does not exist. If the key has siblings, this is the
+   * result of the bucket's resolver.
    *
-   * @throws {RingletError} RINGLET_CONFLICT if there are siblings and the bucket has no resolver;
-   * copies of the entry then have no `value`. RINGLET_OPTION_INVALID if the resolver returned
-   * nothing or a promise.
+   * @throws {RingletError} RINGLET_CONFLICT if the key has siblings and the bucket has no resolver.
+   * Clones of such an entry have no `value`. RINGLET_OPTION_INVALID if the resolver returns
+   * `undefined` or a Promise.
    */
   declare readonly value: T | undefined;
-  /** An opaque token of what this read saw. Pass it to the write that follows (Dynamo §4.4). */
+  /**
+   * An opaque token for the versions that this read saw. Pass it to the next `put()` or `delete()`
+   * to replace them (Dynamo §4.4).
+   */
   declare readonly context: string;
   /**
-   * The concurrent values of the key: usually one, none if the key does not exist. Every reader
-   * gets them in the same order.
+   * The key's concurrent values, in the same order for every reader. There is usually one, and
+   * there are none if the key does not exist.
    */
   declare readonly siblings: readonly T[];
   readonly #encodeContext: () => string;
 
+  /** Internal. Applications get entries from `bucket.get()`. */
   constructor(
     key: Key,
     siblings: readonly T[],
@@ -74,7 +82,10 @@ export class Entry<T> {
     contextOfEntry = (entry) => entry.#encodeContext();
   }
 
-  /** Does not call the resolver, which may throw. */
+  /**
+   * Returns what `console.log()` prints for the entry. It does not call the resolver, which could
+   * throw.
+   */
   [inspect](): object {
     const { siblings, context } = this;
     return siblings.length > 1 ? { siblings, context } : { value: siblings[0], context };
@@ -89,32 +100,51 @@ function resolveSiblings<T>(
   if (resolve === undefined) {
     throw new RingletError(
       'RINGLET_CONFLICT',
-      `the key ${show(key)} has ${siblings.length} siblings`,
+      `The key ${show(key)} has ${siblings.length} siblings (concurrent values), and the bucket has no resolver`,
+      {
+        advice:
+          'Open the bucket with `resolve` or `lastWriterWins`, read `entry.siblings` and merge them yourself, or replace them with set().',
+      },
     );
   }
-  const expected = 'the value that the siblings come to';
-  const value: T | undefined = refusePromise('resolve', resolve(siblings, key), expected);
+  const value: T | undefined = refusePromise('resolve', resolve(siblings, key));
   if (value !== undefined) return value;
-  const problem = `resolve: it returned nothing, expected ${expected}`;
-  throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  const problem = "The bucket's `resolve` function returned undefined";
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'Return the merged value of the siblings.',
+  });
 }
 
 /**
  * Returns what a function of the application returned, unless that is a promise.
  *
- * @throws {RingletError} `code`
+ * @param name The method that took the callback, or `resolve` for a bucket's resolver.
+ * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
  */
-export function refusePromise<T>(
-  name: string,
-  value: T,
-  expected: string,
-  code: ErrorCode = 'RINGLET_OPTION_INVALID',
-): T {
+export function refusePromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
   if (typeof value !== 'object' || value === null || !('then' in value)) return value;
   if (typeof value.then !== 'function') return value;
   // Nobody else waits for this promise, so its rejection would end the process.
   value.then(undefined, () => {});
-  throw new RingletError(code, `${name}: it returned a promise, expected ${expected}`);
+  if (name === 'resolve') {
+    const problem =
+      "The bucket's `resolve` function must be synchronous, but it returned a Promise";
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Remove `async`, and return the merged value directly.',
+    });
+  }
+  const problem = `${name}(): the callback must be synchronous, but it returned a Promise`;
+  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice: `Do the asynchronous work first, then call ${name}() with a synchronous callback.`,
+  });
+}
+
+/** The error for an `update` callback that returned `undefined`. */
+export function nothingReturned(cause?: unknown): RingletError {
+  return new RingletError('RINGLET_VALUE_TYPE', 'update(): the callback returned undefined', {
+    cause,
+    advice: 'Return the new value from the callback. To remove the key, call delete().',
+  });
 }
 
 export function tokenOf(vector: VersionVector, preferred: ActorAddress, keyHash: KeyHash): string {

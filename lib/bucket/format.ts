@@ -90,5 +90,5 @@ function binaryName(kind: 'bucket' | 'map', name: unknown): string {
   const isText = typeof name === 'string' && name.length <= NAME_BYTES_MAX && name.isWellFormed();
   const encoded = encoder.encode(isText ? name : '');
   if (encoded.length >= 1 && encoded.length <= NAME_BYTES_MAX) return binaryStringOf(encoded);
-  throw invalidOption(`${kind} name`, name, `text of 1 to ${NAME_BYTES_MAX} bytes`);
+  throw invalidOption(`${kind} name`, name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
 }

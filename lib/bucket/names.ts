@@ -14,18 +14,22 @@ import {
   scanRecords,
 } from './scan.ts';
 
-/** Options of `cluster.buckets` and `cluster.maps`. */
+/** The options of `cluster.buckets()` and `cluster.maps()`. */
 export interface BucketsOptions {
   /**
-   * Owners that must answer for each partition. With fewer than all, the result may lack a bucket
-   * or a map that keeps fewer copies than the cluster.
+   * The number of replica nodes that must respond for each partition. With fewer than all of them,
+   * the result can miss a bucket or map whose replication factor is lower than the cluster's.
    *
-   * @default N, or all nodes if there are fewer
+   * @default N, or the number of nodes if there are fewer
    */
   readonly r?: number | undefined;
-  /** Milliseconds for each page of keys. @default the cluster's `requestTimeoutMs` */
+  /**
+   * The timeout in milliseconds for each page of keys.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
   readonly timeoutMs?: number | undefined;
-  /** Ends the search with RINGLET_ABORTED. */
+  /** A signal that cancels the listing with RINGLET_ABORTED. @default none */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -12,160 +12,207 @@ import { checkTimeout, type Given, type Replication, resolveReplication } from '
 import { RingletError } from '../errors.ts';
 import type { Ring } from '../ring/ring.ts';
 
-/** Reconciles two or more siblings to one value. The result must not depend on their order. */
+/**
+ * A function that merges two or more siblings (concurrent values) of a key into one value. It must
+ * be synchronous, and its result must not depend on the order of the siblings.
+ */
 export type Resolver<T> = (siblings: readonly T[], key: Key) => T;
 
-/** Options of `cluster.bucket`. */
+/** The options of `cluster.bucket()`. */
 export interface BucketOptions<T> {
-  /** Turns values into bytes and back. @default bytes */
+  /** The codec that serializes the bucket's values, such as `json()` or `string`. @default bytes */
   readonly codec?: Codec<T> | undefined;
   /**
-   * Copies and quorums of this bucket.
+   * The replication factor and quorums of this bucket.
    *
-   * If N is greater than when keys were written, reads may miss such a key until it was read once
-   * with `r` set to the new N. `cluster.events` reports it.
+   * If you increase N, reads can miss a key that was written with the lower N until it has been
+   * read once with `r` set to the new N. `cluster.events` emits a `copies` event when a read finds
+   * such a key.
    *
-   * @default the cluster's
+   * @default the cluster's `replication`
    */
   readonly replication?: Given<Replication> | undefined;
   /**
-   * Keeps only the newest value, by the nodes' clocks, instead of siblings. Of concurrent writes
-   * all but one are lost, and a node whose clock runs ahead wins.
+   * Whether to keep only the newest value, according to the nodes' clocks, instead of keeping
+   * siblings. All but one of several concurrent writes are lost, and a node whose clock runs ahead
+   * wins.
    *
    * @default false
    */
   readonly lastWriterWins?: boolean | undefined;
   /**
-   * Milliseconds until a value expires, counted from its last write. Reads then find nothing, and
-   * the copies are removed later.
+   * The default time to live (TTL) of values in milliseconds, counted from their last write. It
+   * ranges from 1 ms to 20 years, or is `Infinity` for no expiry.
    *
-   * Nodes use the machine's clock: if it is set ahead or back, values expire early or late by as
-   * much. At least 1 ms, at most 20 years; with `Infinity` values stay until they are deleted.
+   * Reads treat an expired value as missing, and its replicas are removed later. Expiry uses the
+   * system clock, so changing the clock makes values expire earlier or later.
    *
    * @default Infinity
    */
   readonly ttlMs?: number | undefined;
   /**
-   * Reconciles siblings; `resolvers` has functions for common values.
+   * A function that merges siblings (concurrent values) into one value when a key is read.
+   * `resolvers` provides functions for common cases. Without a resolver, reading `entry.value`
+   * throws RINGLET_CONFLICT if the key has siblings.
    *
-   * @default none: `value` of an entry with siblings throws
+   * @default none
    */
   readonly resolve?: Resolver<T> | undefined;
 }
 
-/** Options of a single request. */
+/** The options that every bucket request accepts. */
 export interface RequestOptions {
-  /** Nodes that must answer a read, from 1 to N: see {@link Replication}. @default the bucket's */
+  /**
+   * The read quorum: the number of replicas that must respond to a read, from 1 to N.
+   *
+   * @default the bucket's `replication.r`
+   */
   readonly r?: number | undefined;
   /**
-   * Nodes that must have a write before it is acknowledged, from 1 to N. `dw` says how many of them have
-   * it durably.
+   * The write quorum: the number of nodes that must store a write before it is acknowledged, from 1
+   * to N. `dw` sets how many of them must fsync it.
    *
-   * @default the bucket's
+   * @default the bucket's `replication.w`
    */
   readonly w?: number | undefined;
-  /** How many of the R nodes must be owners of the key, from 0 to R. @default the bucket's */
+  /**
+   * The primary read quorum: how many of the R responses must come from the key's own replica nodes
+   * rather than fallback nodes, from 0 to R.
+   *
+   * @default the bucket's `replication.pr`
+   */
   readonly pr?: number | undefined;
-  /** How many of the W nodes must be owners of the key, from 0 to W. @default the bucket's */
+  /**
+   * The primary write quorum: how many of the W acknowledgments must come from the key's own
+   * replica nodes rather than fallback nodes, from 0 to W.
+   *
+   * @default the bucket's `replication.pw`
+   */
   readonly pw?: number | undefined;
   /**
-   * How many of the W nodes must have synced the write, from 1 to W: see {@link Replication}.
+   * The durable write quorum: how many of the W nodes must fsync the write before it is
+   * acknowledged, from 1 to W. See {@link Replication.dw}.
    *
-   * @default the bucket's
+   * @default the bucket's `replication.dw`
    */
   readonly dw?: number | undefined;
-  /** Only owners of the key count, and no fallbacks. @default the bucket's */
+  /**
+   * Whether to use a strict quorum, in which only the key's own replica nodes count and fallback
+   * nodes do not.
+   *
+   * @default the bucket's `replication.strict`
+   */
   readonly strict?: boolean | undefined;
   /**
-   * Milliseconds until the request fails, counted from the call. A call that reads and then writes has
-   * this time for each.
+   * The request's timeout in milliseconds, counted from the call. A method that reads and then
+   * writes gets this much time for each step.
    *
-   * @default the cluster's `requestTimeoutMs`, counted from the moment when the request is sent: it may
-   * wait before while the nodes are busy
+   * The default timeout starts only when the request is sent, so it does not include time spent in
+   * the client's queue while the nodes are busy.
+   *
+   * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
-  /** Ends the request early. If a write was sent already, the error is indefinite. */
+  /**
+   * A signal that cancels the request with RINGLET_ABORTED. If a write has already been sent, it
+   * may still be applied.
+   *
+   * @default none
+   */
   readonly signal?: AbortSignal | undefined;
-  /** The session that the request belongs to: see `cluster.session`. @default none */
+  /**
+   * A session from `cluster.session()`, which gives the request read-your-writes and monotonic-read
+   * guarantees.
+   *
+   * @default none
+   */
   readonly session?: Session | undefined;
   /**
-   * The id of the node that takes the request, as if a load balancer had chosen it (Dynamo §4.5). A
-   * node that owns the key coordinates the request. Another one sends it on to an owner.
+   * The ID of the node to send the request to, as if a load balancer had chosen it (Dynamo §4.5).
+   * If it is one of the key's replica nodes, it coordinates the request. Otherwise, it forwards the
+   * request to one.
    *
-   * No other node is tried: the request fails with RINGLET_UNAVAILABLE if this one is down or
-   * cannot reach enough others, and with RINGLET_NODE_UNKNOWN if there is none of this id.
+   * No other node is tried. The request fails with RINGLET_UNAVAILABLE if this node is down or
+   * cannot reach a quorum, and with RINGLET_NODE_UNKNOWN if no node has this ID.
    *
-   * @default the least busy owner of the key
+   * @default the key's least busy replica node
    */
   readonly coordinator?: string | undefined;
 }
 
-/** Options of a single read. */
+/** The options of `bucket.get()`, `bucket.getMany()` and `bucket.has()`. */
 export interface GetOptions extends RequestOptions {
   /**
-   * `all` asks all N replicas, so that read repair sees each of them. `quorum` asks as many as are
-   * needed.
+   * How many replicas the read queries. `'quorum'` queries only as many as it needs. `'all'`
+   * queries all N, so that read repair checks every replica.
    *
    * @default 'quorum'
    */
   readonly fanout?: 'quorum' | 'all' | undefined;
 }
 
-/** The earlier state that a write is based on. Give at most one of the two. */
+/** The options that tie a write to an earlier read. Pass at most one of them. */
 export interface WriteBasis {
   /**
-   * The context of the read that this write is based on: the write replaces what that read saw.
+   * The context of the read that this write is based on. The write replaces the versions that the
+   * read saw.
    *
-   * Without a context, what is there stays as a sibling. In a session the write replaces what the
-   * session has seen.
+   * Without a context, `put()` keeps existing values as siblings, and `delete()` reads the key
+   * first. In a session, the write also replaces the versions that the session has seen.
+   *
+   * @default none
    */
   readonly context?: string | undefined;
   /**
-   * As `context`, but refuses the write with RINGLET_CONTEXT_STALE if the key was written since
-   * that read. With the context of a key that did not exist, the write is refused if the key exists
-   * now.
+   * A context that makes the write conditional: the write fails with RINGLET_CONTEXT_STALE if the
+   * key was modified after the read that returned this context. Otherwise, it works like `context`.
+   * With the context of a missing key, the write fails if the key now exists.
    *
-   * The key is read first to find out. With `strict` and R + W > N this sees every write that was
-   * acknowledged before. It is no compare-and-set: two such writes at the same time may both
-   * succeed, and are siblings then.
+   * The check reads the key first. With `strict` and R + W > N, it sees every write that was
+   * already acknowledged. It is not an atomic compare-and-set: two concurrent conditional writes
+   * can both succeed and become siblings.
+   *
+   * @default none
    */
   readonly ifContext?: string | undefined;
 }
 
-/** How long a written value stays. */
+/** The option that sets the time to live (TTL) of a value written to a bucket. */
 export interface Lifetime {
   /**
-   * Milliseconds until this value expires, as {@link BucketOptions.ttlMs}. `Infinity`: never.
+   * This value's time to live in milliseconds, or `Infinity` for no expiry. See
+   * {@link BucketOptions.ttlMs}.
    *
-   * @default the bucket's
+   * @default the bucket's `ttlMs`
    */
   readonly ttlMs?: number | undefined;
 }
 
-/** Options of `bucket.set`. */
+/** The options of `bucket.set()`. */
 export interface SetOptions extends RequestOptions, Lifetime {}
 
-/** Options of `bucket.put`. */
+/** The options of `bucket.put()`. */
 export interface PutOptions extends RequestOptions, WriteBasis, Lifetime {}
 
-/** Options of `bucket.delete`. */
+/** The options of `bucket.delete()`. */
 export interface DeleteOptions extends RequestOptions, WriteBasis {}
 
-/** Options of `bucket.update`. */
+/** The options of `bucket.update()`. */
 export interface UpdateOptions extends RequestOptions, Lifetime {
   /**
-   * How often the update is retried, from the read on, after a definite failure that may pass:
-   * nodes that are down, slow or overloaded.
+   * The maximum number of retries, from 0 to 1000, after a transient, definite failure such as
+   * nodes being down, slow or overloaded. Each retry reads the key and calls the callback again.
    *
-   * Pauses between attempts are random and grow. All attempts together take at most twice
-   * `timeoutMs`. From 0 to 1000.
+   * Retries use exponential backoff with jitter. All attempts together take at most twice
+   * `timeoutMs`.
    *
    * @default 0
    */
   readonly retries?: number | undefined;
   /**
-   * Set this if applying the change twice gives the same as applying it once, as when an item is
-   * added to a set. Indefinite failures are then retried too.
+   * Whether the change is idempotent, meaning that applying it twice has the same effect as
+   * applying it once, like adding an element to a set. If so, `retries` also covers failures whose
+   * outcome is unknown.
    *
    * @default false
    */
@@ -203,22 +250,24 @@ export function requestSettings(given: RequestOptions, defaults: Settings, ring:
 
 function checkSession(session: unknown, ring: Ring): void {
   if (!(session instanceof Session)) {
-    throw invalidOption('session', session, 'what `session()` gave');
+    throw invalidOption('session', session, 'a Session from `cluster.session()`');
   }
   if (session.isOf(ring)) return;
-  throw new RingletError('RINGLET_SESSION_INVALID', 'session: it belongs to another cluster');
+  throw new RingletError('RINGLET_SESSION_INVALID', 'The session belongs to another cluster', {
+    advice: 'Create the session with session() on the cluster that this bucket belongs to.',
+  });
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkFanout(fanout: unknown = 'quorum'): 'quorum' | 'all' {
   if (fanout === 'quorum' || fanout === 'all') return fanout;
-  throw invalidOption('fanout', fanout, 'quorum or all');
+  throw invalidOption('fanout', fanout, "'quorum' or 'all'");
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkCoordinator(id: unknown): string | undefined {
   if (id === undefined || typeof id === 'string') return id;
-  throw invalidOption('coordinator', id, 'the id of a node');
+  throw invalidOption('coordinator', id, 'a node ID');
 }
 
 export const bucketOptionNames = {

@@ -165,7 +165,7 @@ export class BucketRequests {
   ): Promise<PutResult> {
     const { located, seen, isConditional } = write;
     const endMs = this.environment.time.nowMs + settings.timeoutMs;
-    const first = { ...settings, caller: `${settings.caller ?? 'put'}, reading first` };
+    const first = { ...settings, caller: `${settings.caller ?? 'put'}, while reading the key` };
     const reading = this.read<SeenContext>(located, 'quorum', first, ({ record, preferred }) => {
       const vector = vectorOf(record);
       if (isConditional) checkCurrent(seen!.vector, vector);
@@ -273,7 +273,8 @@ function checkCurrent(given: VersionVector, found: VersionVector): void {
   if (descends(given, found)) return;
   throw new RingletError(
     'RINGLET_CONTEXT_STALE',
-    'the key was written after the read that `ifContext` is of',
+    'The key was modified after the read that returned `ifContext`',
+    { advice: 'Read the key again, and retry with the new context if the write still applies.' },
   );
 }
 

@@ -5,31 +5,33 @@
  * merged before. So all readers get the same value.
  */
 
-import { show } from '../base/check.ts';
+import { invalidOption, show } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
 import type { Resolver } from './options.ts';
 
-/** A resolver for each field of `T`. */
+/** An object with a resolver for each field of `T`, as passed to `resolvers.fields()`. */
 export type FieldResolvers<T> = {
   readonly [Field in keyof T]-?: Resolver<Exclude<T[Field], undefined>>;
 };
 
 /**
- * Merges lists as sets: each item of any sibling is in the result once, and items are sorted by
- * their JSON. An item that one writer removes while another writes the list comes back.
+ * Merges arrays as a set union. The result contains each distinct element once, sorted by its JSON
+ * representation. An element that one writer removes reappears if another writer concurrently
+ * writes an array that contains it.
  *
- * @throws {RingletError} RINGLET_CONFLICT if a sibling is no list
+ * @throws {RingletError} RINGLET_CONFLICT if a sibling is not an array.
  * @example cluster.bucket('tags', { codec: json<string[]>(), resolve: resolvers.union });
  */
 function union<Item>(siblings: readonly (readonly Item[])[]): Item[] {
-  checkSiblings(siblings, 'lists', Array.isArray);
+  checkSiblings(siblings, 'arrays', Array.isArray);
   const items = new Map<string, Item>();
   for (const sibling of siblings) for (const item of sibling) items.set(textOf(item), item);
   return [...items].sort(([a], [b]) => compareText(a, b)).map(([, item]) => item);
 }
 
 /**
- * Takes the greatest number or text. Text is greater than any number.
+ * Returns the greatest of the siblings, which are numbers or strings. A string is greater than any
+ * number.
  *
  * @example cluster.bucket('records', { codec: json<number>(), resolve: resolvers.greatest });
  */
@@ -38,11 +40,11 @@ function greatest<Value extends number | string>(siblings: readonly Value[]): Va
 }
 
 /**
- * Takes the whole value of the last writer, by a number or text that writers put in a field:
- * milliseconds, an ISO date, a revision. What the other siblings hold is lost. If two are equal,
- * all readers take the same one.
+ * Returns a resolver that keeps the sibling with the greatest value in `field`, such as a
+ * timestamp, an ISO date or a revision number. The other siblings are discarded. Ties are broken in
+ * the same way for every reader.
  *
- * @throws {RingletError} The resolver: RINGLET_CONFLICT if a sibling is no object
+ * @throws {RingletError} The resolver throws RINGLET_CONFLICT if a sibling is not an object.
  * @example
  * const resolve = resolvers.latest<Page>('savedMs');
  * const pages = cluster.bucket('pages', { codec: json<Page>(), resolve });
@@ -57,14 +59,15 @@ function latest<T extends object>(field: keyof T & string): Resolver<T> {
 }
 
 /**
- * Merges objects field by field. A field that only one sibling has, or that is the same in all,
- * stays as it is.
+ * Returns a resolver that merges objects field by field. A field that only one sibling has, or that
+ * is equal in all of them, is kept as it is.
  *
  * @param named A resolver for each field.
- * @param others For fields that are not named, as in objects with arbitrary names. @default if such
- * a field differs, it is a conflict
- * @throws {RingletError} RINGLET_OPTION_INVALID; the resolver: RINGLET_CONFLICT if a sibling is no
- * object
+ * @param others The resolver for fields that are not in `named`, which is useful for objects with
+ * arbitrary property names. Without it, a difference in such a field is a conflict.
+ * @throws {RingletError} RINGLET_OPTION_INVALID if a resolver is not a function. The returned
+ * resolver throws RINGLET_CONFLICT if a sibling is not an object, or a differing field has no
+ * resolver.
  */
 function fields<T extends object>(
   named: FieldResolvers<T>,
@@ -72,7 +75,7 @@ function fields<T extends object>(
 ): Resolver<T> {
   const resolvers = new Map<string, Resolver<unknown>>(Object.entries(named));
   for (const [name, resolver] of resolvers) checkResolver(show(name), resolver);
-  if (others !== undefined) checkResolver('others', others);
+  if (others !== undefined) checkResolver('other fields', others);
   return (siblings, key) => {
     checkSiblings(siblings, 'objects', isObject);
     const names = new Set(siblings.flatMap((sibling) => Object.keys(sibling)));
@@ -81,8 +84,11 @@ function fields<T extends object>(
       if (new Set(values.map(textOf)).size === 1) return [name, values[0]];
       const resolver = resolvers.get(name) ?? (others as Resolver<unknown> | undefined);
       if (resolver !== undefined) return [name, resolver(values, key)];
-      const problem = `the siblings differ in ${show(name)}, which has no resolver`;
-      throw new RingletError('RINGLET_CONFLICT', problem);
+      const problem = `Cannot merge the siblings: they differ in the field ${show(name)}, which has no resolver`;
+      throw new RingletError('RINGLET_CONFLICT', problem, {
+        advice:
+          'Give resolvers.fields() a resolver for this field, or a default one as its second argument.',
+      });
     });
     return Object.fromEntries(merged) as T;
   };
@@ -95,7 +101,10 @@ function checkSiblings(
   isExpected: (sibling: unknown) => boolean,
 ): void {
   if (siblings.every(isExpected)) return;
-  throw new RingletError('RINGLET_CONFLICT', `the siblings are not all ${expected}`);
+  const problem = `Cannot merge the siblings: the resolver needs ${expected}, but at least one sibling has another type`;
+  throw new RingletError('RINGLET_CONFLICT', problem, {
+    advice: 'Replace the siblings with set(), or use a resolver that handles these values.',
+  });
 }
 
 function isObject(value: unknown): boolean {
@@ -104,8 +113,7 @@ function isObject(value: unknown): boolean {
 
 function checkResolver(name: string, resolver: unknown): void {
   if (typeof resolver === 'function') return;
-  const problem = `${name}: got ${show(resolver)}, expected a resolver`;
-  throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  throw invalidOption(`resolver for ${name}`, resolver, 'a function');
 }
 
 /** The value of a field as a list; an empty list if there is none. */
@@ -142,8 +150,9 @@ function rankOf(value: unknown): number {
 }
 
 /**
- * Resolvers for common values: `union`, `greatest`, `latest` and `fields`. Use them as they are, or
- * combine them with `fields`.
+ * Built-in conflict resolvers for a bucket's `resolve` option: `union` merges arrays, `greatest`
+ * keeps the maximum, `latest` keeps the newest object, and `fields` combines resolvers field by
+ * field.
  *
  * @example
  * const resolve = resolvers.fields<Cart>({ items: resolvers.union, savedMs: resolvers.greatest });

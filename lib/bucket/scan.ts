@@ -32,29 +32,42 @@ import { checkAborted, isRingletError } from '../errors.ts';
 import { partitionOf, type Ring } from '../ring/ring.ts';
 
 /**
- * Which keys of a bucket are listed. Keys are compared by their bytes; for text these are its
- * UTF-8.
+ * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
+ * string keys by their UTF-8 encoding.
  */
 export interface ScanOptions {
-  /** Only keys after this one. */
+  /**
+   * Includes only keys greater than this one. For pagination, pass the last key of the previous
+   * page.
+   *
+   * @default no bound
+   */
   readonly gt?: Key | undefined;
-  /** Only this key and those after it. */
+  /** Includes only keys greater than or equal to this one. @default no bound */
   readonly gte?: Key | undefined;
-  /** Only keys before this one. */
+  /** Includes only keys less than this one. @default no bound */
   readonly lt?: Key | undefined;
-  /** Only this key and those before it. */
+  /** Includes only keys less than or equal to this one. @default no bound */
   readonly lte?: Key | undefined;
-  /** Only keys that begin with this. */
+  /** Includes only keys that start with this prefix. @default all keys */
   readonly prefix?: Key | undefined;
-  /** Ends after this many keys. @default all */
+  /** The maximum number of results. @default no limit */
   readonly limit?: number | undefined;
-  /** Lists from the last key to the first. @default false */
+  /** Whether to scan in descending order. @default false */
   readonly reverse?: boolean | undefined;
-  /** Owners that must answer for each partition. Fallbacks do not count. @default the bucket's R */
+  /**
+   * The number of replica nodes that must respond for each partition. Fallback nodes do not count.
+   *
+   * @default the bucket's `replication.r`
+   */
   readonly r?: number | undefined;
-  /** Milliseconds for each page of keys. @default the cluster's `requestTimeoutMs` */
+  /**
+   * The timeout in milliseconds for each page of keys.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
   readonly timeoutMs?: number | undefined;
-  /** Ends the iteration with RINGLET_ABORTED. */
+  /** A signal that cancels the scan with RINGLET_ABORTED. @default none */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -234,7 +247,7 @@ export async function* scanRecords(
   let count = 0;
   while (!reader.isComplete) {
     for (const found of await reader.read()) {
-      checkAborted('scan', settings.signal);
+      checkAborted('Scan', settings.signal);
       const record = found.record ?? (await reader.readAlone(found));
       if (record === null || expiryOf(decodeVersionSet(record)) <= environment.time.wallMs)
         continue;

@@ -47,16 +47,23 @@ export class ValueFormat<T> {
     } catch (cause) {
       // The codec may be the application's own, and values may have getters: anything can be thrown.
       if (isRingletError(cause)) throw withCaller(cause);
-      const problem = `codec ${show(codec.name)} cannot encode it`;
-      throw new RingletError('RINGLET_VALUE_TYPE', `value: ${problem}`, { cause });
+      const problem = `The codec ${show(codec.name)} threw an error while encoding the value`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        cause,
+        advice: 'See `error.cause` for the reason, and pass a value that this codec supports.',
+      });
     }
     if (!isBytes(encoded)) {
-      const problem = `codec ${show(codec.name)} returned ${typeName(encoded)}, expected a Uint8Array`;
-      throw new RingletError('RINGLET_VALUE_TYPE', `value: ${problem}`);
+      const problem = `The codec ${show(codec.name)} returned ${typeName(encoded)} from encode()`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        advice: 'Change encode() to return a Uint8Array.',
+      });
     }
     if (encoded.length > valueBytesMax) {
-      const problem = `value: got ${encoded.length} bytes, max ${valueBytesMax}`;
-      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem);
+      const problem = `The encoded value is ${encoded.length} bytes, but the limit is ${valueBytesMax} bytes`;
+      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
+        advice: 'Split the value across several keys, or compress it.',
+      });
     }
     return this.isExclusive ? encoded : copyBytes(encoded);
   }
@@ -71,8 +78,11 @@ export class ValueFormat<T> {
     } catch (cause) {
       const named = Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
       const owner = `${this.kind} ${show(this.name)}`;
-      const problem = `codec ${show(this.codec.name)} cannot read the value of the key ${named}`;
-      throw new RingletError('RINGLET_VALUE_UNREADABLE', `${owner}: ${problem}`, { cause });
+      const problem = `The codec ${show(this.codec.name)} cannot decode the value of key ${named} in ${owner}`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+        cause,
+        advice: `Open the ${this.kind} with the codec that wrote the value, or with \`codec: bytes\` to inspect it.`,
+      });
     }
   }
 }

@@ -71,6 +71,7 @@ interface ClientOptions {
 /** After this many direct reads in a row, a millisecond or two, the event loop goes on. */
 const DIRECT_COUNT_MAX = 256;
 
+/** The internal client that routes requests to coordinator nodes and tracks their responses. */
 export class Client {
   private readonly options: ClientOptions;
   private readonly nodes: NodeChoice;

@@ -126,6 +126,11 @@ export abstract class Request implements Linked<Request> {
     return this.settings.caller ?? this.operation;
   }
 
+  /** The key, or the first key of a scan. Errors use it to tell buckets from maps. */
+  get subject(): RecordKey | null {
+    return null;
+  }
+
   /**
    * @param avoided Nodes to choose only if there is no other.
    *
@@ -297,13 +302,17 @@ export class GetRequest extends ReadRequest implements ClientGet {
     this.onDone = onDone;
   }
 
+  override get subject(): RecordKey {
+    return this.key;
+  }
+
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
       const { record, fastest: preferred, isWhole, isAgreed } = reply;
       this.onDone({ record, preferred, isWhole, isAgreed });
     } else {
-      this.reject(readError(this.caller, reply.status, reply));
+      this.reject(readError(this, reply.status, reply));
     }
   }
 }
@@ -329,12 +338,16 @@ export class ScanRequest extends ReadRequest implements ClientScan {
     this.onDone = onDone;
   }
 
+  override get subject(): RecordKey {
+    return this.wanted.from;
+  }
+
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read') {
       this.onDone({ page: reply.page, coordinator: this.coordinator });
     } else {
-      this.reject(readError(this.caller, reply.status, reply));
+      this.reject(readError(this, reply.status, reply));
     }
   }
 }
@@ -470,13 +483,17 @@ export class PutRequest extends Request implements ClientPut {
     this.isDoubtful = true;
   }
 
+  override get subject(): RecordKey {
+    return this.key;
+  }
+
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientPutReply, 'a put is answered by its reply');
     const { status, context, dot } = reply;
     if (status !== 'stored') {
       // A node stops when its disk fills, so the next one may find too few that are up.
       const cause = this.hasMetFullDisk && status === 'unavailable' ? 'disk-full' : status;
-      this.reject(putError(this.caller, this.isDoubtful ? 'timeout' : cause, reply));
+      this.reject(putError(this, this.isDoubtful ? 'timeout' : cause, reply));
     } else {
       const { coordinator } = this;
       this.onDone({ context: context.length > 0 ? context : null, dot, coordinator });
@@ -570,6 +587,10 @@ export class ChangeRingRequest extends Request implements ChangeRing {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ChangeRingReply, 'a change is answered by its reply');
     if (reply.status === 'taken') this.onDone(reply.state);
-    else this.reject(new RingletError('RINGLET_OVERLOADED', 'change: too many wait already'));
+    else {
+      const problem = 'The ring change was rejected, because too many changes are already pending';
+      const advice = 'Wait for the pending changes to finish, then commit the plan again.';
+      this.reject(new RingletError('RINGLET_OVERLOADED', problem, { advice }));
+    }
   }
 }

@@ -22,6 +22,7 @@
 
 import { type ActorAddress, NODE_COUNT_MAX, type RequestId } from '../base/address.ts';
 import { copyBytes } from '../base/bytes.ts';
+import { callName } from '../base/check.ts';
 import type { Limits } from '../config.ts';
 import { abortError, RingletError } from '../errors.ts';
 import {
@@ -36,7 +37,12 @@ import { RequestList, RequestTable } from '../runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
 import type { NodeChoice } from './node-choice.ts';
 import { type ClientRequest, isWriting, NO_NODES, NOT_SENT } from './request.ts';
-import { unavailableError } from './request-errors.ts';
+import {
+  BACKPRESSURE_ADVICE,
+  closedError,
+  TIMEOUT_ADVICE,
+  unavailableError,
+} from './request-errors.ts';
 import { SendWindow } from './send-window.ts';
 
 export type ClientLimits = Pick<
@@ -154,8 +160,9 @@ export class ClientRequests {
     const list = coordinator === null ? this.awaiting : this.held;
     if (!isSent && !this.hold(request, list)) {
       this.table.remove(request);
-      const problem = `${request.caller}: ${this.table.count} requests have not ended, and no more can wait`;
-      return this.refuse(request, new RingletError('RINGLET_OVERLOADED', problem));
+      const problem = `${callName(request.caller)}: the client's request queue is full, with ${this.table.count} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
+      const advice = BACKPRESSURE_ADVICE;
+      return this.refuse(request, new RingletError('RINGLET_OVERLOADED', problem, { advice }));
     }
     if (settings.signal !== null) this.listen(request, settings.signal);
     return request.requestId;
@@ -185,13 +192,11 @@ export class ClientRequests {
   /** The reason why no request, or not this one, is taken; `null` if there is none. */
   private refusalOf(request: ClientRequest): RingletError | null {
     const { signal } = request.settings;
-    if (this.isClosed) {
-      return new RingletError('RINGLET_CLOSED', `${request.caller}: the cluster is closed`);
-    }
-    if (signal?.aborted === true) return abortError(request.caller, signal, true);
+    if (this.isClosed) return closedError(request.caller);
+    if (signal?.aborted === true) return abortError(callName(request.caller), signal, true);
     if (this.table.count >= this.options.limits.clientCountMax) {
-      const problem = `${request.caller}: ${this.table.count} requests are under way`;
-      return new RingletError('RINGLET_OVERLOADED', problem);
+      const problem = `${callName(request.caller)}: the client already has ${this.table.count} pending requests, which is the limit (\`limits.clientCountMax\`)`;
+      return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
     }
     return null;
   }
@@ -210,7 +215,7 @@ export class ClientRequests {
 
   private listen(request: ClientRequest, signal: AbortSignal): void {
     request.onAbort = () => {
-      this.fail(request, abortError(request.caller, signal, request.isUndone));
+      this.fail(request, abortError(callName(request.caller), signal, request.isUndone));
       this.sendHeld();
     };
     signal.addEventListener('abort', request.onAbort);
@@ -495,8 +500,11 @@ export class ClientRequests {
     }
     if (request.isThrottled) this.window.onAnswer(request.bytes, timeoutMs, timeoutMs);
     const definite = !isWriting(operation);
-    const problem = `${caller}: no answer in time`;
-    this.fail(request, new RingletError('RINGLET_TIMEOUT', problem, { definite }));
+    const problem = `${callName(caller)}: timed out with no response from the coordinator node`;
+    this.fail(
+      request,
+      new RingletError('RINGLET_TIMEOUT', problem, { definite, advice: TIMEOUT_ADVICE }),
+    );
   }
 
   private askSecondNode(request: ClientRequest, nowMs: number): void {
@@ -523,8 +531,9 @@ export class ClientRequests {
         this.fail(request, this.unavailable(request));
         continue;
       }
-      const problem = `${request.caller}: held back, and not sent in time`;
-      this.fail(request, new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+      const problem = `${callName(request.caller)}: timed out in the client's queue before it was sent, because the nodes are busy or unresponsive`;
+      const advice = 'Reduce the number of concurrent requests, or increase `timeoutMs`.';
+      this.fail(request, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
     }
   }
 
@@ -537,8 +546,11 @@ export class ClientRequests {
       }
       if (coordinator !== member || refusal !== null || leaveToEarlier(request)) continue;
       const definite = !isWriting(operation);
-      const problem = `${caller}: the coordinator stopped`;
-      this.fail(request, new RingletError('RINGLET_NODE_STOPPED', problem, { definite }));
+      const problem = `${callName(caller)}: the coordinator node stopped while the request was in flight`;
+      const advice = definite
+        ? 'Retry the request.'
+        : 'See `cluster.events.recent` for why it stopped.';
+      this.fail(request, new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice }));
     }
     this.sendHeld();
   }
@@ -562,9 +574,10 @@ export class ClientRequests {
   close(): void {
     this.isClosed = true;
     for (const request of [...this.sent.all(), ...this.held.all(), ...this.awaiting.all()]) {
-      const problem = `${request.caller}: the cluster closed before the answer came`;
+      const problem = `${callName(request.caller)}: the cluster was closed before the request finished`;
       const definite = request.isUndone;
-      this.fail(request, new RingletError('RINGLET_INTERRUPTED', problem, { definite }));
+      const advice = 'Await all requests before you call close().';
+      this.fail(request, new RingletError('RINGLET_INTERRUPTED', problem, { definite, advice }));
     }
   }
 

@@ -35,12 +35,13 @@ import type { Limits } from '../config.ts';
 import { RingletError } from '../errors.ts';
 import type { Ring } from '../ring/ring.ts';
 
+/** The internal cluster settings that a session needs. Applications do not use this type. */
 interface SessionOptions {
   readonly ring: Pick<Ring, 'hashSeed'>;
   readonly limits: Pick<Limits, 'sessionKeyCountMax' | 'keyBytesMax'>;
 }
 
-/** The writes to one key that a session has seen. */
+/** A session's internal record of the versions of one key that it has read or written. */
 export class SessionKey {
   /** Answers must include these writes. */
   required: VersionVector;
@@ -95,23 +96,25 @@ const KEY_EXTRA_BYTES_MAX = 128;
 const BASE64_FACTOR = 1.5;
 
 /**
- * Remembers what one user has read and written: see `cluster.session` and {@link Session.token}.
+ * Tracks what one user has read and written in buckets, to guarantee read-your-writes, monotonic
+ * reads, monotonic writes and writes-follow-reads for each key. Create one with
+ * `cluster.session()`, and pass it to requests as the `session` option.
  */
 export class Session {
   private readonly options: SessionOptions;
   private readonly scope: KeyHash;
   private readonly keys = new Map<RecordKey, SessionKey>();
 
-  /** Use `cluster.session()`. */
+  /** Internal. Applications create a session with `cluster.session()`. */
   constructor(options: SessionOptions) {
     this.options = options;
     this.scope = scopeOf(options);
   }
 
   /**
-   * Use `cluster.session(token)`.
+   * Internal. Applications resume a session with `cluster.session(token)`.
    *
-   * @param token `undefined`: a new session.
+   * @param token The token of an earlier session, or `undefined` for a new one.
    * @throws {RingletError} RINGLET_SESSION_INVALID
    */
   static from(token: string | undefined, options: SessionOptions): Session {
@@ -120,19 +123,22 @@ export class Session {
     return session;
   }
 
-  /** How many keys the session remembers. */
+  /** The number of keys that the session tracks, up to `limits.sessionKeyCountMax`. */
   get keyCount(): number {
     return this.keys.size;
   }
 
-  /** Forgets all keys, to make room for others. Later reads may show less than earlier ones. */
+  /**
+   * Forgets all tracked keys to make room for others. Later reads may then return older values than
+   * earlier reads did.
+   */
   clear(): void {
     this.keys.clear();
   }
 
   /**
-   * The session as opaque text. `cluster.session(token)` continues it, also in another thread or
-   * process. The text grows with the number of keys.
+   * The session's state as an opaque string, which grows with the number of keys. Pass it to
+   * `cluster.session(token)` to resume the session, even in another thread or process.
    */
   get token(): string {
     const writer = new ByteWriter();
@@ -152,22 +158,23 @@ export class Session {
     return encodeBase64Url(writer.peek());
   }
 
+  /** Returns the summary that `console.log()` prints for the session. */
   [inspect](): string {
     return `Session(${this.keyCount} ${this.keyCount === 1 ? 'key' : 'keys'})`;
   }
 
   private readToken(token: unknown): void {
-    if (typeof token !== 'string') throw invalid(`a token is a string, not ${typeof token}`);
+    if (typeof token !== 'string') throw invalid(`got ${typeof token}, expected a string`);
     const lengthMax = tokenLengthMax(this.options);
     if (token.length > lengthMax) {
-      throw invalid(`the token has ${token.length} bytes, at most ${lengthMax} are allowed`);
+      throw invalid(`it is ${token.length} bytes long, but the limit is ${lengthMax}`);
     }
     const bytes = decodeBase64Url(token);
-    if (bytes === null) throw invalid('the token is no base64url');
+    if (bytes === null) throw invalid('it is not base64url');
     try {
       this.readKeys(new ByteReader(bytes));
     } catch (error) {
-      if (error instanceof MalformedError) throw invalid(`the token is damaged: ${error.message}`);
+      if (error instanceof MalformedError) throw invalid(`it is corrupt (${error.message})`);
       throw error;
     }
   }
@@ -180,12 +187,12 @@ export class Session {
     const high = reader.uint32();
     const low = reader.uint32();
     if (high !== this.scope.high || low !== this.scope.low) {
-      throw invalid('the token belongs to another cluster');
+      throw invalid('it belongs to another cluster');
     }
     const count = reader.varint();
     const { sessionKeyCountMax } = this.options.limits;
     if (count > sessionKeyCountMax) {
-      throw invalid(`the token has ${count} keys, at most ${sessionKeyCountMax} are allowed`);
+      throw invalid(`it tracks ${count} keys, but the limit is ${sessionKeyCountMax}`);
     }
     for (let index = 0; index < count; index++) {
       const key = reader.binaryString() as RecordKey;
@@ -193,12 +200,12 @@ export class Session {
       const seen = reader.uint8() === 0 ? required : readVector(reader);
       this.keys.set(key, new SessionKey(required, seen));
     }
-    if (!reader.isAtEnd) throw new MalformedError('bytes after the end');
+    if (!reader.isAtEnd) throw new MalformedError('unexpected trailing bytes');
   }
 
   // ------------------------------------------------------------------------------- for buckets
 
-  /** True if the session belongs to the cluster with this ring. */
+  /** Internal. Returns whether the session belongs to the cluster that has this ring. */
   isOf(ring: SessionOptions['ring']): boolean {
     if (ring === this.options.ring) return true;
     const { high, low } = scopeOf({ ring });
@@ -206,7 +213,7 @@ export class Session {
   }
 
   /**
-   * Call this when a request for a key begins, and {@link end} when it ends.
+   * Internal. Marks the start of a request for a key. The caller must call {@link end} afterward.
    *
    * @throws {RingletError} RINGLET_SESSION_FULL, RINGLET_CONTEXT_TOO_LARGE
    */
@@ -222,7 +229,11 @@ export class Session {
     if (this.keys.size >= sessionKeyCountMax) {
       throw new RingletError(
         'RINGLET_SESSION_FULL',
-        `session: it remembers ${this.keys.size} keys, at most ${sessionKeyCountMax} are allowed`,
+        `The session already tracks ${this.keys.size} keys, and \`limits.sessionKeyCountMax\` is ${sessionKeyCountMax}`,
+        {
+          advice:
+            'Call session.clear() or start a new session. Use one session per user, not one for the whole application.',
+        },
       );
     }
     const added = new SessionKey(NOTHING, NOTHING);
@@ -230,7 +241,7 @@ export class Session {
     return added;
   }
 
-  /** Forgets the key if the session has seen nothing of it. */
+  /** Internal. Marks the end of a request, and stops tracking the key if no version was seen. */
   end(key: RecordKey, known: SessionKey): void {
     known.requestCount--;
     if (known.requestCount === 0 && known.isEmpty && this.keys.get(key) === known) {
@@ -250,8 +261,10 @@ export function sessionContext(known: SessionKey, given: VersionVector): Version
   const context = joinVectors(given, known.seen);
   if (!descends(context, known.required)) {
     const problem =
-      'put: there are siblings besides what the session wrote; get the key with the session before the next put';
-    throw new RingletError('RINGLET_CONFLICT', problem);
+      "The key has siblings (concurrent values) besides this session's last write, and the session has not read them";
+    throw new RingletError('RINGLET_CONFLICT', problem, {
+      advice: 'Read the key with this session, then write it again.',
+    });
   }
   return checked(context);
 }
@@ -259,8 +272,10 @@ export function sessionContext(known: SessionKey, given: VersionVector): Version
 /** Concurrent requests can together add more entries than a record or a message has room for. */
 function checked(vector: VersionVector): VersionVector {
   if (vector.length <= VECTOR_COUNT_MAX) return vector;
-  const problem = `session: more than ${VECTOR_COUNT_MAX} writers of one key`;
-  throw new RingletError('RINGLET_CONTEXT_TOO_LARGE', problem);
+  const problem = `The session has seen more than ${VECTOR_COUNT_MAX} writers of one key, which is more than a context can hold`;
+  throw new RingletError('RINGLET_CONTEXT_TOO_LARGE', problem, {
+    advice: 'Call session.clear() or start a new session, then read the key again.',
+  });
 }
 
 function scopeOf({ ring }: Pick<SessionOptions, 'ring'>): KeyHash {
@@ -275,5 +290,8 @@ function tokenLengthMax({ limits }: SessionOptions): number {
 }
 
 function invalid(message: string): RingletError {
-  return new RingletError('RINGLET_SESSION_INVALID', `session: ${message}`);
+  return new RingletError('RINGLET_SESSION_INVALID', `Invalid session token: ${message}`, {
+    advice:
+      'Pass an unmodified `session.token` from this cluster, or omit the token to start a new session.',
+  });
 }

@@ -27,6 +27,8 @@ const VERSION = 1;
 const CHECKSUM_SIZE = 4;
 const CHECKSUM_SEED = 0x746f6b65;
 
+const READ_AGAIN = 'Read this key again with get(), and pass the new context.';
+
 const writer = new ByteWriter();
 
 /** Makes the token that a get of the key with this hash returns. */
@@ -54,19 +56,20 @@ export function decodeContextToken(
   keyHash: KeyHash,
   bytesMax: number,
 ): ContextToken {
-  if (typeof token !== 'string') throw invalid(`a context is a string, not ${typeof token}`);
+  if (typeof token !== 'string') throw invalid(`got ${typeof token}, expected a string`);
   if (token.length > bytesMax) {
     throw new RingletError(
       'RINGLET_CONTEXT_TOO_LARGE',
-      `the context has ${token.length} bytes, at most ${bytesMax} are allowed`,
+      `The context is ${token.length} bytes long, but \`limits.contextBytesMax\` is ${bytesMax}`,
+      { advice: READ_AGAIN },
     );
   }
   const bytes = decodeBase64Url(token);
-  if (bytes === null) throw invalid('the context is no base64url');
+  if (bytes === null) throw invalid('it is not base64url');
   try {
     return readToken(new ByteReader(bytes), keyHash);
   } catch (error) {
-    if (error instanceof MalformedError) throw invalid(`the context is damaged: ${error.message}`);
+    if (error instanceof MalformedError) throw invalid(`it is corrupt (${error.message})`);
     throw error;
   }
 }
@@ -80,16 +83,19 @@ function readToken(reader: ByteReader, keyHash: KeyHash): ContextToken {
   const high = reader.uint32();
   const low = reader.uint32();
   const vector = readVector(reader);
-  if (!reader.isAtEnd) throw new MalformedError('bytes after the end');
+  if (!reader.isAtEnd) throw new MalformedError('unexpected trailing bytes');
   if (high !== keyHash.high || low !== keyHash.low) {
     throw new RingletError(
       'RINGLET_CONTEXT_MISMATCH',
-      'the context belongs to another key, bucket or cluster',
+      'The context belongs to another key, bucket or cluster',
+      { advice: READ_AGAIN },
     );
   }
   return { vector, preferred };
 }
 
 function invalid(message: string): RingletError {
-  return new RingletError('RINGLET_CONTEXT_INVALID', message);
+  return new RingletError('RINGLET_CONTEXT_INVALID', `Invalid context: ${message}`, {
+    advice: 'Pass the `context` that get() returned for this key, unmodified.',
+  });
 }

@@ -14,11 +14,18 @@ import type { Prng } from '../base/prng.ts';
 /** A node's store in one incarnation, as a whole number below 2^53: see {@link createActorId}. */
 export type ActorId = number & { readonly brand: 'ActorId' };
 
+/** One entry of a version vector, which also identifies a single write. */
 export interface VersionVectorEntry {
+  /** The node incarnation that coordinated the write. */
   readonly actor: ActorId;
+  /** The sequence number that the node gave the write. */
   readonly counter: number;
 }
 
+/**
+ * A version vector: the highest write counter seen from each node that has coordinated a write of
+ * the key (Dynamo §4.4).
+ */
 export type VersionVector = readonly VersionVectorEntry[];
 
 /** The context of a client that has read nothing. */

@@ -9,6 +9,7 @@ import { keyAfter } from '../base/address.ts';
 import {
   checkBoolean,
   checkFunction,
+  conflictingOptions,
   invalidOption,
   noOptions,
   readOptions,
@@ -19,7 +20,7 @@ import { json } from '../base/json.ts';
 import type { GroupedKey, ItemKey } from '../base/key.ts';
 import { checkEach, withIndex } from '../base/lists.ts';
 import { inParallel, partsOf } from '../base/parallel.ts';
-import { refusePromise } from '../bucket/entry.ts';
+import { nothingReturned, refusePromise } from '../bucket/entry.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
@@ -97,13 +98,17 @@ export let partOf: <T>(map: ClusterMap<T>, key: ItemKey) => Part<T>;
 export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
 
 /**
- * Items that are changed in one step. `cluster.map` returns one.
+ * A collection of items whose single-key reads and writes are atomic and linearizable. Open one
+ * with `cluster.map(name, options)`.
+ *
+ * An item is available as long as a majority of its replica nodes is up.
  *
  * @example
  * const users = cluster.map<User>('users');
  * await users.set('ann', { name: 'Ann' });
  */
 export class ClusterMap<T> {
+  /** The map's name. */
   readonly name: string;
   private readonly environment: MapParts;
   private readonly format: MapFormat;
@@ -129,7 +134,7 @@ export class ClusterMap<T> {
     });
   }
 
-  /** Use `cluster.map(name, options)`. */
+  /** Internal. Applications open a map with `cluster.map(name, options)`. */
   constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
     const given = readOptions('map option', options, mapOptionNames);
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
@@ -143,17 +148,20 @@ export class ClusterMap<T> {
     this.wantedIndexes = checkIndexes(indexes, codec.name);
     if (this.wantedIndexes.length === 0) return;
     if (!hasFields(codec as Codec<never>)) {
-      const expected = `none: values of the codec ${codec.name} have no fields`;
-      throw invalidOption('indexes', indexes, expected);
+      const problem = `map(): cannot create indexes, because values of the \`${codec.name}\` codec have no fields`;
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+        advice: 'Use a codec for objects, such as json(), or omit `indexes`.',
+      });
     }
     // The first write notices if that fails.
     this.indexes.complete(this.reads.settingsOf(noOptions)).catch(() => {});
   }
 
   /**
-   * Returns the value of a key; `undefined` if there is none.
+   * Returns the value of a key, or `undefined` if the key does not exist.
    *
-   * @throws {RingletError} as `bucket.get`; all definite
+   * @throws {RingletError} The same errors as `bucket.get()`, such as RINGLET_UNAVAILABLE or
+   * RINGLET_TIMEOUT. All are definite.
    * @example const ann = await users.get('ann');
    */
   async get(key: ItemKey, options: ReadOptions = noOptions): Promise<T | undefined> {
@@ -161,11 +169,12 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Returns the values of many keys, in their order; `undefined` for those that do not exist. For values as
-   * of one moment use `cluster.transaction`.
+   * Returns the values of several keys in the same order, with `undefined` for missing keys. The
+   * keys are read independently, so use `cluster.transaction()` if you need a consistent snapshot.
    *
-   * @param keys Up to 100,000.
-   * @throws {RingletError} as {@link get}, with the number of the key
+   * @param keys Up to 100,000 keys.
+   * @throws {RingletError} The same errors as {@link get}. The message gives the index of the key
+   * that failed.
    * @example const [ann, bob] = await users.getMany(['ann', 'bob']);
    */
   async getMany(
@@ -178,9 +187,9 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Tells whether a key exists, without decoding its value.
+   * Returns whether a key exists, without decoding its value.
    *
-   * @throws {RingletError} as {@link get}
+   * @throws {RingletError} The same errors as {@link get}.
    * @example if (await users.has('ann')) console.log('taken');
    */
   async has(key: ItemKey, options: ReadOptions = noOptions): Promise<boolean> {
@@ -189,10 +198,10 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Returns the value of a key, when it expires, and its version. With `ifVersion` a later `set` or
-   * `delete` is refused if somebody has changed the item since.
+   * Returns an item's value, version and expiry time. Pass the version as `ifVersion` to `set()` or
+   * `delete()` for a compare-and-set, which fails if the item has changed since.
    *
-   * @throws {RingletError} as {@link get}
+   * @throws {RingletError} The same errors as {@link get}.
    * @example
    * const { value, version } = await users.entry('ann');
    * await users.set('ann', { ...value, name: 'Ann' }, { ifVersion: version });
@@ -202,10 +211,11 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Writes a value, whatever the key held.
+   * Writes a value, replacing any existing one. With `ifVersion`, it is a compare-and-set.
    *
-   * @returns the item's new version
-   * @throws {RingletError} as `bucket.put`; RINGLET_CONTEXT_STALE with `ifVersion`
+   * @returns The item's new version.
+   * @throws {RingletError} The same errors as `bucket.put()`, such as RINGLET_UNAVAILABLE or
+   * RINGLET_TIMEOUT, and RINGLET_CONTEXT_STALE if `ifVersion` does not match.
    * @example await users.set('ann', { name: 'Ann' });
    */
   async set(key: ItemKey, value: T, options: StoreOptions = noOptions): Promise<string> {
@@ -225,13 +235,14 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Writes many values, each as {@link set} does. It takes half of the processor time of as many calls.
-   * This is no transaction: after a failure some are written. A later entry of a key replaces an earlier
-   * one.
+   * Writes many items, using about half the CPU time of separate {@link set} calls. It is not
+   * atomic: after an error, some items may have been written. If a key appears more than once, its
+   * last entry wins.
    *
-   * @param entries A list, a `Map`, or a generator, which is asked for more when there is room.
-   * @throws {RingletError} as {@link set}, with the number of the entry. It is definite only if no other
-   * entry may be written.
+   * @param entries An iterable of `[key, value]` pairs, such as an array, a `Map` or a generator.
+   * It is consumed lazily, with backpressure.
+   * @throws {RingletError} The same errors as {@link set}. The message gives the index of the entry
+   * that failed. The error is definite only if no entry can have been written.
    * @example await users.setMany([['ann', { name: 'Ann' }], ['bob', { name: 'Bob' }]]);
    */
   async setMany(
@@ -252,7 +263,7 @@ export class ClusterMap<T> {
     try {
       for (const entry of entries) {
         // A text has parts too: 'ab' would be the key `a` with the value `b`.
-        if (!Array.isArray(entry)) throw invalidOption('entry', entry, '[key, value]');
+        if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
         const [key, value] = entry as readonly [ItemKey, T];
         yield { location: this.format.locate(key), next: this.newValue(value, expiry) };
         index++;
@@ -264,11 +275,11 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Writes a value if the key does not exist. Of several callers at the same time only one gets
-   * `true`.
+   * Atomically writes a value only if the key does not exist. If several callers add the same key
+   * concurrently, only one succeeds.
    *
-   * @returns `false` if the key exists, and stays as it is
-   * @throws {RingletError} as {@link set}
+   * @returns `true` if the item was added, or `false` if the key exists and was left unchanged.
+   * @throws {RingletError} The same errors as {@link set}.
    * @example if (!(await users.add('ann', { name: 'Ann' }))) throw new Error('taken');
    */
   async add(key: ItemKey, value: T, options: ChangeOptions = noOptions): Promise<boolean> {
@@ -285,21 +296,26 @@ export class ClusterMap<T> {
     return isAdded;
   }
 
-  /** Changes a value by a function that also gets the item as {@link entry} returns it. */
+  /**
+   * Atomically updates a value with a callback that also receives the item's version and expiry
+   * time, as {@link entry} returns them. This overload needs `withEntry: true`.
+   */
   update(
     key: ItemKey,
     change: (value: T | undefined, entry: ItemEntry<T>) => T | ValueWithExpiry<T>,
     options: EntryUpdateOptions,
   ): Promise<T>;
   /**
-   * Changes a value in one step: nobody else changes the item between the read and the write.
+   * Atomically reads a value, passes it to a callback, and writes the result. No other write to the
+   * item can happen in between.
    *
-   * @param change Gets the value, or `undefined` if there is none. With the option `withEntry` it also
-   * gets the item as {@link entry} returns it. Returns the new value, not a promise; with `withExpiry`
-   * that expires at a time of its own. To refuse the change, throw an error: nothing is written then,
-   * and `update` throws the same. It may be called again if the first attempt did not get through.
-   * @returns the new value
-   * @throws {RingletError} as {@link set}
+   * @param change A synchronous callback that receives the current value, or `undefined` if the key
+   * does not exist, and returns the new value. Wrap the result in `withExpiry()` to set its expiry.
+   * With `withEntry`, the callback also receives the result of {@link entry}. If it throws, nothing
+   * is written and `update()` rethrows the error. It may be retried, so keep it free of side
+   * effects.
+   * @returns The new value.
+   * @throws {RingletError} The same errors as {@link set}.
    * @example await counters.update('visits', (count = 0) => count + 1);
    */
   update(
@@ -318,16 +334,12 @@ export class ClusterMap<T> {
     checkFunction('change', change);
     let changed!: T;
     const decide = ([item]: readonly Item[]) => {
-      const code = 'RINGLET_VALUE_TYPE';
-      const expected = 'the new value';
       const entry = withEntry ? this.entryOf(key, item!) : null;
       // Without the option a second parameter keeps its default.
       const answer = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
-      const decided = refusePromise('change', answer, expected, code);
+      const decided = refusePromise('update', answer);
       const { value, expiry } = splitExpiry(decided, given);
-      if (value === undefined) {
-        throw new RingletError(code, `change: it returned nothing, expected ${expected}`);
-      }
+      if (value === undefined) throw nothingReturned();
       changed = value;
       return [this.newValue(value, expiry)];
     };
@@ -338,10 +350,11 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Deletes a key. Of several callers at the same time only one gets `true`.
+   * Atomically deletes an item. If several callers delete the same key concurrently, only one gets
+   * `true`.
    *
-   * @returns `false` if there was nothing to delete
-   * @throws {RingletError} as {@link set}
+   * @returns `true` if the item was deleted, or `false` if it did not exist.
+   * @throws {RingletError} The same errors as {@link set}.
    * @example await users.delete('ann');
    */
   async delete(key: ItemKey, options: RemoveOptions = noOptions): Promise<boolean> {
@@ -373,18 +386,29 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Lists items in the order of their keys. With `group` this asks the nodes of one group, and
-   * without it all nodes.
+   * Scans one group in key order, and yields `[[group, key], value]` pairs. It queries only the
+   * nodes that store this group.
    *
-   * This is no snapshot: an item that is written or deleted meanwhile may come or not.
+   * A scan is not a snapshot: an item that is written or deleted concurrently may or may not
+   * appear.
    *
-   * @throws {RingletError} as {@link get}, from the iterator
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
    * @example
    * for await (const [[, order], value] of orders.entries({ group: 'ann' })) {
    *   console.log(order, value);
    * }
    */
   entries(options: GroupOptions): AsyncGenerator<[GroupedKey, T], void, void>;
+  /**
+   * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
+   * A scan without `group` queries all nodes. For pagination, pass `limit`, and set `gt` to the
+   * last key of the previous page.
+   *
+   * A scan is not a snapshot: an item that is written or deleted concurrently may or may not
+   * appear.
+   *
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   */
   entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[ItemKey, T], void, void>;
   async *entries(
     options: ItemListOptions | IndexQuery = noOptions,
@@ -393,9 +417,9 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Lists the same items as {@link entries}, with their versions and the moments at which they expire.
+   * Scans the map like {@link entries}, and yields each item's key, value, version and expiry time.
    *
-   * @throws {RingletError} as {@link entries}
+   * @throws {RingletError} The same errors as {@link entries}.
    * @example
    * for await (const { key, expiresMs } of sessions.items()) {
    *   console.log(key, expiresMs === null ? 'stays' : new Date(expiresMs));
@@ -417,12 +441,19 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Lists the keys of {@link entries}. Nodes do not send the values.
+   * Scans one group like {@link entries}, and yields only the `[group, key]` keys.
    *
-   * @throws {RingletError} as {@link entries}
-   * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example for await (const [, id] of orders.keys({ group: 'ann' })) console.log(id);
    */
   keys(options: GroupOptions): AsyncGenerator<GroupedKey, void, void>;
+  /**
+   * Scans the map like {@link entries}, and yields only the keys. Nodes do not send the values,
+   * unless you pass `index` or `copy`.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
+   */
   keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<ItemKey, void, void>;
   async *keys(
     options: ItemListOptions | IndexQuery = noOptions,
@@ -439,9 +470,9 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Lists the values of {@link entries}.
+   * Scans the map like {@link entries}, and yields only the values.
    *
-   * @throws {RingletError} as {@link entries}
+   * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
   async *values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
@@ -449,9 +480,10 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Counts the items of the map, or those of a group, a range or an index. Nodes look at each of them.
+   * Counts the items in the map, or in a group, key range or index query. It scans the matching
+   * items, so its cost grows with their number.
    *
-   * @throws {RingletError} as {@link entries}
+   * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
   async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
@@ -462,10 +494,11 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Returns the names of the indexes that the map has, whoever has declared them.
+   * Returns the names of all the map's secondary indexes, including those declared by other code or
+   * processes.
    *
-   * @throws {RingletError} as {@link get}
-   * @example if ((await jobs.indexNames()).includes('state')) console.log(await jobs.count({ index: 'state' }));
+   * @throws {RingletError} The same errors as {@link get}.
+   * @example const hasIndex = (await jobs.indexNames()).includes('state');
    */
   async indexNames(
     options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
@@ -475,10 +508,11 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Removes an index from the map, whoever has declared it.
+   * Removes a secondary index and its entries, regardless of which code or process declared it.
    *
-   * @returns `false` if it has none of this name
-   * @throws {RingletError} as {@link clear}; call it again then
+   * @returns `true` if the index was removed, or `false` if the map has no index of this name.
+   * @throws {RingletError} The same errors as {@link clear}. After an error, call it again to
+   * finish the removal.
    * @example await jobs.removeIndex('state');
    */
   async removeIndex(
@@ -490,13 +524,16 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Deletes all items of the map, or those of a group or a range. This is no transaction: an item that
-   * is written meanwhile may stay, and after a failure some items are gone. After a process was killed it
-   * fails while a node is away that may have items of that process: they would come back with the node.
+   * Deletes all items in the map, or in a group or key range. It is not atomic: an item that is
+   * written concurrently may remain, and after an error some items may already be deleted.
    *
-   * @param options A group or bound that is there must not be `undefined`.
-   * @returns how many it has deleted
-   * @throws {RingletError} as {@link entries} and {@link delete}
+   * After a process was killed, `clear()` fails while a node that may hold that process's writes is
+   * down, because those items would reappear when the node returns.
+   *
+   * @param options The group or range to delete. An option that is present but `undefined` is
+   * rejected, so that an unset variable cannot clear the whole map.
+   * @returns The number of deleted items.
+   * @throws {RingletError} The same errors as {@link entries} and {@link delete}.
    * @example await orders.clear({ group: 'ann' });
    */
   async clear(options: ClearOptions = noOptions): Promise<number> {
@@ -504,7 +541,10 @@ export class ClusterMap<T> {
     const { timeoutMs, signal, ...bounds } = given;
     for (const [name, value] of Object.entries(bounds)) {
       // Elsewhere it counts as left out. Here a variable that was not set would delete everything.
-      if (value === undefined) throw invalidOption(name, value, 'a key, or no such option');
+      if (value !== undefined) continue;
+      throw new RingletError('RINGLET_OPTION_INVALID', `clear(): \`${name}\` is undefined`, {
+        advice: `Pass a value, or omit \`${name}\` to clear items without that restriction.`,
+      });
     }
     const settings = this.reads.settingsOf({ timeoutMs, signal });
     let count = 0;
@@ -524,12 +564,14 @@ export class ClusterMap<T> {
   }
 
   /**
-   * Tells of each change of an item from now on: writes, deletes, and items that expire, whoever
-   * changes them. The changes of an item come in their order. Call it before the first look at what there
-   * is, or pass `initial`.
+   * Subscribes to the map's changes from now on, and returns an async iterator of writes, deletes
+   * and expirations from all writers. The changes of each item arrive in order.
    *
-   * @throws {RingletError} RINGLET_WATCH_BEHIND if the loop is too slow; with `initial` as
-   * {@link entries}. Both come from the iterator.
+   * To avoid missing a change, call `watch()` before you read the current items, or pass
+   * `initial: true`.
+   *
+   * @throws {RingletError} The iterator throws RINGLET_WATCH_BEHIND if the consumer is too slow.
+   * With `initial`, it can also throw the same errors as {@link entries}.
    * @example
    * for await (const { key, value, before } of jobs.watch({ group: 'open' })) {
    *   console.log(key, before, value);
@@ -555,12 +597,13 @@ export class ClusterMap<T> {
   }
 
   private rangeOfKey(key: ItemKey, { group, prefix }: WatchOptions): ItemRange {
-    if (group !== undefined) throw invalidOption('group', group, 'nothing beside `key`');
-    if (prefix !== undefined) throw invalidOption('prefix', prefix, 'nothing beside `key`');
+    if (group !== undefined) throw conflictingOptions('group', 'key');
+    if (prefix !== undefined) throw conflictingOptions('prefix', 'key');
     const { recordKey: from, partition } = this.format.locate(key);
     return { from, to: keyAfter(from), partition };
   }
 
+  /** Returns the summary that `console.log()` prints for the map. */
   [inspect](): string {
     return `ClusterMap(${this.name}, codec ${this.valueFormat.codec.name})`;
   }
@@ -634,10 +677,14 @@ function versionOf(ticket: number): string {
 function checkVersion(version: string, { value, ticket }: Item): void {
   if (version === versionOf(value === null ? 0 : ticket)) return;
   if (typeof version !== 'string' || !/^[0-9a-z]{1,11}$/.test(version)) {
-    throw invalidOption('ifVersion', version, 'the version of an entry');
+    throw invalidOption('ifVersion', version, 'a version string from entry() or set()');
   }
   throw new RingletError(
     'RINGLET_CONTEXT_STALE',
-    'the item was changed after `ifVersion` was read',
+    "The item's version no longer matches `ifVersion`",
+    {
+      advice:
+        'Read the item again with entry(), and retry with its current version if the change still applies.',
+    },
   );
 }

@@ -1,15 +1,22 @@
 /** When values of maps expire: after some time, or at a moment. */
-import { invalidOption, isNumber, readOptions } from '../base/check.ts';
+import { conflictingOptions, invalidOption, isNumber, readOptions } from '../base/check.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { checkTtl } from '../config.ts';
 
-/** When a value expires. At most one of the two is given. */
+/** The options that set when a map item expires. Pass at most one of them. */
 export interface ExpiryOptions {
-  /** Milliseconds until this value expires. `Infinity`: never. @default the map's */
+  /**
+   * The item's time to live (TTL) in milliseconds, from 1 ms to 20 years, or `Infinity` for no
+   * expiry.
+   *
+   * @default the map's `ttlMs`
+   */
   readonly ttlMs?: number | undefined;
   /**
-   * The moment at which this value expires, in milliseconds since 1970. `null`: never. One that has
-   * passed is allowed: the item does not exist then.
+   * The item's expiry as Unix time in milliseconds, or `null` for no expiry. A time in the past is
+   * allowed, and makes the item expire immediately.
+   *
+   * @default the expiry that `ttlMs` gives
    */
   readonly expiresMs?: number | null | undefined;
 }
@@ -40,20 +47,23 @@ export function checkExpiry({ ttlMs, expiresMs }: ExpiryOptions, usual: Expiry):
   if (expiresMs === undefined) {
     return ttlMs === undefined ? usual : { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
   }
-  if (ttlMs !== undefined) throw invalidOption('ttlMs', ttlMs, 'nothing beside `expiresMs`');
+  if (ttlMs !== undefined) throw conflictingOptions('ttlMs', 'expiresMs');
   if (expiresMs === null) return LASTING;
   if (isNumber(expiresMs, EXPIRES_MS_MIN, EXPIRES_MS_MAX)) {
     return { ttlMs: NO_EXPIRY, expiresMs: Math.ceil(expiresMs) };
   }
-  const expected = `null, or milliseconds since 1970, from ${EXPIRES_MS_MIN} to ${EXPIRES_MS_MAX}`;
+  const expected = `null, or a Unix time in milliseconds (not seconds) from ${EXPIRES_MS_MIN} to ${EXPIRES_MS_MAX}`;
   throw invalidOption('expiresMs', expiresMs, expected);
 }
 
-/** The result of {@link withExpiry}. */
+/** A value together with its expiry, as returned by {@link withExpiry}. */
 export class ValueWithExpiry<T> {
+  /** The value to write. */
   readonly value: T;
+  /** The value's TTL or expiry time. */
   readonly expiry: ExpiryOptions;
 
+  /** Internal. Applications call {@link withExpiry}. */
   constructor(value: T, expiry: ExpiryOptions) {
     this.value = value;
     this.expiry = expiry;
@@ -61,8 +71,8 @@ export class ValueWithExpiry<T> {
 }
 
 /**
- * Gives a value its own end where a function decides what is written: in `cluster.transaction` and
- * `map.update`.
+ * Attaches a TTL or an expiry time to a value that you return from the callback of `map.update()`
+ * or `cluster.transaction()`.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
  * @example

@@ -15,10 +15,12 @@
  * 4. What an item is changes by writes of this process alone: see {@link Leftovers}.
  */
 import { INTENT_PREFIX, type RecordKey } from '../base/address.ts';
+import { callName } from '../base/check.ts';
 import { bytes } from '../base/codecs.ts';
 import { KeyQueue } from '../base/key-queue.ts';
 import type { StepTime } from '../base/time.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
+import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
 import { NOTHING } from '../clock/version-vector.ts';
 import type { Limits, Replication } from '../config.ts';
@@ -440,7 +442,7 @@ export class ItemKeeper {
     settings: TimedSettings,
     bytes = 0,
   ): Steps<TimedSettings> {
-    if (this.isClosed) throw refusal(settings, 'RINGLET_CLOSED', 'the cluster is closed');
+    if (this.isClosed) throw closedError(settings.caller);
     const timed = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
     if (!this.queue.takeFree(keys)) yield* this.waitFor(keys, timed, bytes);
     return timed;
@@ -520,11 +522,18 @@ export class ItemKeeper {
   /** @throws {RingletError} if nothing more may be written; definite */
   private takeTicket(above: number, settings: TimedSettings): number {
     if (this.environment.time.nowMs >= settings.endMs) {
-      throw refusal(settings, 'RINGLET_TIMEOUT', 'no time was left to write');
+      throw refusal(
+        settings,
+        'RINGLET_TIMEOUT',
+        'timed out before the write was sent',
+        TIMEOUT_ADVICE,
+      );
     }
     if (this.unfinished.size >= UNFINISHED_COUNT_MAX) {
-      const problem = `${this.unfinished.size} earlier changes have no end yet`;
-      throw refusal(settings, 'RINGLET_OVERLOADED', problem);
+      const problem = `${this.unfinished.size} earlier writes have an unknown outcome and must be completed first`;
+      const advice =
+        'Check `cluster.events.recent` for nodes that are down, and retry when they are back.';
+      throw refusal(settings, 'RINGLET_OVERLOADED', problem, advice);
     }
     return this.tickets.take(above);
   }
@@ -687,13 +696,19 @@ function awaited<Result>(promise: Promise<Result>): Steps<Result> {
   return wait<Result>((onDone, onFailed) => promise.then(onDone, onFailed));
 }
 
-function refusal({ caller }: TimedSettings, code: ErrorCode, problem: string): RingletError {
-  return new RingletError(code, `${caller}: ${problem}`, { definite: true });
+function refusal(
+  { caller }: TimedSettings,
+  code: ErrorCode,
+  problem: string,
+  advice: string,
+): RingletError {
+  return new RingletError(code, `${callName(caller)}: ${problem}`, { definite: true, advice });
 }
 
 /** A transaction that failed on its way takes effect later. */
 function asIndefinite(error: unknown, { caller }: TimedSettings): unknown {
   if (!isRingletError(error) || !error.definite) return error;
-  const problem = `${caller}: not all items are written yet`;
-  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error });
+  const problem = `${callName(caller)}: the transaction could not be completed in time, and will be completed in the background`;
+  const advice = 'Check `cluster.events.recent` for nodes that are down.';
+  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error, advice });
 }

@@ -87,8 +87,13 @@ function askAll(client: ItemScanEnvironment['client'], isWhole: boolean): Client
       if (!isTransient(error, true)) throw error;
       if (!isWhole) return client.scan(wanted, settings);
       const problem =
-        'a node does not answer, and may have items that a killed process was writing (try again when all nodes are up)';
-      throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, cause: error });
+        'Cannot list all items: a node is not responding, and it may hold items that a killed process was writing';
+      const advice = 'Retry when all nodes are up.';
+      throw new RingletError('RINGLET_UNAVAILABLE', problem, {
+        definite: true,
+        cause: error,
+        advice,
+      });
     }
   };
 }

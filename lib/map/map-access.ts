@@ -16,25 +16,26 @@ import {
 } from './transact.ts';
 
 /**
- * Anything with maps: a cluster, a client of one in another thread, or a table of `ringlet/dynamodb`. Code that takes
- * this runs on all of them.
+ * The interface shared by everything that provides maps: a cluster, a client in another thread, and
+ * a `ringlet/dynamodb` table. Code that is written against it runs on all of them.
  */
 export interface MapStore extends Pick<MapAccess, 'map' | 'transaction'> {
-  /** Lists the names of the maps that have an item, in the order of their characters. */
+  /** Returns the sorted names of all maps that contain at least one item. */
   maps(options?: Pick<ItemOptions, 'timeoutMs' | 'signal'>): Promise<string[]>;
-  /** Ends requests and watches. */
+  /** Closes the store, which ends its pending requests and watches. */
   close(): Promise<void> | void;
 }
 
+/** The base class that provides `map()` and `transaction()` to clusters, clients and tables. */
 export abstract class MapAccess {
-  /** The parts that all maps of this cluster or client share. */
+  /** Internal. The services that all maps of this cluster or client share. */
   protected abstract readonly mapEnvironment: StoreEnvironment;
 
   /**
-   * Opens a map: items that are changed in one step, so that of two changes at the same time none
-   * is lost. Maps need no creation.
+   * Opens a map, a collection of items with atomic, linearizable reads and writes. A map does not
+   * need to be created first.
    *
-   * @param name Text of 1 to 64 bytes. A bucket of the same name is something else.
+   * @param name A string of 1 to 64 bytes. Maps and buckets have separate namespaces.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N
    * @example
    * const users = cluster.map<User>('users');
@@ -44,23 +45,27 @@ export abstract class MapAccess {
     return new ClusterMap<T>(name, options, this.mapEnvironment);
   }
 
-  /** Changes items by a function that also gets them as `map.entry` returns them. */
+  /**
+   * Atomically updates several map items with a callback that also receives their versions and
+   * expiry times, as `map.entry()` returns them. This overload needs `withEntries: true`.
+   */
   transaction<const Items extends readonly ItemOf[]>(
     items: Items,
     change: ChangeEntries<Items>,
     options: EntryTransactionOptions,
   ): Promise<ValuesOf<Items>>;
   /**
-   * Reads several items of maps as of one moment, and changes them in one step: all or none, also if
-   * the process ends on the way.
+   * Reads several map items as a consistent snapshot and updates them atomically. Either all writes
+   * are applied or none is, even if the process crashes.
    *
-   * @param items Up to 256, each by its map and its key.
-   * @param change Gets their values, in the same order, `undefined` for those that do not exist. With
-   * the option `withEntries` it also gets the items as `map.entry` returns them. Returns the new
-   * values; `undefined` deletes an item, and `withExpiry(value, { ttlMs })` gives it an end of its own.
-   * To refuse, throw an error: nothing is written then. Without this function the items are only read.
-   * @returns the values as they are now
-   * @throws {RingletError} as `map.update`
+   * @param items From 1 to 256 `[map, key]` pairs.
+   * @param change A synchronous callback that receives the items' values in the same order, with
+   * `undefined` for missing items, and returns an array of their new values. Return `undefined` to
+   * delete an item, or `withExpiry(value, { ttlMs })` to set its expiry. With `withEntries`, the
+   * callback also receives the results of `map.entry()`. If it throws, nothing is written. Without
+   * a callback, the transaction is read-only.
+   * @returns The items' values after the transaction.
+   * @throws {RingletError} The same errors as `map.update()`.
    * @example
    * await cluster.transaction(
    *   [[accounts, 'ann'], [accounts, 'bob']],

@@ -19,12 +19,15 @@ export interface MapParts {
   readonly time: HostTime;
 }
 
-/** Those of a cluster. */
+/** The internal services that the maps of a cluster share. Applications do not use this type. */
 export interface MapEnvironment extends MapParts {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
 }
 
-/** Those of a cluster, or of a store that lists its items by itself. */
+/**
+ * The internal services that the maps of a cluster or a table share. A table provides its own reads
+ * and scans.
+ */
 export type StoreEnvironment = MapEnvironment | (MapParts & { readonly reads: ItemReads });

@@ -53,7 +53,7 @@ export class MapFormat {
       return { partition: partitionOf(ring, full), recordKey: full };
     }
     if (key.length !== 2) {
-      const problem = `key: got a list of ${key.length}, expected a key or [group, key]`;
+      const problem = `Invalid key: got an array of length ${key.length}, expected a single key or a [group, key] pair`;
       throw new RingletError('RINGLET_KEY_TYPE', problem);
     }
     const [group, own] = key as readonly [Key, Key];

@@ -1,5 +1,5 @@
 /** Checks the options of a map's reads and lists, and passes these to its store. */
-import { checkSignal, invalidOption, noOptions, readOptions } from '../base/check.ts';
+import { checkSignal, conflictingOptions, noOptions, readOptions } from '../base/check.ts';
 import type { ItemKey, Key } from '../base/key.ts';
 import { requestEach } from '../base/lists.ts';
 import { checkCoordinator } from '../bucket/options.ts';
@@ -60,7 +60,7 @@ export class MapReads {
     list: (reader: ItemReader, scan: ItemScan) => AsyncIterable<Found>,
     isWhole = false,
   ): AsyncGenerator<Found, void, void> {
-    const given = readOptions('list option', options, listOptionNames);
+    const given = readOptions('scan option', options, listOptionNames);
     const { group, timeoutMs, signal, copy, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
     const { partition, ...scan } = this.rangeOf(group, bounds);
@@ -106,7 +106,7 @@ export class MapReads {
 
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {
     if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
-    throw invalidOption('coordinator', coordinator, 'nothing beside `copy`');
+    throw conflictingOptions('coordinator', 'copy');
   }
 }
 

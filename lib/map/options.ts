@@ -8,209 +8,283 @@ import type { IndexOptions } from './index/map-index.ts';
 import type { IndexedValue } from './index/ordered-value.ts';
 import type { CopyChoice } from './single-copies.ts';
 
-/** Options of `cluster.map`. */
+/** The options of `cluster.map()`. */
 export interface MapOptions<T> {
-  /**
-   * Turns values into bytes and back.
-   *
-   * @default json()
-   */
+  /** The codec that serializes the map's values. @default json() */
   readonly codec?: Codec<T> | undefined;
   /**
-   * Milliseconds until an item expires, counted from its last write. At least 1 ms, at most 20
-   * years; with `Infinity` items stay until they are deleted.
+   * The default time to live (TTL) of items in milliseconds, counted from their last write. It
+   * ranges from 1 ms to 20 years, or is `Infinity` for no expiry.
    *
    * @default Infinity
    */
   readonly ttlMs?: number | undefined;
   /**
-   * Indexes by their names, each with the path of a field of the values, or of several: items can be listed
-   * by them, as in `jobs.entries({ index: 'state', equals: 'open' })`. They are stored with the map, so all who
-   * write to it keep them. `removeIndex` takes one away.
+   * The map's secondary indexes, as an object that maps each index name to a field path or an array
+   * of field paths. Query an index with a scan such as
+   * `jobs.entries({ index: 'state', equals: 'open' })`.
    *
-   * @default those that the map has
+   * Index definitions are stored with the map, so every writer maintains them, even one that did
+   * not declare them. Use `removeIndex()` to remove one.
+   *
+   * @default the indexes that the map already has
    */
   readonly indexes?: IndexOptions | undefined;
 }
 
-/** Options of a single request to a map. */
+/** The options that every single-item map request and every transaction accepts. */
 export interface ItemOptions {
   /**
-   * Milliseconds until the request fails, counted from the call. For the first ones of a process they
-   * count once the program lets the event loop go on.
+   * The request's timeout in milliseconds, counted from the call. For the first map requests of a
+   * process, it starts when the application next yields to the event loop.
    *
    * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
-  /** Ends the request early. If a write was sent already, the error is indefinite. */
+  /**
+   * A signal that cancels the request with RINGLET_ABORTED. If a write has already been sent, it
+   * may still be applied.
+   *
+   * @default none
+   */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The id of the node that takes what is asked of nodes for this call: see
-   * {@link RequestOptions.coordinator}. More than half of the item's copies must still agree.
+   * The ID of the node to send this call's requests to. A majority of the item's replicas must
+   * still agree. See {@link RequestOptions.coordinator}.
    *
-   * @default the least busy owner of the item
+   * @default the item's least busy replica node
    */
   readonly coordinator?: string | undefined;
 }
 
-/** Options of reads of a map. */
+/** The options of `map.get()`, `map.getMany()`, `map.has()` and `map.entry()`. */
 export interface ReadOptions extends ItemOptions {
   /**
-   * Reads a single copy, which may lack the last writes: `any` one, or the `oldest` of all, for tests
-   * of programs that meet such reads. It succeeds as long as one copy can be reached.
+   * Makes the read eventually consistent: it returns the value of a single replica, which may be
+   * stale, and succeeds as long as one replica is reachable. `'any'` reads a random replica.
+   * `'oldest'` returns the most outdated replica, which is useful for testing how an application
+   * handles stale reads.
    *
-   * @default the last write, which more than half of the copies know
+   * @default a linearizable read from a majority of replicas
    */
   readonly copy?: CopyChoice | undefined;
 }
 
-/** Options of `map.delete`. */
+/** The options of `map.delete()`. */
 export interface RemoveOptions extends ItemOptions {
   /**
-   * Refuses the change with RINGLET_CONTEXT_STALE unless the item still has this version: see
-   * `map.entry`.
+   * The version that the item must still have, from `map.entry()` or `map.set()`. If the item has
+   * another version, the write fails with RINGLET_CONTEXT_STALE (compare-and-set).
+   *
+   * @default an unconditional write
    */
   readonly ifVersion?: string | undefined;
 }
 
-/** Options of `map.set`. */
+/** The options of `map.set()`. */
 export interface StoreOptions extends RemoveOptions, ExpiryOptions {}
 
-/** Options of `map.update` and `map.add`. */
+/** The options of `map.add()` and `map.setMany()`, which `map.update()` also accepts. */
 export type ChangeOptions = Omit<StoreOptions, 'ifVersion'>;
 
-/** Options of `map.update`. */
+/** The options of `map.update()`. */
 export interface ItemUpdateOptions extends ChangeOptions {
   /**
-   * With `true` the function gets a second argument: the item as `map.entry` returns it.
+   * Whether the callback receives a second argument with the item's value, version and expiry time,
+   * as `map.entry()` returns them.
    *
    * @default false
    */
   readonly withEntry?: false | undefined;
 }
 
-/** Options of `map.update` whose function has two parameters. */
+/** The options of `map.update()` for a callback that also receives the item's entry. */
 export interface EntryUpdateOptions extends ChangeOptions {
-  /** As in {@link ItemUpdateOptions}. */
+  /** Passes the item's value, version and expiry time to the callback as a second argument. */
   readonly withEntry: true;
 }
 
-/** Options of `cluster.transaction`. */
+/** The options of `cluster.transaction()`. */
 export interface TransactionOptions extends ItemOptions {
   /**
-   * With `true` the function gets a second argument: the items as `map.entry` returns them.
+   * Whether the callback receives a second argument with each item's value, version and expiry
+   * time, as `map.entry()` returns them.
    *
    * @default false
    */
   readonly withEntries?: false | undefined;
 }
 
-/** Options of `cluster.transaction` whose function has two parameters. */
+/** The options of `cluster.transaction()` for a callback that also receives the items' entries. */
 export interface EntryTransactionOptions extends ItemOptions {
-  /** As in {@link TransactionOptions}. */
+  /** Passes each item's value, version and expiry time to the callback as a second argument. */
   readonly withEntries: true;
 }
 
 /**
- * Which items of a map are listed. Keys are compared by their bytes; for text these are its UTF-8. The
- * items of a group come after the key that has its name.
+ * The options of a map scan. Keys are compared by their bytes, and string keys by their UTF-8
+ * encoding. The items of a group sort right after the single key that equals the group's name.
  */
 export interface ListOptions
   extends Omit<ReadOptions, 'coordinator'>,
     Omit<ScanOptions, 'r' | 'timeoutMs' | 'signal'> {
-  /** Only items of this group. The other bounds are then keys in it. */
+  /**
+   * Includes only the items in this group. `prefix` and the range bounds then apply to the keys
+   * within the group.
+   *
+   * @default the whole map
+   */
   readonly group?: Key | undefined;
 }
 
-/** {@link ListOptions} whose bounds may also be keys in groups. */
+/**
+ * The options of a map scan, such as `map.entries()`. They extend {@link ListOptions} so that range
+ * bounds can also be `[group, key]` pairs.
+ */
 export interface ItemListOptions extends Omit<ListOptions, 'gt' | 'gte' | 'lt' | 'lte'> {
-  /** Only items after this key. With the last key of a listing the next one goes on, also in a group. */
+  /**
+   * Includes only keys greater than this one. For pagination, pass the last key of the previous
+   * page, which also works within a group.
+   *
+   * @default no bound
+   */
   readonly gt?: ItemKey | undefined;
-  /** Only this key and those after it. */
+  /** Includes only keys greater than or equal to this one. @default no bound */
   readonly gte?: ItemKey | undefined;
-  /** Only items before this key. */
+  /** Includes only keys less than this one. @default no bound */
   readonly lt?: ItemKey | undefined;
-  /** Only this key and those before it. */
+  /** Includes only keys less than or equal to this one. @default no bound */
   readonly lte?: ItemKey | undefined;
 }
 
-/** Lists items by an index of their map, in its order: by the first of its fields, then the next, then keys. */
+/**
+ * A query on a secondary index, as passed to `map.entries()` and the other scans. Results are
+ * sorted by the index's fields in order, and then by key.
+ */
 export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'reverse' | 'signal'> {
-  /** The name of the index. If it is new, its entries for earlier items are waited for. */
+  /**
+   * The name of the index. If the index is new, the query waits until it has been built for all
+   * existing items.
+   */
   readonly index: string;
-  /** The value of its first field, or a list of those of its first fields. @default all */
+  /**
+   * The value that the index's first field must have, or an array of values for its leading fields.
+   *
+   * @default all items in the index
+   */
   readonly equals?: IndexedValue | readonly IndexedValue[];
-  /** Only items whose next field is greater. */
+  /**
+   * Includes only items whose range field is greater than this value. The range field is the first
+   * indexed field that `equals` does not cover.
+   *
+   * @default no bound
+   */
   readonly gt?: IndexedValue | undefined;
-  /** Only items whose next field is this or greater. */
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is greater than
+   * or equal to this value.
+   *
+   * @default no bound
+   */
   readonly gte?: IndexedValue | undefined;
-  /** Only items whose next field is less. */
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is less than
+   * this value.
+   *
+   * @default no bound
+   */
   readonly lt?: IndexedValue | undefined;
-  /** Only items whose next field is this or less. */
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is less than or
+   * equal to this value.
+   *
+   * @default no bound
+   */
   readonly lte?: IndexedValue | undefined;
-  /** Only items whose next field is text or bytes that begin with this. */
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is a string or
+   * byte array that starts with this prefix.
+   *
+   * @default no prefix
+   */
   readonly prefix?: string | Uint8Array | undefined;
   /**
-   * Milliseconds for each page of items, and for the wait until a new index is whole.
+   * The timeout in milliseconds for each page of items, and for waiting until a new index is built.
    *
-   * @default the cluster's `requestTimeoutMs` for a page, and no end for the wait
+   * @default the cluster's `requestTimeoutMs` for each page, and no timeout for the index build
    */
   readonly timeoutMs?: number | undefined;
 }
 
-/** Options that list a single group. */
+/** The options of a map scan that is restricted to one group. */
 export type GroupOptions = ItemListOptions & { readonly group: Key };
 
-/** Options of `map.clear`. */
+/** The options of `map.clear()` and `map.count()`, which select a group or a key range. */
 export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'reverse'>;
 
-/** Options of `map.watch`. */
+/** The options of `map.watch()`. */
 export interface WatchOptions {
-  /** Only this item. */
+  /**
+   * Watches only the item with this key. It cannot be combined with `group` or `prefix`.
+   *
+   * @default all items
+   */
   readonly key?: ItemKey | undefined;
-  /** Only items of this group. */
+  /** Watches only the items in this group. @default all items */
   readonly group?: Key | undefined;
-  /** Only keys that begin with this; with `group` those of its items. */
+  /**
+   * Watches only keys that start with this prefix. With `group`, it applies to the keys within the
+   * group.
+   *
+   * @default all items
+   */
   readonly prefix?: Key | undefined;
   /**
-   * With `true` it first tells of the items that exist. No change is missed in between.
+   * Whether to yield the existing items first, marked with `isInitial`. No change is missed between
+   * those items and later changes.
    *
    * @default false
    */
   readonly initial?: boolean | undefined;
   /**
-   * With `true` a slow reader is told only the last of several changes of an item that wait for it.
+   * Whether to coalesce the unread changes of each item, so that a slow consumer receives only the
+   * latest one.
    *
    * @default false
    */
   readonly latestOnly?: boolean | undefined;
-  /** Ends the loop with RINGLET_ABORTED. */
+  /** A signal that stops the watch. The iterator then throws RINGLET_ABORTED. @default none */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** An item as `map.entry` returns it. */
+/** An item's value, version and expiry time, as returned by `map.entry()`. */
 export interface ItemEntry<T> {
-  /** `undefined` if there is none. */
+  /** The item's value, or `undefined` if the item does not exist. */
   readonly value: T | undefined;
   /**
-   * Changes with every write. A key that does not exist has one too. After a process was killed it may change once
-   * without a write, if a node does not answer. No watch tells of that, so read it again when `ifVersion` is refused.
+   * An opaque version string for `ifVersion`, which changes with every write. A missing item also
+   * has a version.
+   *
+   * After a process was killed, the version can change once without a write if a node is
+   * unresponsive. `watch()` does not report this, so read the item again when `ifVersion` fails.
    */
   readonly version: string;
   /**
-   * The moment at which the item expires, in milliseconds since 1970. `null` if it never does,
-   * `undefined` if there is none.
+   * The item's expiry as Unix time in milliseconds. It is `null` if the item never expires, and
+   * `undefined` if the item does not exist.
    */
   readonly expiresMs: number | null | undefined;
 }
 
-/** An item as `map.items` lists it. */
+/** An item with its metadata, as yielded by `map.items()`. */
 export interface ListedItem<T> {
+  /** The item's key, or a `[group, key]` pair if it is in a group. */
   readonly key: ItemKey;
+  /** The item's value. */
   readonly value: T;
-  /** As in {@link ItemEntry}. */
+  /** An opaque version string for `ifVersion`, which changes with every write. */
   readonly version: string;
-  /** The moment at which the item expires, in milliseconds since 1970. `null` if it never does. */
+  /** The item's expiry as Unix time in milliseconds, or `null` if it never expires. */
   readonly expiresMs: number | null;
 }
 

@@ -12,7 +12,10 @@ import type { PageRequest } from '../protocol/messages.ts';
 import { PreferenceLists } from '../ring/ring.ts';
 import { findItem } from './item.ts';
 
-/** `any` asks a random copy, `oldest` all of them, and takes the one that is furthest behind. */
+/**
+ * Selects the replica for an eventually consistent map read. `any` reads a random replica. `oldest`
+ * queries all replicas and returns the most outdated one.
+ */
 export type CopyChoice = 'any' | 'oldest';
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */

@@ -184,6 +184,8 @@ function decodeRecord(stored: Uint8Array | null) {
  */
 function checkCopies(before: number, copies: number): void {
   if (before === copies) return;
-  const problem = `the maps of this folder have ${before} copies of each item, not ${copies}`;
-  throw new RingletError('RINGLET_OPTION_N', `replication.n: ${problem}`);
+  const problem = `The maps in this data directory have a replication factor of ${before}, but \`replication.n\` is ${copies}`;
+  throw new RingletError('RINGLET_OPTION_N', problem, {
+    advice: `Open the cluster with \`replication: { n: ${before} }\`. To change it, export the data and import it into a new data directory.`,
+  });
 }

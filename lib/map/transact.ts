@@ -24,39 +24,47 @@ import {
   transactionOptionNames,
 } from './options.ts';
 
-/** An item, by its map and its key. */
+/** A `[map, key]` pair that identifies one item of a transaction. */
 // biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
 export type ItemOf<T = any> = readonly [map: ClusterMap<T>, key: ItemKey];
 
-/** The values of items, in their order. */
+/** The values of a transaction's items, in the same order, with `undefined` for missing items. */
 export type ValuesOf<Items extends readonly ItemOf[]> = {
   -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? T | undefined : never;
 };
 
-/** The items as `map.entry` returns them, in their order. */
+/** The entries of a transaction's items, in the same order, as `map.entry()` returns them. */
 export type EntriesOf<Items extends readonly ItemOf[]> = {
   -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? ItemEntry<T> : never;
 };
 
 /**
- * A value that nobody changes. TypeScript takes each list that is written out in a transaction for one, such
- * as that of `{ lines: [] }`.
+ * A deeply read-only version of `T`. Transactions accept it because TypeScript infers array
+ * literals in their callbacks, such as the one in `{ lines: [] }`, as read-only.
  */
 type Fixed<T> = { readonly [Name in keyof T]: Fixed<T[Name]> };
 
-/** New values of items, in their order. With `withExpiry` each may expire at a time of its own. */
+/**
+ * The new values that a transaction's callback returns, one for each item in the same order.
+ * `undefined` deletes an item, and `withExpiry()` sets its expiry.
+ */
 export type ChangedValuesOf<Items extends readonly ItemOf[]> = {
   -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T>
     ? T | Fixed<T> | undefined | ValueWithExpiry<T>
     : never;
 };
 
-/** Decides what becomes of the items of a transaction. */
+/**
+ * A transaction's callback, which receives the items' current values and returns their new values.
+ */
 export type ChangeItems<Items extends readonly ItemOf[]> = (
   values: ValuesOf<Items>,
 ) => ChangedValuesOf<Items>;
 
-/** {@link ChangeItems} with the option `withEntries`. */
+/**
+ * The callback of a transaction with `withEntries: true`. It receives the items' current values and
+ * entries, and returns their new values.
+ */
 export type ChangeEntries<Items extends readonly ItemOf[]> = (
   values: ValuesOf<Items>,
   entries: EntriesOf<Items>,
@@ -78,8 +86,10 @@ export async function transact<Items extends readonly ItemOf[]>(
   checkItems(parts);
   const other = parts.findIndex((part) => part.items !== access);
   if (other >= 0) {
-    const problem = `items[${other}]: its map is of another cluster or client`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `transaction(): the map of items[${other}] belongs to another cluster or client`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Open all maps of a transaction on the object that you call transaction() on.',
+    });
   }
   const settings = parts[0]!.settingsOf(given);
   if (change !== undefined) checkFunction('change', change);
@@ -133,21 +143,23 @@ function readItem(item: unknown): Part<unknown> {
   const isItem = Array.isArray(item) && item.length === 2 && item[0] instanceof ClusterMap;
   if (isItem) return partOf(item[0], item[1]);
   const got = Array.isArray(item) ? shorten(`[${item.map(show).join(', ')}]`) : show(item);
-  const problem = `got ${got}, expected [map, key]`;
+  const problem = `Invalid transaction item: got ${got}, expected a [map, key] pair`;
   throw new RingletError('RINGLET_OPTION_INVALID', problem);
 }
 
 function checkItems(parts: readonly Part<unknown>[]): void {
   const { length } = parts;
   if (length === 0 || length > ITEM_COUNT_MAX) {
-    const problem = `items: got ${length}, expected 1 to ${ITEM_COUNT_MAX}`;
+    const problem = `transaction(): got ${length} items, expected 1 to ${ITEM_COUNT_MAX}`;
     throw new RingletError('RINGLET_OPTION_INVALID', problem);
   }
   const keys = parts.map(({ location }) => location.recordKey);
   if (new Set(keys).size === length) return;
   const second = keys.findIndex((key, index) => keys.indexOf(key) < index);
-  const problem = `items[${second}]: it is the same item as items[${keys.indexOf(keys[second]!)}]`;
-  throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  const problem = `transaction(): items[${second}] is the same item as items[${keys.indexOf(keys[second]!)}]`;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'List each item only once.',
+  });
 }
 
 type Change = (values: unknown[], entries?: readonly ItemEntry<unknown>[]) => readonly unknown[];
@@ -161,12 +173,14 @@ function newValues(
   before: readonly unknown[],
   entries: readonly ItemEntry<unknown>[] | null,
 ): readonly unknown[] {
-  const code = 'RINGLET_VALUE_TYPE';
-  const expected = `a list of ${before.length}, a value for each item`;
   // A copy, so that a change of the list itself is noticed.
   const decided = entries === null ? change([...before]) : change([...before], entries);
-  const values = refusePromise('change', decided, expected, code);
+  const values = refusePromise('transaction', decided);
   if (Array.isArray(values) && values.length === before.length) return values;
-  const got = Array.isArray(values) ? `a list of ${values.length}` : show(values);
-  throw new RingletError(code, `change: it returned ${got}, expected ${expected}`);
+  const got = Array.isArray(values) ? `an array of length ${values.length}` : show(values);
+  const problem = `transaction(): the callback must return an array of length ${before.length}, but it returned ${got}`;
+  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice:
+      'Return one value for each item, in the same order. Return the current value to keep an item, or undefined to delete it.',
+  });
 }

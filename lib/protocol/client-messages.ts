@@ -435,7 +435,7 @@ export const repairRangeReply = message('replica', 'client', 'data', (from) => (
   damagedKeys: from.read(recordKeys),
 }));
 
-/** A change of the ring, and its id. A client that asks for the change again uses the same id. */
+/** A requested ring change with an ID. A client reuses the ID when it retries the request. */
 export interface ProposedChange {
   readonly id: number;
   readonly request: ChangeRequest;

@@ -49,7 +49,7 @@ export const MessageKind = {
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 
-/** The name of a kind that nodes send. */
+/** The name of a message type that the current release sends. */
 export type SentKindName = keyof typeof MessageKind;
 
 /**
@@ -58,7 +58,10 @@ export type SentKindName = keyof typeof MessageKind;
  */
 const removedKinds = { HeatReport: 38, HeatRequest: 39 } as const;
 
-/** The name of a kind of messages between nodes; docs/testing.md lists them. */
+/**
+ * The name of a type of message between nodes, such as `'ReplicaPut'`, for use in network fault
+ * rules and filters. See docs/fault-injection.md.
+ */
 export type MessageKindName = SentKindName | keyof typeof removedKinds;
 
 /** The kind of this name, also one that no node sends any more; `undefined` if there never was one. */

@@ -15,6 +15,7 @@ import { unreachable } from '../base/assert.ts';
 import { type Ring, type RingMember, reviseRing } from './ring.ts';
 import { countNear } from './spacing.ts';
 
+/** A change to the ring's membership, such as a node joining, leaving or getting a new weight. */
 export type ChangeRequest =
   | { readonly type: 'join'; readonly member: RingMember }
   /**
@@ -120,19 +121,19 @@ export function changeProblem(
   if (request.type === 'join') {
     const { address, id } = request.member;
     const isTaken = members.some((member) => member.address === address || member.id === id);
-    return isTaken ? 'is a member already' : null;
+    return isTaken ? 'is already a member' : null;
   }
   const member = members.find(({ address }) => address === request.address);
   if (member === undefined) return 'is not a member';
   const isLast = !members.some(({ address, weight }) => weight > 0 && address !== member.address);
   switch (request.type) {
     case 'leave':
-      if (member.weight === 0) return 'is leaving already';
-      return isLast ? 'is the last one' : null;
+      if (member.weight === 0) return 'is already leaving';
+      return isLast ? 'is the last remaining node' : null;
     case 'depart':
       return member.weight === 0 ? null : 'has not left';
     case 'remove':
-      return isLast ? 'is the last one' : null;
+      return isLast ? 'is the last remaining node' : null;
     case 'adjust':
       return null;
     default:

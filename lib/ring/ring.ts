@@ -28,7 +28,8 @@ export interface RingMember {
 }
 
 /**
- * The owner of each partition, and the members. Plain data, which may be sent to another thread.
+ * The cluster's members and the assignment of partitions to them. It is plain data that can be sent
+ * to another thread.
  */
 export interface Ring {
   /** Counts the rings of a cluster, from 1. */
@@ -194,7 +195,10 @@ function isPrimaryCount(n: number): boolean {
  */
 const FALLBACK_ADDRESS_COUNT_MAX = 1 << 20;
 
-/** The preference lists of one ring, each computed when it is first asked for. */
+/**
+ * The preference lists of a ring, which give each partition's replica nodes and fallback nodes in
+ * order. Each list is computed on first use.
+ */
 export class PreferenceLists {
   readonly ring: Ring;
   /** Lists by N, then by partition. */

@@ -9,9 +9,11 @@ import type { ActorAddress } from '../base/address.ts';
 import type { RingMember } from './ring.ts';
 
 /**
- * Which member tells all others of a changed ring at once. `auto`: the first member that is up.
- * `pinned`: the first member, also while it is down. `off`: none, so that the news spreads by
- * gossip alone.
+ * Selects the steward, the node that immediately broadcasts ring changes to all other nodes.
+ *
+ * - `auto`: The first node that is up.
+ * - `pinned`: Always the first node, even while it is down.
+ * - `off`: No node. Ring changes spread only by gossip.
  */
 export type Steward = 'off' | 'auto' | 'pinned';
 

@@ -13,7 +13,7 @@ import type { StoredRecord } from '../store/contract.ts';
 import type { Digest } from '../store/digest.ts';
 import type { TransferAction, TransferStatus } from './transfer.ts';
 
-/** News of a node that the host tells the cluster. */
+/** An internal event about a node, which the cluster publishes as a `ClusterEvent`. */
 export type HostEvent =
   | {
       readonly type: 'up' | 'down';
@@ -48,30 +48,37 @@ export interface FolderTrouble {
   readonly detail: string;
 }
 
-/** A folder of a cluster. */
+/** The status of one of the directories in which a cluster's nodes keep their files. */
 export interface FolderReport {
-  /** Where the folder is, or was last. */
+  /** The directory's path, or its last known path if it is missing. */
   readonly path: string;
-  /** The name of its disk, which is the rack of its nodes if there are several folders. */
+  /**
+   * The name of the directory's disk. In a cluster with several directories, this is also the rack
+   * of its nodes.
+   */
   readonly disk: string;
-  /** The ids of the nodes that have their files in it. */
+  /** The IDs of the nodes whose files are in this directory. */
   readonly nodes: readonly string[];
   /**
-   * `foreign`: something else is at its path. `failing`: its disk reports errors. Only with `ok`
-   * do its nodes take writes. The only folder of a cluster is always `ok`.
+   * The directory's health. Its nodes accept writes only while it is `ok`. `foreign` means that
+   * something else is at its path, and `failing` means that its disk reports errors. If a cluster
+   * has only one directory, its status is always `ok`.
    */
   readonly status: 'ok' | 'missing' | 'foreign' | 'read-only' | 'full' | 'hanging' | 'failing';
-  /** The problem in words; empty if there is none. */
+  /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
 }
 
-/** The result of `cluster.disks()`. */
+/** The status of a cluster's directories and disks, as returned by `cluster.disks()`. */
 export interface DiskReport {
-  /** All folders of the cluster, those that are missing included. */
+  /** All the cluster's directories, including missing ones. */
   readonly folders: readonly FolderReport[];
-  /** True if there is a disk whose loss may take acknowledged writes along. */
+  /** Whether the loss of a single disk could lose acknowledged writes. */
   readonly isOnOneDisk: boolean;
-  /** The time since which that is so, in milliseconds since 1970; `null` if it is not, or has always been. */
+  /**
+   * When `isOnOneDisk` became true, as Unix time in milliseconds. It is `null` if `isOnOneDisk` is
+   * false or has always been true.
+   */
   readonly sinceMs: number | null;
 }
 
@@ -196,7 +203,10 @@ export interface RingHost {
   readonly isClosed: boolean;
 }
 
-/** Runs the nodes of one cluster. All methods reject with a RingletError. */
+/**
+ * The internal interface of the runtime that runs a cluster's nodes. Its methods reject only with a
+ * RingletError.
+ */
 export interface ClusterHost<Stats> extends RingHost {
   killNode(address: ActorAddress): Promise<void>;
   restartNode(address: ActorAddress): Promise<void>;

@@ -15,8 +15,11 @@ import type { Actor, Context, Probe, TimerId } from './actor.ts';
 import { Mailbox, type MailboxLimits } from './mailbox.ts';
 
 /**
- * `running`: the node takes part in turns. `paused`: its messages and timers wait, as in a long
- * garbage collection. `stopped`: the node and its store are gone, by request or after a failure.
+ * The run state of a node.
+ *
+ * - `running`: The node processes messages.
+ * - `paused`: Its messages and timers are suspended, as in a long GC pause.
+ * - `stopped`: The node and its store have shut down, on request or after a failure.
  */
 export type CellState = 'running' | 'paused' | 'stopped';
 
@@ -42,6 +45,7 @@ export const silentProbe: Probe = Object.freeze({
   sometimes: () => {},
 });
 
+/** The runtime's internal container for one node, with its mailbox, timers, store and outbox. */
 export class NodeCell implements Context {
   readonly self: ActorAddress;
   readonly actor: Actor;

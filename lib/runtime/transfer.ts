@@ -1,25 +1,32 @@
 /** How a node's transfers look from outside: their progress, and the ways to intervene. */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
 
+/** The stage of a partition transfer. {@link TransferStatus.state} describes each value. */
 export type TransferState = 'waiting' | 'reading' | 'merging' | 'paused' | 'filled' | 'canceled';
 
-/** The progress of one partition's transfer to a new owner. */
+/** The progress of transferring one partition to a new replica node during a ring change. */
 export interface TransferStatus {
-  /** The partition's number in the ring, from 0. */
+  /** The index of the partition, starting at 0. */
   readonly partition: PartitionId;
   /**
-   * `waiting`: the transfer waits for its turn, for an owner that is up, or for admission.
-   * `reading`: a batch of records is on its way. `merging`: the last batch has arrived. `paused`:
-   * nothing more is fetched until it is resumed. `filled`: all records were fetched; the comparison
-   * with the other owners follows, or is done. `canceled`: that comparison fetches everything
-   * instead.
+   * The current stage of the transfer.
+   *
+   * - `waiting`: It is queued, throttled, or waiting for a source node to come up.
+   * - `reading`: A batch of records is in flight.
+   * - `merging`: The last batch has arrived.
+   * - `paused`: No more records are fetched until the transfer is resumed.
+   * - `filled`: All records were fetched. Anti-entropy with the other replicas is pending or done.
+   * - `canceled`: The transfer was canceled, and anti-entropy fetches the records instead.
    */
   readonly state: TransferState;
-  /** The owner that was asked last; `null` before the first one. */
+  /**
+   * The address of the node that records were last requested from, or `null` before the first
+   * request.
+   */
   readonly source: ActorAddress | null;
-  /** Records received so far. */
+  /** The number of records received so far. */
   readonly recordCount: number;
-  /** The size of these records. */
+  /** The total size in bytes of the records received so far. */
   readonly bytes: number;
 }
 

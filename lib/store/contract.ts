@@ -21,7 +21,10 @@ import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 /** Stands for a record that exists but is damaged. */
 export const CORRUPT: unique symbol = Symbol('corrupt');
 
-/** An encoded version set that must not be changed; `null` if there is none. */
+/**
+ * A record as read from a store: its encoded versions, which must not be mutated, `null` if it does
+ * not exist, or `CORRUPT`.
+ */
 export type StoredRecord = Uint8Array | null | typeof CORRUPT;
 
 export interface StoreEntry {
@@ -29,19 +32,23 @@ export interface StoreEntry {
   readonly record: Exclude<StoredRecord, null>;
 }
 
-/** Counts since the store was opened, and present sizes. */
+/** Statistics of a node's store. Counters start at 0 when the store is opened. */
 export interface StoreStats {
+  /** The number of commits since the store was opened. */
   readonly commitCount: number;
-  /** Records that were put, hints and notes included. */
+  /** The number of records written since the store was opened, including hints and metadata. */
   readonly putCount: number;
+  /** The number of single-record reads since the store was opened. */
   readonly getCount: number;
-  /** Records in the object buffer, which are not yet in the file's ordered table. */
+  /** The number of records in the write buffer that are not yet flushed to the sorted table. */
   readonly bufferedCount: number;
+  /** The current size of the write buffer in bytes. */
   readonly bufferedBytes: number;
+  /** The current size of the store's journal (its write-ahead log) in bytes. */
   readonly journalBytes: number;
-  /** How often a damaged row was read. */
+  /** The number of times that the store read a corrupt row. */
   readonly corruptCount: number;
-  /** The disk is full. The store takes no writes until there is space again. */
+  /** Whether the store rejects writes because its disk is full. It recovers when space is freed. */
   readonly isReadOnly: boolean;
 }
 

@@ -67,30 +67,37 @@ export interface FoundStore {
 }
 
 /**
- * How a store was found:
+ * The condition in which a node found its store on startup.
  *
- * - `created`: there was none.
- * - `opened`: its last session was closed.
- * - `recovered`: its process died; all commits are there.
- * - `suspect`: its last session ended with an I/O error; all commits are there, and the scrub will
- *   find damaged records.
- * - `rolled-back`: commits are missing, or may be.
- * - `quarantined`: the file was damaged and set aside; the store is empty.
+ * - `created`: No store existed.
+ * - `opened`: The store was closed cleanly.
+ * - `recovered`: The previous process crashed, but no commit was lost.
+ * - `suspect`: The previous run ended with an I/O error. No commit was lost, and the scrub will
+ *   find any corrupt records.
+ * - `rolled-back`: Commits are missing, or may be.
+ * - `quarantined`: The file was corrupt and was moved aside, so the store is empty.
  *
- * `opened` keeps the incarnation, and so does `recovered` if the power did not fail. All others get
- * a new one.
+ * The store keeps its incarnation if it is `opened`, or `recovered` without a power loss.
+ * Otherwise, it starts a new one.
  */
 export interface OpenReport {
+  /** The condition of the store. */
   readonly status: 'created' | 'opened' | 'recovered' | 'suspect' | 'rolled-back' | 'quarantined';
-  /** The problem in words; empty if there is none. */
+  /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
-  /** The store was `rolled-back` by a loss of power, which its durability allowed to take commits. */
+  /**
+   * The durability level of the previous run, present if that level allowed a power loss to roll
+   * the store back.
+   */
   readonly durability?: SessionDurability;
 }
 
 export function judgeFound(found: FoundStore): OpenReport {
   if (isBeforeNote(found)) {
-    return { status: 'rolled-back', detail: 'it is older than the cluster has seen it' };
+    return {
+      status: 'rolled-back',
+      detail: 'the file is older than the state recorded in cluster.json',
+    };
   }
   // A process died while it created the store: it writes the mark after the file.
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
@@ -99,11 +106,11 @@ export function judgeFound(found: FoundStore): OpenReport {
   if (problem !== null) return { status: 'rolled-back', detail: problem };
   const { meta, bootId } = found;
   if (mayLackLastCommits(meta, bootId)) {
-    const detail = 'the machine stopped before the last commits were synced';
+    const detail = 'the machine crashed or lost power before the last commits were synced to disk';
     return { status: 'rolled-back', detail, durability: meta.durability };
   }
   if (found.isSuspect) {
-    return { status: 'suspect', detail: 'its last session ended with an I/O error' };
+    return { status: 'suspect', detail: 'the previous run ended with an I/O error' };
   }
   return { status: found.meta.isClean ? 'opened' : 'recovered', detail: '' };
 }
@@ -124,13 +131,15 @@ function rollbackProblem({
   lastNumber,
   damagedCount,
 }: FoundStore): string | null {
-  if (damagedCount > 0) return `${damagedCount} of the journal's rows are damaged`;
-  if (highWaterMark === null) return 'its high-water mark is missing';
+  if (damagedCount > 0)
+    return `the journal has ${damagedCount} corrupt ${damagedCount === 1 ? 'row' : 'rows'}`;
+  if (highWaterMark === null)
+    return 'the high-water mark file, which records the last commit, is missing';
   if (lastNumber < highWaterMark.commitNumber) {
-    return `the file ends with row ${lastNumber}, row ${highWaterMark.commitNumber} was committed`;
+    return `the file ends at commit ${lastNumber}, but commit ${highWaterMark.commitNumber} was completed`;
   }
   if (highWaterMark.incarnation !== meta.incarnation) {
-    return 'the file and its high-water mark are of different incarnations';
+    return 'the file and its high-water mark belong to different incarnations of the node';
   }
   return null;
 }
@@ -173,9 +182,9 @@ export function judgeMissing(
   hasRemains: boolean,
   note: StoreNote | null = null,
 ): OpenReport {
-  if (mark !== null || hasRemains) return { status: 'rolled-back', detail: 'the file is gone' };
+  if (mark !== null || hasRemains) return { status: 'rolled-back', detail: 'the file is missing' };
   if (note === null) return { status: 'created', detail: '' };
-  return { status: 'rolled-back', detail: 'the file and its high-water mark are gone' };
+  return { status: 'rolled-back', detail: 'the file and its high-water mark are missing' };
 }
 
 /**
@@ -245,7 +254,18 @@ export function refuseLoss(
   name: string,
 ): void {
   if (hasPeers || witness === null) return;
-  const problem = `${name}: ${report.detail}`;
-  if (report.status === 'rolled-back') throw new RingletError('RINGLET_STORE_ROLLED_BACK', problem);
-  if (report.status === 'quarantined') throw new RingletError('RINGLET_STORE_CORRUPT', problem);
+  const { status, detail } = report;
+  if (status === 'rolled-back') {
+    const problem = `The store ${name} has lost commits that no other node can supply: ${detail}`;
+    throw new RingletError('RINGLET_STORE_ROLLED_BACK', problem, {
+      advice:
+        "Put the node's files back, including its logs, or accept the loss with `ringlet recover`.",
+    });
+  }
+  if (status === 'quarantined') {
+    const problem = `The store ${name} is corrupt, and no other node can supply its data: ${detail}`;
+    throw new RingletError('RINGLET_STORE_CORRUPT', problem, {
+      advice: 'Restore the file from a backup, or run `ringlet recover`. Nothing was changed.',
+    });
+  }
 }

@@ -1,6 +1,7 @@
 /** The calls by which maps reach the keeper of their indexes: see {@link ItemIndexes}. */
 import type { RequestSettings } from '../../client/client.ts';
-import { checkAborted, RingletError } from '../../errors.ts';
+import { closedError } from '../../client/request-errors.ts';
+import { checkAborted } from '../../errors.ts';
 import type { ItemKeeper } from '../item-keeper.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { Steps } from '../steps.ts';
@@ -56,9 +57,8 @@ export function openIndexes(
       promised(
         (function* () {
           // The answer may come from memory, where no request would notice these two.
-          checkAborted('map', settings.signal);
-          if (keeper.isClosed)
-            throw new RingletError('RINGLET_CLOSED', 'map: the cluster is closed');
+          checkAborted('Map request', settings.signal);
+          if (keeper.isClosed) throw closedError('map');
           yield* keeper.ready(settings);
           // Each question asks for the indexes, and need not wait for others then.
           if (wanted.length > 0) {

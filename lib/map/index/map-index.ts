@@ -71,7 +71,7 @@ export function entriesOf<T>(
   for (const path of fields) {
     const field = fieldAt(value, path);
     if (field === undefined) return [];
-    const what = () => `index ${show(name)}: ${path}`;
+    const what = () => `field ${show(path)} for index ${show(name)}`;
     if (!Array.isArray(field)) {
       const part = encoded(field, what, bytesMax);
       found = found.map((start) => start + part);
@@ -80,8 +80,10 @@ export function entriesOf<T>(
     const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
     found = found.flatMap((start) => Array.from(parts, (part) => start + part));
     if (found.length > ENTRY_COUNT_MAX) {
-      const problem = `index ${show(name)}: the item would have ${found.length} entries, max ${ENTRY_COUNT_MAX}`;
-      throw new RingletError('RINGLET_VALUE_TYPE', `value: ${problem}`);
+      const problem = `The item would have ${found.length} entries in index ${show(name)}, but the limit is ${ENTRY_COUNT_MAX}`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        advice: 'Shorten the indexed arrays, because each element adds an index entry.',
+      });
     }
   }
   return found;
@@ -110,11 +112,19 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
   } catch (error) {
     // The text is too long, or none.
     if (!isRingletError(error)) throw error;
-    throw new RingletError(error.code, `value: ${what()}: ${problemOf(error)}`);
+    const advice =
+      error.code === 'RINGLET_KEY_TOO_LARGE'
+        ? 'Use a shorter value, such as a prefix or a hash.'
+        : 'Use a well-formed string or a Uint8Array.';
+    const problem = `Cannot use the value of ${what()} as an index key. ${problemOf(error)}`;
+    throw new RingletError(error.code, problem, { advice });
   }
   if (ordered === null) {
-    const problem = `${what()} is ${typeName(value)}, expected text, a number, a date or another value with an order`;
-    throw new RingletError('RINGLET_VALUE_TYPE', `value: ${problem}`);
+    const problem = `Cannot use the value of ${what()} as an index key: this ${typeName(value)} value has no sort order`;
+    throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+      advice:
+        'Use a string, a number other than NaN, a boolean, a bigint, a valid Date, a Uint8Array or null.',
+    });
   }
   return ordered.replaceAll('\0', '\0\xff');
 }
@@ -182,19 +192,25 @@ export function entryRange(
   const { equals, gt, gte, lt, lte, prefix: wanted } = bounds;
   // A variable that is not set would list the items of everybody.
   if (equals === undefined && 'equals' in bounds) {
-    throw invalidOption('equals', equals, 'a value (leave it out to list all items)');
+    throw new RingletError('RINGLET_OPTION_INVALID', 'The query option `equals` is undefined', {
+      advice: 'Pass a value, or omit `equals` to list all items in the index.',
+    });
   }
   const values = equals === undefined ? [] : Array.isArray(equals) ? equals : [equals];
   const { name, fields } = index;
   const hasBound = [gt, gte, lt, lte, wanted].some((bound) => bound !== undefined);
   if (values.length + (hasBound ? 1 : 0) > fields.length) {
-    const expected = `the index ${show(name)} has ${fields.length} fields: ${fields.join(', ')}`;
-    throw invalidOption('equals', equals, expected);
+    const problem = `The query has conditions on more fields than index ${show(name)} has (${fields.join(', ')})`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice:
+        'Pass fewer values in `equals`. Each value uses one field, and a range or `prefix` uses the next one.',
+    });
   }
   const prefix = indexPrefix(map, index.id);
-  const equal = values.map((value) => encoded(value, () => 'equals', bytesMax)).join('');
+  const equal = values.map((value) => encoded(value, () => '`equals`', bytesMax)).join('');
   const start = prefix + equal;
-  const at = (bound: string, value: unknown) => start + encoded(value, () => bound, bytesMax);
+  const at = (bound: string, value: unknown) =>
+    start + encoded(value, () => `\`${bound}\``, bytesMax);
   const starts = [start];
   if (gte !== undefined) starts.push(at('gte', gte));
   if (gt !== undefined) starts.push(keyAfterPrefix(at('gt', gt)));
@@ -203,9 +219,9 @@ export function entryRange(
   if (lte !== undefined) ends.push(keyAfterPrefix(at('lte', lte)));
   if (wanted !== undefined) {
     if (typeof wanted !== 'string' && !isBytes(wanted)) {
-      throw invalidOption('prefix', wanted, 'text or bytes');
+      throw invalidOption('prefix', wanted, 'a string or a Uint8Array');
     }
-    const first = start + encodedStart(wanted, () => 'prefix', bytesMax);
+    const first = start + encodedStart(wanted, () => '`prefix`', bytesMax);
     starts.push(first);
     ends.push(keyAfterPrefix(first));
   }
@@ -218,7 +234,11 @@ export function entryRange(
 
 // ------------------------------------------------------------------------------- declarations
 
-/** The indexes that `cluster.map` is given: for each name a field, or a list of them. */
+/**
+ * The secondary index definitions of a map. Each property maps an index name to a field path such
+ * as `'owner.id'`, or to an array of up to 8 paths for a compound index. A map can have up to 32
+ * indexes.
+ */
 export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
 
 /** An index that an application wants. */
@@ -242,7 +262,7 @@ export function checkIndexes(indexes: IndexOptions, codec: string): readonly Wan
     ) {
       return { name, fields, codec };
     }
-    const expected = `the path of a field, such as 'owner.id', or a list of up to ${FIELD_COUNT_MAX}`;
+    const expected = `a field path such as 'owner.id', or an array of 1 to ${FIELD_COUNT_MAX} field paths`;
     throw invalidOption(`indexes.${name}`, paths, expected);
   });
 }
@@ -270,18 +290,25 @@ export function withIndexes<Declared extends DeclaredIndexes>(
     const same = present.indexes.find((index) => index.name === name);
     const [has, wants] = [same?.fields, fields].map((paths) => JSON.stringify(paths));
     if (same === undefined || has === wants) return same === undefined;
-    const problem = `indexes.${name}: the map has it with the fields ${has}, not ${wants}; \`removeIndex\` takes it away`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `The index ${show(name)} already exists with the fields ${has}, but the map was opened with ${wants}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Give the new index another name, or remove the old one with removeIndex() first.',
+    });
   });
   const [other] = present.indexes;
   if (other !== undefined && wanted.some(({ codec }) => codec !== other.codec)) {
-    const problem = `indexes: the map has some for values of the codec ${other.codec}, not ${wanted[0]!.codec}`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `The map's indexes were created with the codec ${show(other.codec)}, but it was opened with ${show(wanted[0]!.codec)}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice:
+        'Open the map with the original codec, or remove its indexes with removeIndex() first.',
+    });
   }
   if (added.length === 0) return present;
   if (present.indexes.length + added.length > INDEX_COUNT_MAX) {
-    const problem = `indexes: the map has ${present.indexes.length}, max ${INDEX_COUNT_MAX}`;
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = `The map has ${present.indexes.length} indexes, and ${added.length} more would exceed the limit of ${INDEX_COUNT_MAX}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Remove unused indexes with removeIndex().',
+    });
   }
   let { lastId } = present;
   const indexes = added.map((index) => {

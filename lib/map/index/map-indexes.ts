@@ -126,15 +126,17 @@ export class MapIndexes {
   private async awaitFill(waitMs: number, signal: AbortSignal | null): Promise<void> {
     const late = async () => {
       await this.environment.time.sleep(waitMs, true);
-      const problem = 'map: not all items have their entries in the index yet';
-      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+      const problem =
+        'The query timed out, because the index is still being built for existing items';
+      const advice = 'Retry later, or omit `timeoutMs` to wait until the index is complete.';
+      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
     };
     const filling = this.fill();
     const ending = waitMs === Number.POSITIVE_INFINITY ? filling : Promise.race([filling, late()]);
     try {
       await (signal === null ? ending : untilAborted(ending, signal));
     } catch (error) {
-      checkAborted('map', signal);
+      checkAborted('Index query', signal);
       throw error;
     }
   }
@@ -206,9 +208,17 @@ function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex
   const found = indexes.find((one) => one.name === name);
   if (found !== undefined && (id ?? found.id) === found.id) return found;
   const names = indexes.map((one) => one.name);
-  const others = names.length === 0 ? '' : `, only ${names.join(', ')}`;
-  const problem = `index: the map has no index ${show(name)}${others}${suggestion(name, names)}`;
-  throw new RingletError('RINGLET_OPTION_INVALID', problem);
+  if (id !== undefined) {
+    const problem = `The index ${show(name)} was removed while the query was running`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Declare the index again, then repeat the query.',
+    });
+  }
+  const others = names.length === 0 ? '' : ` (its indexes are: ${names.join(', ')})`;
+  const problem = `The map has no index ${show(name)}${others}`;
+  const advice =
+    suggestion(name, names) || 'Declare it in the `indexes` option when you open the map.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }
 
 /**

@@ -16,7 +16,10 @@ import { binaryStringOf, isBytes } from '../../base/bytes.ts';
 import { binaryKey } from '../../base/key.ts';
 import { typeName } from '../../errors.ts';
 
-/** A value by which items can be found. */
+/**
+ * A field value that a secondary index can store and query. Values of different types sort in the
+ * order of this union.
+ */
 export type IndexedValue = null | boolean | number | bigint | Date | string | Uint8Array;
 
 const view = new DataView(new ArrayBuffer(8));

@@ -30,8 +30,11 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
     try {
       decoded = reader.decode(value);
     } catch (cause) {
-      const problem = `value: the codec ${reader.name} cannot read it`;
-      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, { cause });
+      const problem = `Cannot index the value, because the codec ${show(reader.name)} that the map's indexes use cannot decode it`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+        cause,
+        advice: 'Write the value in the format of that codec.',
+      });
     }
     return indexes.map((index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
   };
@@ -40,8 +43,10 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
 /** @throws {RingletError} RINGLET_VALUE_UNREADABLE if the codec cannot read the values of an indexed map */
 export function checkReadable(codec: Codec<never>, index: MapIndex): void {
   if (readerFor(codec as Codec<unknown>, index) !== null) return;
-  const problem = `index: the values are those of the codec ${show(index.codec)}, not ${show(codec.name)}`;
-  throw new RingletError('RINGLET_VALUE_UNREADABLE', problem);
+  const problem = `The index ${show(index.name)} was created with the codec ${show(index.codec)}, but the map was opened with ${show(codec.name)}`;
+  throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+    advice: 'Open the map with the codec that the index was created with.',
+  });
 }
 
 /** The codec of the map that has declared an index, if it is known here. */

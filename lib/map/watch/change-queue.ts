@@ -59,8 +59,10 @@ export class ChangeQueue {
       this.bytes += bytesOf(joined) - bytesOf(earlier);
     }
     if (this.bytes > bytesMax) {
-      const problem = `watch: ${this.changes.length} changes wait for the reader`;
-      this.close(new RingletError('RINGLET_WATCH_BEHIND', problem));
+      const problem = `watch(): the consumer fell behind, and its ${this.changes.length} unread changes exceed \`limits.watchBytesMax\` (${bytesMax} bytes)`;
+      const advice =
+        'Call watch() again with `initial: true` to catch up. Consume changes faster, or pass `latestOnly: true` to buffer fewer.';
+      this.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
     }
     this.wake();
   }

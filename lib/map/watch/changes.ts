@@ -5,21 +5,32 @@ import type { ItemEntry } from '../options.ts';
 import type { StoredChange } from './change-feed.ts';
 import type { ChangeSource } from './change-source.ts';
 
-/** A change of an item. Version and end are those that it has now. */
+/**
+ * A change to a map item, as yielded by `map.watch()`. `value`, `version` and `expiresMs` describe
+ * the item after the change, so `value` is `undefined` if it was deleted or has expired.
+ */
 export interface ItemChange<T> extends ItemEntry<T> {
+  /** The key of the item that changed. */
   readonly key: ItemKey;
   /**
-   * The value that it had; `undefined` if there was none, or if the change had begun before
-   * `map.watch` was called.
+   * The item's previous value. It is `undefined` if the item did not exist, or if the write started
+   * before `map.watch()` was called.
    */
   readonly before: T | undefined;
-  /** The item did not change: with `initial` it is told first. */
+  /**
+   * Whether this is an existing item that was yielded because of `initial: true`, and not a change.
+   */
   readonly isInitial: boolean;
 }
 
-/** A stream of changes. It ends with the cluster, when a loop over it ends, or with `return()`. */
+/**
+ * An async iterator of a map's changes, as returned by `map.watch()`. It ends when the cluster
+ * closes, when you exit the loop over it, or when you call `return()`.
+ */
 export interface ItemChanges<T> extends AsyncIteratorObject<ItemChange<T>, void, void> {
+  /** Stops watching and ends the iteration. */
   return(): Promise<IteratorReturnResult<void>>;
+  /** Returns this iterator, so that it works with `for await`. */
   [Symbol.asyncIterator](): ItemChanges<T>;
 }
 
@@ -60,7 +71,7 @@ export function readChanges<T>(
         taking ??= take();
         try {
           await taking;
-          checkAborted('watch', signal);
+          checkAborted('watch()', signal);
         } catch (error) {
           await end();
           throw error;

@@ -9,6 +9,7 @@ import { type PartitionId, type RecordKey, splitRecordKey } from '../../base/add
 import type { HostTime } from '../../base/time.ts';
 import { type Scan, scanRecords } from '../../bucket/scan.ts';
 import type { Client, RequestSettings } from '../../client/client.ts';
+import { closedError } from '../../client/request-errors.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../clock/version-set.ts';
 import type { Limits } from '../../config.ts';
 import { RingletError } from '../../errors.ts';
@@ -118,8 +119,7 @@ export class ItemWatches {
     const open: OpenWatch = { ...range, ...own, onChange };
     this.all.add(open);
     this.keeper.changes.add(open);
-    if (this.keeper.isClosed)
-      queue.close(new RingletError('RINGLET_CLOSED', 'watch: the cluster is closed'));
+    if (this.keeper.isClosed) queue.close(closedError('watch'));
     if (isInitial) void this.list(open);
     else open.areEndsKnown = this.findEnds(open);
     return { take: () => queue.take(), close: () => queue.close(null) };
@@ -357,7 +357,9 @@ export class ItemWatch {
   private readAgain(key: RecordKey): void {
     this.changing.add(key);
     if (this.changing.size <= CHANGING_COUNT_MAX) return;
-    const problem = `watch: ${this.changing.size} items have changed since the reader paused`;
-    this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem));
+    const problem = `watch(): the consumer fell behind, because ${this.changing.size} items changed while it was reading the initial items`;
+    const advice =
+      'Call watch() again with `initial: true`, and consume the items without long pauses.';
+    this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
   }
 }
