@@ -11,7 +11,7 @@ import {
   FollowingEnded,
 } from '../../workers/instruments.ts';
 import { syncDirectory } from '../../workers/system/sync-files.ts';
-import { isRingletError, messageOf, problemOf, quote } from '../errors.ts';
+import { asSentence, isRingletError, messageOf, problemOf, quote } from '../errors.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';
 import type { Output } from './terminal/output.ts';
 import type { Terminal } from './terminal/with-cluster.ts';
@@ -155,39 +155,46 @@ function tellEvent(event: CommandEvent, output: Output): void {
 
 const copyingReasons = {
   new: '',
-  second: ' for the second copy',
-  missed: ' anew: its next commits were gone before they were read',
+  second: " to the second of the backup's two alternating copies",
+  missed: ' again, because its log no longer has the commits that the backup needs',
 } as const;
 
 /** @returns `null` for an event that happens too often for people */
 function lineOf(event: CommandEvent): string | null {
   switch (event.type) {
     case 'started':
-      return `following ${quote(event.folder)}`;
+      return `Started a continuous backup of ${quote(event.folder)}.`;
     case 'copying':
-      return `copying node ${event.node}${copyingReasons[event.reason]}`;
+      return `Copying node ${event.node}${copyingReasons[event.reason]}.`;
     case 'following':
-      return `up to date; the folder to open is ${quote(event.path)}`;
+      return `The backup is up to date. To restore it, use ${quote(event.path)}.`;
     case 'advanced':
       return null;
     case 'behind':
-      return `the copy is behind, and stays as it is for now: ${event.reason}`;
+      return asSentence(
+        `The backup is lagging, and keeps its last snapshot until it can continue: ${event.reason}`,
+      );
     case 'absent':
-      return `going on without node ${event.node}, for which the others make up: ${event.reason}`;
+      return asSentence(
+        `Continuing without node ${event.node}, whose data is also on other nodes: ${event.reason}`,
+      );
     case 'back':
-      return `node ${event.node} is in the copy again`;
+      return `Node ${event.node} is included in the backup again.`;
     case 'unnoticed':
-      return `cannot leave a note in ${quote(event.folder)}: its program keeps no logs for this follower`;
+      return `Cannot register this backup in ${quote(event.folder)}, so the application will not retain logs for it, and nodes may have to be copied again. Check that this process can write to the directory.`;
     case 'saved': {
-      const removed = event.removed.length === 0 ? '' : `; removed ${event.removed.join(', ')}`;
-      return `saved and checked ${quote(event.path)}${removed}`;
+      const removed =
+        event.removed.length === 0
+          ? ''
+          : ` Deleted old restore points: ${event.removed.join(', ')}`;
+      return `Saved and verified the restore point ${quote(event.path)}.${removed}`;
     }
     case 'unsaved':
-      return `no earlier state was saved: ${event.reason}`;
+      return `${asSentence(`Could not save a restore point in ${event.reason}`)} The backup will retry later.`;
     case 'stopped':
       return event.reason;
     case 'ended':
-      return `${quote(event.path)} is as of ${event.moment}`;
+      return `Stopped. ${quote(event.path)} is a snapshot from ${event.moment}.`;
   }
 }
 
@@ -252,7 +259,7 @@ export class EarlierStates {
     const damage = problems.filter((line) => !absentIds.some((id) => line.startsWith(`${id}: `)));
     if (damage.length > 0) {
       follower.doubtCopies();
-      throw new Error(`the copy is damaged, and is made anew: ${damage.join('; ')}`);
+      throw new Error(`the backup is corrupt and will be copied again (${damage.join('; ')})`);
     }
     const place = path.join(paths.path, name);
     fs.renameSync(unfinished, place);
@@ -299,7 +306,7 @@ function inspect(folder: string, signal: AbortSignal): Promise<Pick<DirectoryRep
       try {
         resolve(JSON.parse(stdout) as DirectoryReport);
       } catch {
-        reject(new Error(`it could not be checked: ${stderr.trim() || messageOf(error)}`));
+        reject(new Error(`verification did not finish: ${stderr.trim() || messageOf(error)}`));
       }
     });
   });

@@ -30,7 +30,9 @@ export async function backup(
   terminal: Terminal,
 ): Promise<ExitStatus> {
   if (every !== undefined && (!isFollowing || keep === undefined)) {
-    throw new InputError('--every needs --follow, and --keep to say how many earlier states stay');
+    throw new InputError(
+      '--every needs both --follow and --keep. For example, `--follow --keep 24 --every 1h` keeps 24 hourly restore points.',
+    );
   }
   const survey = surveyFolder(folder);
   if (isFollowing) return follow(survey.path, target, { keep, everyMs: every }, terminal);
@@ -39,7 +41,9 @@ export async function backup(
   if (keep !== undefined) {
     // A target that is itself a backup or a data folder must not get others inside.
     if (fs.existsSync(target) && surveyDirectory(target) !== null) {
-      throw new InputError(`${quote(target)} is a data folder: --keep wants one for all backups`);
+      throw new InputError(
+        `The target ${quote(target)} is a data directory, but --keep stores each backup in a subdirectory of the target. Choose a directory that holds only backups.`,
+      );
     }
     fs.mkdirSync(target, { recursive: true });
     place = path.join(target, timedName(Date.now()));
@@ -60,8 +64,8 @@ export async function backup(
     });
   const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(place));
   const removed = keep === undefined ? [] : removeOld(target, path.basename(place), keep);
-  output.say(`copied to ${result.path}, ${plural(result.bytes, 'byte')}`);
-  if (removed.length > 0) output.say(`removed ${removed.join(', ')}`);
+  output.say(`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`);
+  if (removed.length > 0) output.say(`Deleted old backups: ${removed.join(', ')}`);
   output.result({ ...result, removed });
   return ExitStatus.Ok;
 }

@@ -3,7 +3,7 @@
  * for DynamoDB. If another process has the folder open, or the folder is read-only, the command exports a copy of it.
  */
 import { open, rm } from 'node:fs/promises';
-import { messageOf } from '../errors.ts';
+import { codeOf } from '../errors.ts';
 import type { Replication } from '../index.ts';
 import { DynamoService } from '../serve/dynamo/service.ts';
 import { noFaults } from '../serve/faults.ts';
@@ -15,7 +15,7 @@ import { openOwnCluster } from '../serve/own-cluster.ts';
 import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';
 import { ServiceCaller } from './tables/service-caller.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
+import { ExitStatus, InputError, inputErrorOf } from './terminal/exit.ts';
 import { remarkOnLostData } from './terminal/lost-data.ts';
 import { plural } from './terminal/output.ts';
 import { showProgress } from './terminal/progress.ts';
@@ -57,7 +57,10 @@ export async function exportFolder(
   const survey = surveyFolder(folder);
   const { dynamodb } = given;
   if (dynamodb !== undefined) {
-    if (file !== undefined) throw new InputError('--dynamodb has a folder of its own, not a file');
+    if (file !== undefined)
+      throw new InputError(
+        '--dynamodb writes to its own directory, so it cannot be used with an output file. Remove the file argument.',
+      );
     await useOrCopy(survey.path, terminal, (path) => writeTables(path, dynamodb, terminal));
     return ExitStatus.Ok;
   }
@@ -86,7 +89,9 @@ async function writeLines(
   await withCluster(options, terminal, async (cluster) => {
     const hintCount = await waitForHints(cluster, signal);
     if (hintCount > 0) {
-      output.remark(`${plural(hintCount, 'write')} may be missing: a node is down`);
+      output.remark(
+        `Warning: ${plural(hintCount, 'write')} may be missing from the export, because a replica node is down or slow. Export again when all nodes are up.`,
+      );
     }
     const lines = cluster.export({
       signal,
@@ -108,7 +113,7 @@ async function writeLines(
     const named = bucket.length > 0 ? 'bucket' : 'map';
     const isDoubtful = count === 0 && bucket.length + map.length > 0;
     output.remark(
-      plural(count, 'key') + (isDoubtful ? `: is the name of the ${named} right?` : ''),
+      `Exported ${plural(count, 'key')}.${isDoubtful ? ` Check the name of the ${named}.` : ''}`,
     );
   });
 }
@@ -137,7 +142,7 @@ async function writeTables(
   for (const name of await listTables(caller)) {
     const table = (await findTable(caller, name))!;
     const count = await writeImportFiles(target, table, readPages(name)).catch(refuseFile);
-    output.remark(`${name}: ${plural(count, 'item')}`);
+    output.remark(`Exported ${plural(count, 'item')} from the table ${name}.`);
   }
   await service.close();
 }
@@ -145,7 +150,11 @@ async function writeTables(
 /** Explains what the system reports about a file. */
 function refuseFile(error: unknown): never {
   if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
-  throw new InputError(`cannot write the file: ${messageOf(error)}`);
+  throw inputErrorOf(
+    'Cannot write the export',
+    error,
+    'Pass a new or empty directory that is writable to --dynamodb.',
+  );
 }
 
 /** Ignores errors: if the reader is gone, the terminal's signal aborts. */
@@ -156,7 +165,11 @@ function toStdout(text: string): Promise<void> {
 /** Creates a file for `work` to write. If `work` fails, the file is deleted. */
 async function withFile(file: string, work: (write: WriteText) => Promise<void>): Promise<void> {
   const refuse = (error: unknown) => {
-    throw new InputError(`cannot write the file: ${messageOf(error)}`);
+    const advice =
+      codeOf(error) === 'EEXIST'
+        ? 'An export never overwrites a file, so delete it or choose another name.'
+        : 'Check that the directory exists, is writable and has free space.';
+    throw inputErrorOf('Cannot write the export', error, advice);
   };
   const handle = await open(file, 'wx').catch(refuse);
   let isDone = false;

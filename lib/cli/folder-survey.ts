@@ -21,10 +21,12 @@ export function surveyFolder(folder: string): DirectorySurvey {
   if (survey !== null) return survey;
   const latest = path.join(folder, 'latest');
   if (fs.existsSync(path.join(latest, 'cluster.json'))) {
-    throw new InputError(`${quote(folder)} is the target of a follower: name ${quote(latest)}`);
+    throw new InputError(
+      `${quote(folder)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
+    );
   }
   throw new InputError(
-    `${quote(folder)} is not a Ringlet folder: name the one that a program has as \`dataDir\`, or a command as \`--data\``,
+    `${quote(folder)} is not a Ringlet data directory. Pass the directory that your application opens as \`dataDir\`, or that you gave to \`--data\`.`,
   );
 }
 

@@ -370,6 +370,9 @@ Columns of the report that indicate data loss:
   incarnation  an ID that changes whenever the node may have lost writes
   corrupt      the number of records that are corrupt
 
+The state "not closed" means that the process ended without closing the cluster,
+for example in a crash. The node recovers when the directory is next opened.
+
 Examples:
   ringlet inspect ./data
   ringlet inspect ./backup --json

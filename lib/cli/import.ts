@@ -27,7 +27,7 @@ export interface ImportArguments extends ClusterArguments {
 
 const FORM: TextForm = {
   what: 'the file',
-  remedy: 'an import takes lines of JSON, as `ringlet export` writes them',
+  remedy: 'Pass a JSON Lines file, such as the output of `ringlet export`.',
   // An exported key with several siblings of the largest size has a line of this length. It must be importable.
   lineBytesMax: 256 * 2 ** 20,
 };
@@ -40,7 +40,9 @@ export async function importFolder(
   terminal: Terminal,
 ): Promise<ExitStatus> {
   if (file === undefined && process.stdin.isTTY === true) {
-    throw new InputError('name a file, or send lines through a pipe');
+    throw new InputError(
+      'There is no input to import. Pass a file as the second argument, or pipe JSON Lines to stdin.',
+    );
   }
   const { table, keys } = given;
   const stats = file === undefined ? undefined : fs.statSync(file, { throwIfNoEntry: false });
@@ -50,7 +52,9 @@ export async function importFolder(
   };
   if (table !== undefined || keys !== undefined || stats?.isDirectory()) {
     if (file !== undefined) return toTables();
-    throw new InputError('--table and --keys are for files of DynamoDB: name the file or folder');
+    throw new InputError(
+      '--table and --keys import a DynamoDB export, which cannot be read from stdin. Pass its file or directory as the second argument.',
+    );
   }
   const input = await untilAborted(openText(file, FORM), terminal.signal);
   try {
@@ -70,8 +74,8 @@ export async function importFolder(
       const onBadLine = (error: RingletError) => bad.add(error);
       const options = { signal, ...(bad.areLeftOut && { onBadLine }) };
       const { writtenCount, unchangedCount } = await cluster.import(lines, options);
-      const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'line')} left out`;
-      const unchanged = `${formatCount(unchangedCount)} as they were`;
+      const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'invalid line')} skipped`;
+      const unchanged = `${formatCount(unchangedCount)} unchanged`;
       output.say(`${plural(writtenCount, 'key')} written, ${unchanged}${left}`);
       output.result({ writtenCount, unchangedCount, badCount: bad.count });
       return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
@@ -86,7 +90,7 @@ function refuseClusterOptions(given: ImportArguments): void {
   for (const name of ['nodes', 'threads', 'replication', 'seed'] as const) {
     if (given[name] === undefined) continue;
     throw new InputError(
-      `--${name}: leave it out, because \`ringlet serve\` chooses it for tables`,
+      `--${name} cannot be used with a DynamoDB export, because \`ringlet serve\` has a fixed cluster configuration. Remove the option.`,
     );
   }
 }
@@ -119,7 +123,9 @@ async function fromFirstUsable(
     const { value: line, done } = await lines.next();
     if (done === true) {
       throw new InputError(
-        bad.count === 0 ? 'there is nothing to import: no line came' : 'no line can be used',
+        bad.count === 0
+          ? 'There is nothing to import, because the input is empty. Check the file, or the command that writes to the pipe.'
+          : 'There is nothing to import, because every line is invalid. Check that the input is JSON Lines in the format of `ringlet export`.',
       );
     }
     if (isBlank(line)) continue;

@@ -10,9 +10,9 @@ import {
   pendingChanges,
   spaceNames,
 } from '../../workers/instruments.ts';
-import { isRingletError, messageOf, quote } from '../errors.ts';
+import { isRingletError, quote } from '../errors.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
+import { ExitStatus, inputErrorOf } from './terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from './terminal/output.ts';
 import type { Terminal } from './terminal/with-cluster.ts';
 
@@ -44,7 +44,11 @@ async function asInput<T>(folder: string, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     const isSystemError = error instanceof Error && 'syscall' in error;
     if (!isSystemError && !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
-    throw new InputError(`cannot inspect ${quote(folder)}: ${messageOf(error)}`);
+    throw inputErrorOf(
+      `Cannot inspect ${quote(folder)}`,
+      error,
+      "Check that its files are readable, and that the system's temporary directory has space for a copy of the largest node.",
+    );
   }
 }
 
@@ -59,20 +63,17 @@ function sayReport(report: DirectoryReport, output: Output): void {
   for (const line of names) output.say(line);
   if (names.length > 0) output.say();
   for (const { name, bytes } of report.nodes.flatMap(({ setAside }) => setAside)) {
-    output.say(`set aside: ${name}, ${formatSize(bytes)}`);
+    output.say(`The file ${name} (${formatSize(bytes)}) was set aside and is no longer used.`);
   }
   for (const { id } of report.nodes.filter(({ isWhole }) => !isWhole)) {
-    output.say(`${id}: it changes faster than it can be copied; its numbers are approximate`);
+    output.say(`Node ${id} changed while its files were copied, so its numbers are approximate.`);
   }
-  for (const problem of report.problems) output.say(inWordsOfGuides(problem));
-  output.say(report.verdict);
-}
-
-/** Problems have the terms of the store, which `--json` keeps for the programs that read it. */
-function inWordsOfGuides(problem: string): string {
-  return problem
-    .replace('high-water mark', 'file in marks/')
-    .replace('are of different incarnations', 'have different identities');
+  for (const problem of report.problems) output.say(problem);
+  output.say(
+    report.verdict === 'sound'
+      ? 'The data directory is intact.'
+      : 'The data directory has corrupt or missing data. See docs/troubleshooting.md.',
+  );
 }
 
 /** Further buckets and maps are counted, but not listed. */
@@ -99,7 +100,7 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
       maps.map(({ map, count }) => [map, count]),
       (copies) => `${copies % n === 0 ? '' : 'about '}${plural(Math.ceil(copies / n), 'item')}`,
     ),
-    ...(openCount === 0 ? [] : [`transactions under way: about ${Math.ceil(openCount / n)}`]),
+    ...(openCount === 0 ? [] : [`transactions in flight: about ${Math.ceil(openCount / n)}`]),
   ];
 }
 
@@ -113,7 +114,7 @@ function nameLines(
   for (const [name, count] of counts) copies.set(name, (copies.get(name) ?? 0) + count);
   const lines = [...copies].map(
     ([name, count]) =>
-      `${kind.padEnd(9)}${quote(name)}, ${describe(count)} in ${plural(count, 'copy', 'copies')}`,
+      `${kind.padEnd(9)}${quote(name)}, ${describe(count)} (${plural(count, 'replica')})`,
   );
   const moreCount = lines.length - NAMES_LISTED;
   return moreCount <= 0
@@ -123,7 +124,7 @@ function nameLines(
 
 function sayDirectory(survey: DirectorySurvey, output: Output): void {
   const { path, cluster } = survey;
-  output.say(`folder   ${quote(path)}`);
+  output.say(`path     ${quote(path)}`);
   if (cluster !== null) {
     const { clusterId, format, partitions, replicationFactor, seed } = cluster;
     output.say(`cluster  ${clusterId}, format ${format}`);
@@ -133,19 +134,19 @@ function sayDirectory(survey: DirectorySurvey, output: Output): void {
       output.say(`${disk.padEnd(8)} ${quote(path)}: ${nodes.join(', ') || 'no nodes'}${state}`);
     }
     for (const { type, node } of pendingChanges(cluster))
-      output.say(`to come  ${type} ${node ?? ''}`.trimEnd());
+      output.say(`pending  ${type} ${node ?? ''}`.trimEnd());
   }
   output.say(`in use   ${describeUse(survey)}`);
 }
 
 function describeUse({ isInUse, ownerPid }: DirectorySurvey): string {
   if (!isInUse) return 'no';
-  const owner = ownerPid === null ? 'a process of another container' : `process ${ownerPid}`;
-  return `by ${owner}: numbers are of a moment ago`;
+  const owner = ownerPid === null ? 'a process in another container' : `process ${ownerPid}`;
+  return `by ${owner}, so the numbers may be slightly out of date`;
 }
 
 function fileRows({ nodes, isInUse }: DirectoryReport): string[][] {
-  const head = ['node', 'weight', 'file', 'log', 'state', 'rebooted since', 'durability'];
+  const head = ['node', 'weight', 'file', 'log', 'state', 'OS rebooted', 'durability'];
   const rows = nodes.map((node) => [
     node.id,
     node.weight === null ? '-' : String(node.weight),
@@ -158,7 +159,7 @@ function fileRows({ nodes, isInUse }: DirectoryReport): string[][] {
     formatNumber(node.session?.commitNumber),
     formatNumber(node.mark?.seq),
   ]);
-  return [[...head, 'identity', 'last commit', 'expected'], ...rows];
+  return [[...head, 'incarnation', 'last commit', 'expected'], ...rows];
 }
 
 /** The files of a store in use look like those of a process that has died. Only the folder's lock tells them apart. */
@@ -168,13 +169,13 @@ function stateOf({ opening, isWhole }: NodeReport, isFolderInUse: boolean): stri
 }
 
 const stateNames: Readonly<Record<NodeReport['opening']['status'], string>> = {
-  created: 'none yet',
+  created: 'not created',
   opened: 'closed',
   recovered: 'not closed',
   suspect: 'suspect',
   'rolled-back': 'rolled back',
-  quarantined: 'damaged',
-  refused: 'refused',
+  quarantined: 'corrupt',
+  refused: 'rejected',
 };
 
 function contentRows({ nodes }: DirectoryReport): string[][] {
@@ -189,8 +190,8 @@ function contentRows({ nodes }: DirectoryReport): string[][] {
     formatNumber(content?.journal.rowCount),
     formatNumber(damagedCountOf(content)),
   ]);
-  const records = ['size', 'partitions', 'tombstones', 'expired', 'siblings max'];
-  return [['node', ...spaceNames, ...records, 'journal rows', 'damaged'], ...rows];
+  const records = ['size', 'partitions', 'tombstones', 'expired', 'max siblings'];
+  return [['node', ...spaceNames, ...records, 'journal rows', 'corrupt'], ...rows];
 }
 
 function damagedCountOf(content: NodeReport['content']): number | undefined {

@@ -13,7 +13,7 @@ import {
   type Losses,
   surveyDirectory,
 } from '../../workers/instruments.ts';
-import { quote } from '../errors.ts';
+import { asSentence, quote } from '../errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';
@@ -43,23 +43,28 @@ export async function recover(
   const { cluster } = survey;
   if (cluster === null) {
     throw new InputError(
-      `${quote(folder)}: ${survey.problems[0]}; name another folder of the cluster, or put back that of a backup`,
+      `${asSentence(`Cannot recover from ${quote(folder)}: ${survey.problems[0]}`)} Pass another data directory of the cluster, or restore cluster.json from a backup.`,
     );
   }
-  if (survey.isInUse) throw new InputError(`${quote(folder)} is in use: stop its program first`);
+  if (survey.isInUse)
+    throw new InputError(
+      `The data directory ${quote(folder)} is in use. Stop the application before you recover it.`,
+    );
   const moves = parseMoves(given.folder, survey);
   checkWritable(survey, moves);
   const nodes = await inspectNodes(survey, signal);
   const losses = findLosses(cluster, nodes);
   const isWhole = losses.lost.length === 0 && survey.problems.length === 0;
   if (isWhole && moves.size === 0 && !hasMoved(cluster.members, survey.folders)) {
-    output.say('nothing is lost');
+    output.say('Nothing is lost, so there is nothing to recover.');
     output.result({ ...losses, isRecovered: true });
     return ExitStatus.Ok;
   }
   sayLosses(survey, losses, moves, output);
   if (given.yes !== true && !(await ask(terminal))) {
-    output.remark('nothing was changed; --yes agrees');
+    output.remark(
+      'Nothing was changed. To recover as shown above, run the command again with --yes.',
+    );
     output.result({ ...losses, isRecovered: false });
     return ExitStatus.Failed;
   }
@@ -68,7 +73,11 @@ export async function recover(
   await acceptLosses(survey.path, { cluster, lost, foreign: foreign.map(({ id }) => id), moves });
   const options = { dataDir: survey.path, create: false };
   const isRecovered = await withCluster(options, terminal, (opened) => makeCopies(opened, signal));
-  output.say(isRecovered ? 'recovered' : 'the cluster opens, but not all copies could be made');
+  output.say(
+    isRecovered
+      ? 'The cluster is recovered.'
+      : 'The cluster opens, but some replicas could not be rebuilt. Run `ringlet inspect` to find the affected nodes.',
+  );
   output.result({ ...losses, isRecovered });
   return isRecovered ? ExitStatus.Ok : ExitStatus.Failed;
 }
@@ -82,7 +91,9 @@ function parseMoves(texts: readonly string[], { nodes }: DirectorySurvey): Map<s
     const [, id = '', folder = ''] = /^([^=]+)=(.+)$/s.exec(text) ?? [];
     if (nodes.some((node) => node.id === id)) return [id, path.resolve(folder)];
     const ids = nodes.map((node) => node.id).join(', ');
-    throw new InputError(`--folder ${quote(text)}: expected NODE=PATH, with one of ${ids}`);
+    throw new InputError(
+      `Invalid --folder: got ${quote(text)}, expected NODE=PATH, where NODE is one of ${ids}.`,
+    );
   });
   return new Map(moves);
 }
@@ -92,7 +103,9 @@ function checkWritable({ folders }: DirectorySurvey, moves: ReadonlyMap<string, 
   for (const { path, nodes, trouble } of folders) {
     const staying = nodes.find((id) => !moves.has(id));
     if (trouble !== null || staying === undefined || isWritable(path)) continue;
-    throw new InputError(`${quote(path)} cannot be written to: add --folder ${staying}=PATH`);
+    throw new InputError(
+      `${quote(path)} is not writable, so node ${staying} cannot stay there. Add --folder ${staying}=PATH to move it to another directory.`,
+    );
   }
 }
 
@@ -112,30 +125,33 @@ function sayLosses(
   output: Output,
 ): void {
   const say = (label: string, text: string) => output.say(label.padEnd(9) + text);
-  say('left', losses.left.join(', ') || 'no node');
-  for (const { id, problem } of losses.lost) say('lost', `${id}: ${problem}`);
-  for (const problem of problems) say('lost', `${problem}; it has a spare`);
+  say('intact', losses.left.map((id) => `node ${id}`).join(', ') || 'no nodes');
+  for (const { id, problem } of losses.lost) say('lost', `node ${id}: ${problem}`);
+  for (const problem of problems) say('lost', `${problem} (its spare copy will be used)`);
   const troubled = folders.filter(({ trouble }) => trouble !== null);
   const missing = describeMissing(losses);
   // The folders that are left cannot know what a program did while they were away themselves.
-  const alone = `any writes that the lost folders took alone after ${timeOf(cluster!.savedMs)}`;
+  const alone = `only writes after ${timeOf(cluster!.savedMs)} that reached none of the remaining directories`;
   const isOpen = troubled.length > 0 && !losses.mayMissWrites;
-  say('missing', isOpen ? `${alone}, and no others` : missing);
+  say('missing', isOpen ? alone : missing);
   for (const { path, nodes } of troubled) {
     const staying = nodes.filter((id) => !moves.has(id)).join(', ');
     if (staying === '') continue;
-    say('to do', `${quote(path)} begins empty, for ${staying}: its disk has to be mounted now`);
+    say(
+      'plan',
+      `create an empty ${quote(path)} for ${staying} (mount its disk before you continue)`,
+    );
   }
-  for (const [id, folder] of moves) say('to do', `${id} moves to ${quote(folder)}`);
-  if (losses.lost.length > 0) say('to do', 'lost nodes get copies of what is left');
+  for (const [id, folder] of moves) say('plan', `move node ${id} to ${quote(folder)}`);
+  if (losses.lost.length > 0) say('plan', 'rebuild the lost nodes from the remaining replicas');
 }
 
 function describeMissing({ mayMissWrites, sinceMs, lostShare }: Losses): string {
-  if (!mayMissWrites) return 'nothing';
-  if (sinceMs !== null) return `perhaps writes since ${timeOf(sinceMs)}`;
-  const share = `${Math.ceil(100 * lostShare)} % of the keys had no other copy`;
-  const latest = 'perhaps the last writes, and those that the nodes which are left had missed';
-  return lostShare === 0 ? latest : `${share}; a backup may have more`;
+  if (!mayMissWrites) return 'no writes';
+  if (sinceMs !== null) return `possibly the writes since ${timeOf(sinceMs)}`;
+  const share = `${Math.ceil(100 * lostShare)}% of the keys, which had no other replica`;
+  const latest = 'possibly the latest writes, and writes that had not reached the intact nodes';
+  return lostShare === 0 ? latest : `${share}; restoring a backup may recover more`;
 }
 
 function timeOf(timeMs: number): string {
@@ -146,7 +162,9 @@ function timeOf(timeMs: number): string {
 async function ask({ output, signal }: Terminal): Promise<boolean> {
   if (process.stdin.isTTY !== true || output.isJson) return false;
   const lines = createInterface({ input: process.stdin, output: process.stdout });
-  const answer = await lines.question('Go on? Type yes: ', { signal }).catch(() => '');
+  const answer = await lines
+    .question('Type "yes" to recover the cluster as shown above: ', { signal })
+    .catch(() => '');
   lines.close();
   return answer.trim().toLowerCase() === 'yes';
 }

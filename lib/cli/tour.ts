@@ -371,7 +371,7 @@ function report(results: readonly PhaseResult[], outcome: Outcome, output: Outpu
   }
   if (siblingsResolved > 0) {
     output.say(
-      `${plural(siblingsResolved, 'read')} found siblings from concurrent writes and merged them.`,
+      `Clients merged ${plural(siblingsResolved, 'sibling')} that concurrent writes had created.`,
     );
   }
   const verdict = lost === 0 ? 'none lost' : `${formatCount(lost)} LOST`;

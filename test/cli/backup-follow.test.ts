@@ -51,7 +51,7 @@ test('the command says why it does not follow', async (t) => {
   await followed.write({ green: 1 });
   const follower = await followed.follow();
   await expect(2, /copy": another follower writes to it\n$/);
-  t.regex((await runBriefly(['inspect', target])).stderr, /name ".*latest"/);
+  t.regex((await runBriefly(['inspect', target])).stderr, /Use ".*latest" instead/);
   follower.close();
   await followed.write({}, followed.latest);
   await expect(1, /^ringlet: ".*copy.*": the copy was opened/);

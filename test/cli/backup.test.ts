@@ -36,8 +36,8 @@ test('a folder is copied at rest and in use, and the latest copies are kept', as
   t.is(await backup(dataDir, target, { keep: 2 }, session), ExitStatus.Ok);
   const names = fs.readdirSync(target).sort();
   t.deepEqual([names.length, names[0], names[2]], [3, old[1], 'notes']);
-  t.true(lines.includes(`removed ${old[0]}`));
-  t.true(lines.some((line) => line.startsWith('the folder is in use')));
+  t.true(lines.includes(`Deleted old backups: ${old[0]}`));
+  t.true(lines.some((line) => line.startsWith('The data directory is in use')));
   await teas.set('black', 4);
   await cluster.close();
 
@@ -46,8 +46,12 @@ test('a folder is copied at rest and in use, and the latest copies are kept', as
   t.deepEqual(await teasIn(copy), { green: 2, black: 4 });
   t.deepEqual(await teasIn(path.join(target, names[1]!)), { green: 2 });
 
-  await t.throwsAsync(backup(target, copy, {}, session), { message: /is not a Ringlet folder/ });
-  await t.throwsAsync(backup(dataDir, copy, { keep: 2 }, session), { message: /is a data folder/ });
+  await t.throwsAsync(backup(target, copy, {}, session), {
+    message: /is not a Ringlet data directory/,
+  });
+  await t.throwsAsync(backup(dataDir, copy, { keep: 2 }, session), {
+    message: /is a data directory/,
+  });
   await t.throwsAsync(backup(dataDir, copy, {}, session), { code: 'RINGLET_DATADIR' });
 });
 

@@ -75,9 +75,9 @@ const badInput: [args: string[], message: RegExp][] = [
   [['bench', '--replication', '3,2'], /3,2,2/],
   [['bench', '--replication', '3,4,2'], /R=4 > N=3/],
   [['bench', '--durability', 'some'], /full, normal, memory/],
-  [['bench', '-P', '/nowhere/workload'], /cannot read the workload file/],
+  [['bench', '-P', '/nowhere/workload'], /Cannot read the workload file/],
   [['bench', '-p', 'recordcount'], /name=value/],
-  [['bench', '-p', 'recordcuont=5'], /`recordcuont`, Did you mean `recordcount`/],
+  [['bench', '-p', 'recordcuont=5'], /`recordcuont`\. Did you mean `recordcount`/],
   [['bench', '-P', 'workloade', '-p', 'maxscanlength=0'], /maxscanlength: got "0"/],
   [['bench', '--no-load'], /--no-load needs --data/],
   [['bench', '--data', '/dev/null/x'], /dev\/null/],
@@ -86,13 +86,16 @@ const badInput: [args: string[], message: RegExp][] = [
   [['bench', '--compare', ''], /such as "3,1,1 3,2,2"/],
   [['bench', '--compare', '3,2,2'], /two settings/],
   [['bench', '--compare', '3,1,1', '3,1,1'], /given twice/],
-  [['bench', '--compare', '3,1,1 7,1,1', '--threads', '1'], /N=7 > nodes=5/],
+  [
+    ['bench', '--compare', '3,1,1 7,1,1', '--threads', '1'],
+    /N=7, but the cluster has only 5 nodes/,
+  ],
   [['bench', '--compare', '3,1,1 3,2,2', '--replication', '3,2,2'], /cannot be used with/],
   [['bench', '--compare', '3,1,1 3,2,2', '-p', 'operationcount=0'], /operationcount=0/],
-  [['bench', '--out', '/nowhere/report.html'], /cannot write the report/],
-  [['bench', '--out', 'reports/'], /no name of a file/],
+  [['bench', '--out', '/nowhere/report.html'], /Cannot write the report/],
+  [['bench', '--out', 'reports/'], /has no file name/],
   [['replay', 'carts'], /Missing required argument 'file'/],
-  [['replay', 'carts', '/nowhere/x.csv'], /cannot read the file/],
+  [['replay', 'carts', '/nowhere/x.csv'], /Cannot read the file/],
   [['replay', 'carts', 'x.csv', '--kill-at', 'noon'], /percentage/],
   [['replay', 'carts', 'x.csv', '--chaos', '--kill-at', '10%'], /--chaos.*--kill-at/],
   [['tour', '--seconds', 'ten'], /an integer/],
@@ -126,9 +129,9 @@ test.serial('bench: a standard workload needs no file, and a file of its name wi
   const builtIn = await runBriefly(['bench', ...args, '-p', 'recordcount=200']);
   t.is(builtIn.status, 0, builtIn.stderr);
   const [head] = builtIn.stdout.split('\n');
-  t.is(head, 'workload  workloada (built-in): READ 50 %, UPDATE 50 %, zipfian');
+  t.is(head, 'workload  workloada (built-in): READ 50%, UPDATE 50%, zipfian key distribution');
   t.regex(builtIn.stdout, /^load +200 /m);
-  t.regex(builtIn.stdout, /^run in all +1,000 /m);
+  t.regex(builtIn.stdout, /^run total +1,000 /m);
 
   const own = [
     '# half reads',
@@ -207,8 +210,8 @@ test.serial('replay: faults, broken lines, and nothing missing', async (t) => {
   t.is(
     stderr,
     [
-      'line 502: 2 columns, expected 8; left out',
-      'line 503: a quote stands where none may be; left out',
+      'Skipped line 502: 2 columns, expected 8',
+      'Skipped line 503: a field contains an unescaped quote',
       '',
     ].join('\n'),
   );
@@ -232,7 +235,7 @@ test.serial('replay: --chaos, and nothing is missing, invented, diverged or hint
   const events: string[] = result.faults.map(({ what }: { what: string }) => what);
   // Whether a store notices the damage when it opens depends on the bytes that were hit: see
   // `test/threads/files/byte-flips.test.ts`.
-  for (const text of ['links cut', 'killed', 'wiped', 'damaged', 'whole again']) {
+  for (const text of ['links cut', 'killed', 'wiped', 'corrupted', 'all replicas repaired']) {
     t.true(
       events.some((what) => what.includes(text)),
       text,
@@ -241,9 +244,9 @@ test.serial('replay: --chaos, and nothing is missing, invented, diverged or hint
 });
 
 const chaosless: [args: string[], message: RegExp][] = [
-  [['--nodes', '2', '--threads', '1'], /--chaos needs 3 nodes/],
-  [['--durability', 'memory'], /--chaos needs files/],
-  [['--replication', '3,2,1'], /--chaos needs every write on two nodes/],
+  [['--nodes', '2', '--threads', '1'], /--chaos needs at least 3 nodes/],
+  [['--durability', 'memory'], /--chaos needs data files/],
+  [['--replication', '3,2,1'], /--chaos needs a write quorum of at least 2/],
 ];
 
 for (const [args, message] of chaosless) {
@@ -261,7 +264,10 @@ test.serial('replay: --strict stops at a broken line', async (t) => {
     ...['replay', 'carts', file, '--strict', ...SMALL, '--json'],
   ]);
   t.is(status, 2);
-  t.is(stderr, 'ringlet: line 5: 2 columns, expected 8\n');
+  t.is(
+    stderr,
+    'ringlet: Cannot use line 5: 2 columns, expected 8. Fix the line, or omit --strict to skip invalid lines.\n',
+  );
   t.is(stdout, '');
 });
 
@@ -384,7 +390,7 @@ test.serial('start: a folder keeps its nodes, however many are the default', asy
     again.stdout,
     /^3 nodes on .*; data directory .*\nv\nring epoch 1, .*\na +member .*\nb +member .*\nc +member /,
   );
-  t.regex((await runBriefly(['inspect', data[1]!])).stdout, /^to come +join d$/m);
+  t.regex((await runBriefly(['inspect', data[1]!])).stdout, /^pending +join d$/m);
   const other = await runBriefly(['start', ...data, '--nodes', '5']);
   t.is(other.status, 2);
   t.regex(other.stderr, /nodes/);

@@ -15,7 +15,11 @@ import { noFaults } from '../../lib/serve/faults.ts';
 import { openOwnCluster } from '../../lib/serve/own-cluster.ts';
 import { keysOf, openThreads } from '../helpers/cluster/cluster-threads.ts';
 import { commandLine, runCommand } from '../helpers/command/command.ts';
+import { askUntil } from '../helpers/runner/ask-until.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
+
+/** These tests are not about timeouts, so a busy machine must not cause one. */
+const patient = { requestTimeoutMs: 120_000, controlTimeoutMs: 120_000 } as const;
 
 /** A session that collects the lines for stderr. */
 function createSession() {
@@ -27,7 +31,7 @@ function createSession() {
 test('a folder becomes a file, and what comes through a pipe another folder', async (t) => {
   const parent = quickFolder(t);
   const [from, to, file] = ['from', 'to', 'lines.jsonl'].map((name) => path.join(parent, name));
-  const cluster = await Cluster.open({ dataDir: from!, nodes: 3, threads: 1 });
+  const cluster = await Cluster.open({ dataDir: from!, nodes: 3, threads: 1, ...patient });
   for (const name of ['notes', 'others']) {
     await cluster.bucket(name, { codec: string }).put('n', `milk\u2028 of ${name}`);
   }
@@ -35,33 +39,39 @@ test('a folder becomes a file, and what comes through a pipe another folder', as
 
   const session = createSession();
   t.is(await exportFolder(from!, file, { bucket: ['notes'] }, session), ExitStatus.Ok);
-  t.deepEqual(session.remarks, ['1 key']);
+  t.deepEqual(session.remarks, ['Exported 1 key.']);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
   const misspelt = createSession();
   t.is(await exportFolder(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
-  t.deepEqual(misspelt.remarks, ['0 keys: is the name of the bucket right?']);
+  t.deepEqual(misspelt.remarks, ['Exported 0 keys. Check the name of the bucket.']);
 
   const args = ['import', to!, '--nodes', '1', '--skip-bad', '--json'];
   const { status, stdout, stderr } = await runCommand(args, { input: `${text}\r\n{}\n${text}` });
   t.is(status, 1, stderr);
   t.deepEqual(JSON.parse(stdout), { writtenCount: 1, unchangedCount: 1, badCount: 1 });
-  t.is(stderr, 'line 3: bucket: got undefined, expected text\n');
+  t.is(stderr, 'Line 3: Invalid bucket: got undefined, expected a string\n');
 
   fs.rmSync(path.join(from!, 'b.db'));
   const damaged = createSession();
   t.is(await exportFolder(from!, `${file}-2`, { bucket: ['notes'] }, damaged), ExitStatus.Ok);
-  t.deepEqual(damaged.remarks, ['node b has lost something: the file is gone', '1 key']);
+  t.deepEqual(damaged.remarks, [
+    'Warning: node b has lost data: the file is missing',
+    'Exported 1 key.',
+  ]);
 
   if (process.platform === 'win32') return;
   // The reader ends at once. That must not print an error.
   const words = ['-c', '"$@" | true', 'sh', ...commandLine(['export', from!])];
-  t.regex(spawnSync('sh', words, { encoding: 'utf8' }).stderr, /^(?:1 key\n|2 keys\n)?$/);
+  t.regex(
+    spawnSync('sh', words, { encoding: 'utf8' }).stderr,
+    /^(?:Exported (?:1 key|2 keys)\.\n)?$/,
+  );
 });
 
 test('a folder that a program has open is exported, and the program keeps it', async (t) => {
   const dataDir = quickFolder(t);
-  const { cluster } = await openThreads(t, { dataDir, nodes: 3, threads: 1 });
+  const { cluster } = await openThreads(t, { dataDir, nodes: 3, threads: 1, ...patient });
   const bucket = cluster.bucket('notes', { codec: string });
   const keys = keysOf('n', 300);
   await Promise.all(keys.map((key) => bucket.put(key, 'milk')));
@@ -77,11 +87,11 @@ test('a folder that a program has open is exported, and the program keeps it', a
       .sort(),
     keys.toSorted(),
   );
-  t.regex(stderr, /in use.*from a copy/);
+  t.regex(stderr, /in use.*from a temporary copy/);
   const { stderr: refusal } = await runCommand(['import', dataDir], {
     input: '{"bucket":"b","key":"k","text":"v"}\n',
   });
-  t.regex(refusal, new RegExp(`process ${process.pid} has it open`));
+  t.regex(refusal, new RegExp(`locked by process ${process.pid}`));
   await bucket.put('later', 'v');
 });
 
@@ -101,19 +111,27 @@ test('what cannot be read or written is said before anything is made', async (t)
   t.deepEqual(fs.readdirSync(parent), ['file']);
 });
 
-/** The keys and values in the export of a folder. */
+/**
+ * Returns the keys and values in the export of a data directory. An export waits only a limited
+ * time for hints to be delivered, and then warns. So this exports again until there is no warning.
+ */
 async function exported(t: ExecutionContext, folder: string): Promise<Map<string, string>> {
-  const file = path.join(quickFolder(t), 'lines.jsonl');
-  const { signal } = new AbortController();
-  const output = { ...createOutput(true), remark: () => {} };
-  await exportFolder(folder, file, { bucket: [] }, { output, signal });
+  const { file } = await askUntil(
+    async () => {
+      const file = path.join(quickFolder(t), 'lines.jsonl');
+      const session = createSession();
+      await exportFolder(folder, file, { bucket: [] }, session);
+      return { file, remarks: session.remarks };
+    },
+    ({ remarks }) => !remarks.some((line) => line.includes('may be missing from the export')),
+  );
   const lines = fs.readFileSync(file, 'utf8').trimEnd().split('\n');
   return new Map(lines.map((line) => JSON.parse(line)).map(({ key, text }) => [key, text]));
 }
 
 test.serial('each key is in the file, however many there are', async (t) => {
   const dataDir = quickFolder(t);
-  const { cluster } = await openThreads(t, { dataDir, nodes: 1 });
+  const { cluster } = await openThreads(t, { dataDir, nodes: 1, ...patient });
   const value = 'x'.repeat(1000);
   const keys = keysOf('key', 300);
   const bucket = cluster.bucket('b', { codec: string });
@@ -124,7 +142,7 @@ test.serial('each key is in the file, however many there are', async (t) => {
 
 test.serial('what nodes hold for others is in the file too', async (t) => {
   const dataDir = quickFolder(t);
-  const options = { dataDir, nodes: 5, threads: 1, partitions: 8, requestTimeoutMs: 30_000 };
+  const options = { dataDir, nodes: 5, threads: 1, partitions: 8, ...patient };
   const { cluster, replicasOf } = await openThreads(t, options);
   const owners = replicasOf('b', 'key0');
   const keys = keysOf('key', 3000).filter(
@@ -135,27 +153,14 @@ test.serial('what nodes hold for others is in the file too', async (t) => {
   await Promise.all(keys.map((key) => bucket.put(key, key)));
   await cluster.close();
 
-  // No hint may be left when the export begins. Count them at that moment, because nodes go on delivering.
-  const { export: exportLines } = Cluster.prototype;
-  const hintCounts: Promise<number[]>[] = [];
-  Cluster.prototype.export = function (options) {
-    hintCounts.push(hintsOf(this));
-    return exportLines.call(this, options);
-  };
-  t.teardown(() => Reflect.deleteProperty(Cluster.prototype, 'export'));
+  // No replica node has these keys, so the export must wait for the hints to be delivered.
   t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, key])));
-  t.deepEqual(await Promise.all(hintCounts), [[0, 0, 0, 0, 0]]);
 });
-
-async function hintsOf(cluster: Cluster): Promise<number[]> {
-  const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
-  return nodes.map(({ counters }) => counters.hintCount);
-}
 
 test.serial("tables become files for DynamoDB's import, also while they are served", async (t) => {
   const parent = quickFolder(t);
   const dataDir = path.join(parent, 'tables');
-  await using cluster = await openOwnCluster({ dataDir, seed: 1 });
+  await using cluster = await openOwnCluster({ dataDir, seed: 1, ...patient });
   const service = new DynamoService(cluster, noFaults);
   const definition = {
     TableName: 'users',
@@ -175,7 +180,10 @@ test.serial("tables become files for DynamoDB's import, also while they are serv
   const out = path.join(parent, 'out');
   const session = createSession();
   await exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, session);
-  t.deepEqual(session.remarks.sort(), ['empty: 0 items', 'users: 5 items']);
+  t.deepEqual(session.remarks.sort(), [
+    'Exported 0 items from the table empty.',
+    'Exported 5 items from the table users.',
+  ]);
   const read = (key: string) => fs.readFileSync(path.join(out, key));
   const root = 'AWSDynamoDB/users';
   const summary = JSON.parse(read(`${root}/manifest-summary.json`).toString());

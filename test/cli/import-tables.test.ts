@@ -108,7 +108,7 @@ test('the folder of an export becomes a table, and changes of a later export are
   const [first, second, third] = items.map((Item) => ({ Item }));
   writeExport(path.join(parent, 'full'), [[first!, second!], [], [third!]]);
   const full = await importFile(tables, path.join(parent, 'full'), { keys: ['id'] });
-  t.deepEqual(full, { status: ExitStatus.Ok, lines: ['teas: 3 items'] });
+  t.deepEqual(full, { status: ExitStatus.Ok, lines: ['Imported 3 items into the table teas.'] });
   t.deepEqual(await readTables(tables), { teas: { keys: ['id'], items } });
 
   const Metadata = { WriteTimestampMicros: { N: '1680109764000000' } };
@@ -136,7 +136,10 @@ test('what `ringlet export --dynamodb` writes comes back, with its indexes', asy
   await importFile(from!, file, { table: 'teas', keys: ['id'] });
   await exportFolder(from!, undefined, { bucket: [], dynamodb: out! }, createSession());
   const { lines } = await importFile(to!, out!);
-  t.deepEqual(lines.toSorted(), ['orders: 2 items', 'teas: 3 items']);
+  t.deepEqual(lines.toSorted(), [
+    'Imported 2 items into the table orders.',
+    'Imported 3 items into the table teas.',
+  ]);
   const found = await readTables(to!);
   t.deepEqual(found, await readTables(from!));
   t.deepEqual(found.orders!.keys, ['who', 'day']);
@@ -166,13 +169,14 @@ test('several exports of a table are imported in the order of their times', asyn
   full('11', 4);
   const tables = path.join(parent, 'tables');
   t.deepEqual((await importFile(tables, parent, { keys: ['id'] })).lines, [
-    'teas: no export has the changes from 2026-01-14T12:00:00.000Z to 2026-01-14T13:00:00.000Z',
-    'teas: 3 items',
+    'Warning: no export of the table teas covers the changes from 2026-01-14T12:00:00.000Z to 2026-01-14T13:00:00.000Z.',
+    'Imported 3 items into the table teas.',
   ]);
   t.deepEqual((await readTables(tables)).teas!.items, [cups(6)]);
   const data = path.join(parent, 'AWSDynamoDB', 'data');
   await t.throwsAsync(importFile(tables, data, { table: 'teas' }), {
-    message: /data has files of incremental exports, and only their manifests say which/,
+    message:
+      /data contains files of incremental exports, which cannot be ordered without their manifests/,
   });
 });
 
@@ -184,10 +188,12 @@ test('lines may be items alone, as a scan has them', async (t) => {
   fs.writeFileSync(file, gzipSync(linesOf([...items, { Item: odd }])));
   const tables = path.join(parent, 'tables');
   const given = { table: 'teas', keys: ['id'] };
-  t.deepEqual((await importFile(tables, file, given)).lines, ['teas: 4 items']);
+  t.deepEqual((await importFile(tables, file, given)).lines, [
+    'Imported 4 items into the table teas.',
+  ]);
   t.deepEqual((await readTables(tables)).teas!.items, [...items, odd]);
   fs.writeFileSync(file, JSON.stringify({ Items: items }, null, 2));
-  await t.throwsAsync(importFile(tables, file, given), { message: /line 1 .*jq -c '\.Items/ });
+  await t.throwsAsync(importFile(tables, file, given), { message: /^Line 1 of .*jq -c '\.Items/ });
 });
 
 test('data files may have been unpacked', async (t) => {
@@ -196,7 +202,7 @@ test('data files may have been unpacked', async (t) => {
   fs.rmSync(path.join(root, 'data', '0.json.gz'));
   fs.writeFileSync(path.join(root, 'data', '0.json'), linesOf(items.map((Item) => ({ Item }))));
   const { lines } = await importFile(path.join(parent, 'tables'), parent, { keys: ['id'] });
-  t.deepEqual(lines, ['teas: 3 items']);
+  t.deepEqual(lines, ['Imported 3 items into the table teas.']);
 });
 
 test('lines that cannot be used are named, and end the import or are left out', async (t) => {
@@ -218,22 +224,29 @@ test('lines that cannot be used are named, and end the import or are left out', 
   const good = linesOf(items.map((Item) => ({ Item })));
   fs.writeFileSync(file, `\ufeff${good}\r\n${bad.join('\r\n')}\n{"Item":{"id":{"S":"9"}}}`);
   const options = { table: 'teas', keys: ['id'] };
-  await t.throwsAsync(importFile(tables, file, options), { message: /items.json: line \d+ / });
+  await t.throwsAsync(importFile(tables, file, options), {
+    message: /^Line \d+ of .*items\.json /,
+  });
   const { status, lines } = await importFile(tables, file, { ...options, skipBad: true });
   t.is(status, ExitStatus.Failed);
-  t.deepEqual(lines.slice(-2), ['teas: 4 items', '10 lines left out']);
-  const named = lines.map((line) => /line (\d+) (\w+ \w+)/.exec(line)?.slice(1).join(' '));
+  t.deepEqual(lines.slice(-2), [
+    'Imported 4 items into the table teas.',
+    'Skipped 10 invalid lines.',
+  ]);
+  const named = lines.map((line) =>
+    /^Line (\d+) of .*?items\.json (\w+ \w+)/.exec(line)?.slice(1).join(' '),
+  );
   t.deepEqual(named.slice(0, -2).sort(), [
-    '10 is refused',
+    '10 was rejected',
     '11 cannot be',
     '12 cannot be',
     '13 cannot be',
     '14 cannot be',
-    '5 is refused',
-    '6 has no',
-    '7 is no',
-    '8 is no',
-    '9 is refused',
+    '5 was rejected',
+    '6 is missing',
+    '7 is not',
+    '8 is not',
+    '9 was rejected',
   ]);
   t.is((await readTables(tables)).teas!.items.length, 4);
 });
@@ -260,19 +273,43 @@ test('what is missing or unclear is asked for before a folder is made', async (t
   const empty = path.join(parent, 'empty');
   fs.mkdirSync(empty);
   const cases: [file: string, given: Partial<ImportArguments>, message: RegExp][] = [
-    [file, {}, /do not say the name of their table: use --table/],
-    [file, { table: 'teas' }, /what the key of teas is: use --keys.*has id, cups, image$/],
-    [file, { table: 'teas', keys: ['name'] }, /name is no key of teas: the first item lacks it/],
-    [file, { table: 'teas', keys: ['parts'] }, /parts is no key of teas: it has the type L/],
-    [file, { table: 'teas', keys: ['id'], nodes: 5 }, /--nodes: leave it out/],
-    [ion, {}, /in the format ION: export the table again in the format DYNAMODB_JSON/],
-    [torn, { keys: ['id'] }, /cannot read the export: .*1\.json\.gz/],
-    [changed, { keys: ['id'] }, /0\.json\.gz: it is not what was exported, by its MD5 sum/],
-    [cut, { keys: ['id'] }, /manifest-files\.json: its files have 3 items, and the export 5/],
-    [alone, { keys: ['id'] }, /cannot read the export: .*AWSDynamoDB\/data\/0\.json\.gz/],
-    [binaryIon, { table: 'teas' }, /this is an export in the format ION: export the table again/],
-    [nothing, { table: 'teas', keys: ['id'] }, /there is nothing to import: .*nothing\.json has/],
-    [empty, {}, /no manifest-summary.json, and no files/],
+    [file, {}, /does not contain the name of its table\. Pass the name with --table/],
+    [
+      file,
+      { table: 'teas' },
+      /key schema of the table teas\. .*--keys.*first item: id, cups, image\.$/,
+    ],
+    [
+      file,
+      { table: 'teas', keys: ['name'] },
+      /^name cannot be a key attribute .* the first item does not have it/,
+    ],
+    [file, { table: 'teas', keys: ['parts'] }, /^parts cannot be a key attribute .* its type is L/],
+    [
+      file,
+      { table: 'teas', keys: ['id'], nodes: 5 },
+      /--nodes cannot be used with a DynamoDB export/,
+    ],
+    [ion, {}, /in the ION format\. Export the table again in the DYNAMODB_JSON format/],
+    [torn, { keys: ['id'] }, /Cannot read the export: .*1\.json\.gz/],
+    [changed, { keys: ['id'] }, /0\.json\.gz does not match the MD5 checksum/],
+    [
+      cut,
+      { keys: ['id'] },
+      /manifest-files\.json lists 3 items, but the export's summary reports 5/,
+    ],
+    [alone, { keys: ['id'] }, /Cannot read the export: .*AWSDynamoDB\/data\/0\.json\.gz/],
+    [
+      binaryIon,
+      { table: 'teas' },
+      /is a DynamoDB export in the ION format\. Export the table again/,
+    ],
+    [
+      nothing,
+      { table: 'teas', keys: ['id'] },
+      /There is nothing to import, because .*nothing\.json contains/,
+    ],
+    [empty, {}, /no manifest-summary.json and no \.json or/],
   ];
   for (const [place, given, message] of cases) {
     await t.throwsAsync(importFile(tables, place, given), { name: 'InputError', message });

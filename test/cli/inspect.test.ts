@@ -42,20 +42,23 @@ function wordsOf(stdout: string, start: string): string[][] {
 test.serial('help says what the statuses mean and what it needs', async (t) => {
   const { status, stdout, stderr } = await runBriefly(['inspect', '--help']);
   t.is(status, 0);
-  t.true(stdout.startsWith('Usage: ringlet inspect [options] <folder>'));
-  t.regex(stdout, /room for a copy/);
-  t.regex(stdout, /Exit status: 0 sound, 1 .*damaged or lost, 2 /);
+  t.true(stdout.startsWith('Usage: ringlet inspect [options] <dir>'));
+  t.regex(stdout, /temporary\sdirectory\sneeds\sspace/);
+  t.regex(stdout, /Exit status:\n +0 .*intact\n +1 .*corrupt or missing\n +2 /);
   t.is(stderr, '');
 });
 
 const badInput: [args: () => string[], message: RegExp][] = [
-  [() => [], /missing required argument 'folder'/],
-  [() => [clean, clean], /too many arguments/],
-  [() => [clean, '--jsno'], /unknown option '--jsno'/],
+  [() => [], /Missing required argument 'dir'/],
+  [() => [clean, clean], /Too many arguments/],
+  [() => [clean, '--jsno'], /Unknown option '--jsno'/],
   [() => [''], /"": empty/],
   [() => [path.join(folder, 'nowhere')], /nowhere.*no such file/],
   [() => [path.join(clean, 'a.db')], /a\.db": not a directory/],
-  [() => [path.join(clean, 'marks')], /marks" is not a Ringlet folder: name the one .* `dataDir`/],
+  [
+    () => [path.join(clean, 'marks')],
+    /marks" is not a Ringlet data directory\. Pass the directory .* `dataDir`/,
+  ],
 ];
 
 for (const [index, [args, message]] of badInput.entries()) {
@@ -75,7 +78,7 @@ test.serial('a sound folder', async (t) => {
   const { status, stdout, stderr } = await runCommand(['inspect', clean]);
   t.is(status, 0);
   t.is(stderr, '');
-  t.true(stdout.startsWith(`folder   ${JSON.stringify(fs.realpathSync(clean))}\n`));
+  t.true(stdout.startsWith(`path     ${JSON.stringify(fs.realpathSync(clean))}\n`));
   t.regex(stdout, /^cluster {2}[0-9a-f]{32}, format 3$/m);
   t.regex(stdout, /^ring {5}64 partitions, N=3, seed 42$/m);
   t.regex(stdout, /^in use {3}no$/m);
@@ -83,7 +86,12 @@ test.serial('a sound folder', async (t) => {
   t.like(file!.slice(0, 1).concat(file!.slice(3, 7)), ['a', '-', 'closed', 'no', 'full']);
   t.deepEqual(file!.slice(8), ['15', '15']);
   t.deepEqual(content, ['a', '12', '1', '1', '386 B', '4', '1', '0', '2', '0', '0']);
-  t.true(stdout.endsWith('\n\nbucket   "carts", about 11 keys in 33 copies\n\nsound\n'), stdout);
+  t.true(
+    stdout.endsWith(
+      '\n\nbucket   "carts", about 11 keys (33 replicas)\n\nThe data directory is intact.\n',
+    ),
+    stdout,
+  );
   t.deepEqual(snapshotOf(clean), before);
 });
 
@@ -93,11 +101,11 @@ test.serial('a folder with a map', async (t) => {
   const { status, stdout } = await runBriefly(['inspect', copy]);
   t.is(status, 0);
   const names = [
-    'bucket   "carts", about 11 keys in 33 copies',
-    'map      "orders", 2 items in 6 copies',
-    'transactions under way: about 1',
+    'bucket   "carts", about 11 keys (33 replicas)',
+    'map      "orders", 2 items (6 replicas)',
+    'transactions in flight: about 1',
   ];
-  t.true(stdout.endsWith(`\n\n${names.join('\n')}\n\nsound\n`), stdout);
+  t.true(stdout.endsWith(`\n\n${names.join('\n')}\n\nThe data directory is intact.\n`), stdout);
 });
 
 test.serial('a damaged folder', async (t) => {
@@ -112,7 +120,7 @@ test.serial('a damaged folder', async (t) => {
   t.is(stderr, '');
   t.true(
     stdout.endsWith(
-      '\n\nb: damaged records: 1 (carts/cart%3A3 in partition 3)\nc: the file is gone\ndamaged\n',
+      '\n\nb: damaged records: 1 (carts/cart%3A3 in partition 3)\nc: the file is gone\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
     ),
     stdout,
   );
@@ -125,7 +133,12 @@ test.serial('the report has the words of the guides', async (t) => {
   fs.rmSync(`${copy}/marks/a.mark`);
   const { stdout } = await runBriefly(['inspect', copy]);
   t.notRegex(stdout, /\bboot\b|incarnation|\bmark\b/);
-  t.true(stdout.endsWith('\na: its file in marks/ is missing\ndamaged\n'), stdout);
+  t.true(
+    stdout.endsWith(
+      '\na: its file in marks/ is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
+    ),
+    stdout,
+  );
 });
 
 test.serial('--json is one object', async (t) => {
@@ -146,7 +159,11 @@ test.serial('a folder in use', async (t) => {
   const owner = await holdFolder(copy);
   const { status, stdout } = await runBriefly(['inspect', copy]);
   t.is(status, 0);
-  t.true(stdout.includes(`in use   by process ${owner.pid}: numbers are of a moment ago\n`));
+  t.true(
+    stdout.includes(
+      `in use   by process ${owner.pid}, so the numbers may be slightly out of date\n`,
+    ),
+  );
   t.is(wordsOf(stdout, 'a ')[0]![4], 'in use');
   await owner.kill();
   const killed = await runBriefly(['inspect', copy]);

@@ -32,16 +32,22 @@ test.serial(
     const dataDir = temporaryFolder(t);
     await writeRound({ dataDir, nodes: 3, replication: { w: 3 } }, 1);
     await readAll(dataDir);
-    t.like(await runCommand(['recover', dataDir]), { status: 0, stdout: 'nothing is lost\n' });
+    t.like(await runCommand(['recover', dataDir]), {
+      status: 0,
+      stdout: 'Nothing is lost, so there is nothing to recover.\n',
+    });
     for (const file of ['a.db', 'marks/a.mark', 'cluster.json'])
       fs.rmSync(path.join(dataDir, file));
     fs.truncateSync(path.join(dataDir, 'b.db'), 0);
     const before = snapshotOf(dataDir);
     const asked = await runCommand(['recover', dataDir]);
     t.is(asked.status, 1);
-    t.regex(asked.stdout, /^left +c\nlost +a: .*\nlost +b: .*\nlost +cluster.json is missing/);
-    t.regex(asked.stdout, /^missing +perhaps the last writes/m);
-    t.regex(asked.stderr, /nothing was changed; --yes agrees/);
+    t.regex(
+      asked.stdout,
+      /^intact +node c\nlost +node a: .*\nlost +node b: .*\nlost +cluster.json is missing/,
+    );
+    t.regex(asked.stdout, /^missing +possibly the latest writes/m);
+    t.regex(asked.stderr, /Nothing was changed\. .* with --yes/);
     t.deepEqual(snapshotOf(dataDir), before);
     const { status, stdout } = await runCommand(['recover', dataDir, '--yes', '--json']);
     t.is(status, 0);
@@ -66,10 +72,10 @@ test.serial(
     const mountSecond = unmount(second);
     const inspected = (await runCommand(['inspect', first])).stdout;
     t.regex(inspected, /^disk:d2 +".*disk2\/shop": b, missing$/m);
-    t.regex(inspected, /"items", 40 items in 80 copies/);
+    t.regex(inspected, /"items", 40 items \(80 replicas\)/);
     const { status, stdout } = await runCommand(['recover', first, '--yes']);
     t.is(status, 0);
-    t.regex(stdout, /^missing +perhaps writes since \d{4}-\d\d-\d\d [\d:]{8} UTC$/m);
+    t.regex(stdout, /^missing +possibly the writes since \d{4}-\d\d-\d\d [\d:]{8} UTC$/m);
     t.deepEqual(await readAll(second), [0, 1]);
 
     mountSecond();
@@ -100,7 +106,7 @@ test.serial(
     t.is(status, 0);
     t.regex(
       stdout,
-      /^missing +any writes that the lost folders took alone after .* UTC, and no others$/m,
+      /^missing +only writes after .* UTC that reached none of the remaining directories$/m,
     );
     t.false(fs.existsSync(second));
     fs.rmSync(dataDir, { recursive: true });
@@ -116,12 +122,12 @@ test.serial('a folder in use, one of other things and an unknown node are bad in
     t.is(status, 2);
     t.regex(stderr, reason);
   };
-  await refuses(/not a Ringlet folder/);
+  await refuses(/not a Ringlet data directory/);
   {
     await using _cluster = await Cluster.open({ dataDir, nodes: 1 });
     await refuses(/is in use/);
   }
-  await refuses(/expected NODE=PATH, with one of a/, '--folder', 'x=/nowhere');
+  await refuses(/expected NODE=PATH, where NODE is one of a/, '--folder', 'x=/nowhere');
 });
 
 test.serial('a node stays where it is until its files are in the new folder', async (t) => {
@@ -154,7 +160,7 @@ mountTest('--folder takes the files along from a disk that has become read-only'
   mount();
   execFileSync('mount', ['-o', 'remount,ro', disk]);
   const { stderr } = await runCommand(['recover', first, '--yes']);
-  t.regex(stderr, /cannot be written to: add --folder b=PATH/);
+  t.regex(stderr, /is not writable, .* Add --folder b=PATH/);
   t.like(await runCommand(['recover', first, '--yes', '--folder', `b=${third}`]), { status: 0 });
   t.deepEqual(await readAll(first), [0, 2]);
 });

@@ -153,7 +153,7 @@ test.serial('serve: a port that is in use', async (t) => {
     const args = ['serve', '--port', '0', option, `${port}`];
     if (option === '--port') args.push('--redis-port', '0');
     const { status, stdout, stderr } = await runBriefly(args);
-    t.is(stderr, `ringlet: port ${port} is in use: choose another with ${option}\n`);
+    t.is(stderr, `ringlet: Port ${port} is in use. Choose another port with ${option}.\n`);
     t.is(status, 2);
     t.is(stdout, '');
   }
@@ -169,7 +169,7 @@ test.serial('serve: beside a Redis that runs already', async (t) => {
   await once(free.close(), 'close');
   const { redisUrl, remarks } = await start(t, '--port', `${port}`);
   t.not(new URL(redisUrl).port, '6379');
-  await askUntil(() => remarks.join('').includes('port 6379 is in use'));
+  await askUntil(() => remarks.join('').includes('Port 6379 is in use'));
   const client = connect(Number(new URL(redisUrl).port), '127.0.0.1');
   t.teardown(() => client.destroy());
   client.write('PING\r\n');

@@ -40,11 +40,11 @@ for (const [title, lines, remark] of workloads) {
 
 const noWorkloads: [title: string, content: string | Uint8Array, message: RegExp][] = [
   ['another class', 'workload=site.ycsb.workloads.TimeSeriesWorkload', /only CoreWorkload is/],
-  ['a misspelt name', 'recordcuont=5', /did you mean `recordcount`/],
+  ['a misspelt name', 'recordcuont=5', /Did you mean `recordcount`/],
   ['no property', '# nothing', /no property of a workload in it/],
   ['a name that is no UTF-8', Buffer.from('# é\ntable=é', 'latin1'), /:2: it is no UTF-8/],
   ['a packed PDF', gzipSync('%PDF-1.7'), /this is a PDF file: a workload is plain text/],
-  ['too much', 'a=1\n'.repeat(300_000), /longer than 1 MB/],
+  ['too much', 'a=1\n'.repeat(300_000), /larger than the limit of 1 MiB/],
 ];
 
 for (const [title, content, message] of noWorkloads) {
@@ -65,7 +65,7 @@ test.serial('import: lines that PowerShell or gzip wrote', async (t) => {
     const folder = path.join(path.dirname(file), 'data');
     const { status, stdout, stderr } = await runBriefly(['import', folder, file, '--nodes', '1']);
     t.is(status, 0, stderr);
-    t.is(stdout, '1 key written, 0 as they were\n');
+    t.is(stdout, '1 key written, 0 unchanged\n');
   }
 });
 
@@ -86,12 +86,12 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
     Buffer.from(line.replace('milk', 'café'), 'latin1'),
     /^ringlet: line 1: it is no UTF-8/,
   ],
-  ['a workbook', 'PK\x03\x04 xl/', /an Excel workbook: an import takes lines of JSON/],
+  ['a workbook', 'PK\x03\x04 xl/', /an Excel workbook\. Pass a JSON Lines file/],
   ['nothing', '\n', /nothing to import/],
   [
     'bad lines alone, left out',
     '{\n\n}\n',
-    /^line 1: .*\nline 3: .*\nringlet: no line can be used\n$/,
+    /^line 1: .*\nline 3: .*\nringlet: There is nothing to import, because every line is invalid\. .*\n$/,
     ['--skip-bad'],
   ],
 ];
@@ -136,7 +136,10 @@ test.serial(
     fs.writeFileSync(file, `${header}\n${invoice.replace('6', 'six')}`);
     const refused = await runBriefly(['replay', 'carts', file, ...args]);
     t.is(refused.status, 2);
-    t.regex(refused.stderr, /no line can be used; line 2: Quantity "six" is no number\n$/);
+    t.regex(
+      refused.stderr,
+      /no valid invoice lines\. The first problem is on line 2: Quantity "six" is not a number\.\n$/,
+    );
   },
 );
 
@@ -147,7 +150,7 @@ test.serial('start: a script in UTF-16, and a line of one that is no text', asyn
   const input = Buffer.from('put a café\nget a\n', 'latin1');
   const bad = await runBriefly(['start', ...SMALL], { input });
   t.is(bad.status, 1);
-  t.is(bad.stderr, 'line 1 is no UTF-8: save the file as UTF-8\n');
+  t.is(bad.stderr, 'Line 1 is not valid UTF-8. Save the file as UTF-8.\n');
   t.regex(bad.stdout, /\n\(nothing\)\n$/);
 });
 
@@ -157,7 +160,7 @@ test.serial('start: a file that is no script opens nothing', (t) => {
   const options = { encoding: 'utf8' as const, stdio: [file, 'pipe' as const, 'pipe' as const] };
   const { status, stdout, stderr } = spawnSync(command!, args, options);
   fs.closeSync(file);
-  t.is(stderr, 'ringlet: stdin: this is a PDF file: save the script as plain text\n');
+  t.is(stderr, 'ringlet: stdin is a PDF file. Save the script as plain text.\n');
   t.is(stdout, '');
   t.is(status, 2);
 });

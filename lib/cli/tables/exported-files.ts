@@ -78,7 +78,7 @@ export function findTables(place: string): ExportedTable[] {
     .map((name) => describe(path.join(folder, name)));
   if (files.length > 0) return [{ name: null, definition: null, files, remarks: [] }];
   throw new InputError(
-    `${place} has no ${SUMMARY}, and no files that end in .json.gz: name the folder that has the files of DynamoDB's export`,
+    `${place} contains no ${SUMMARY} and no .json or .json.gz files. Pass the directory that contains the DynamoDB export.`,
   );
 }
 
@@ -99,7 +99,7 @@ function readExport(folder: string): TimedExport {
   const { tableArn, outputFormat, itemCount } = summary;
   if (outputFormat !== undefined && outputFormat !== 'DYNAMODB_JSON') {
     throw new InputError(
-      `${folder} is an export in the format ${outputFormat}: export the table again in the format DYNAMODB_JSON`,
+      `${folder} is a DynamoDB export in the ${outputFormat} format. Export the table again in the DYNAMODB_JSON format.`,
     );
   }
   const definitionFile = path.join(folder, 'table.json');
@@ -113,7 +113,7 @@ function readExport(folder: string): TimedExport {
   const listedCount = entries.reduce((sum, entry) => sum + (entry.itemCount ?? 0), 0);
   if (itemCount !== undefined && itemCount !== listedCount) {
     throw new InputError(
-      `${manifest}: its files have ${listedCount} items, and the export ${itemCount}. Copy it again`,
+      `${manifest} lists ${listedCount} items, but the export's summary reports ${itemCount}. Download the export again.`,
     );
   }
   const { tableId = null, exportTime, exportFromTime, exportToTime = exportTime } = summary;
@@ -154,7 +154,9 @@ export async function checkSums({ files }: ExportedTable, signal: AbortSignal): 
     const hash = createHash('md5');
     await pipeline(fs.createReadStream(file), hash, { signal });
     if (hash.digest('base64') === md5) continue;
-    throw new InputError(`${file}: it is not what was exported, by its MD5 sum. Copy it again`);
+    throw new InputError(
+      `${file} does not match the MD5 checksum in the export's manifest. Download the file again.`,
+    );
   }
 }
 
@@ -166,11 +168,15 @@ function readJson<T>(file: string): T {
 }
 
 function parse<T>(text: string, file: string): T {
-  return asInput(file, () => JSON.parse(text) as T);
+  return asInput(`Cannot parse ${file}`, () => JSON.parse(text) as T, 'Download the file again.');
 }
 
 function attempt<T>(read: () => T): T {
-  return asInput('cannot read the export', read);
+  return asInput(
+    'Cannot read the export',
+    read,
+    'Check the path, and that all files of the export were downloaded.',
+  );
 }
 
 // Puts the exports of a table in the order of their times: the last full one, then the changes since. One in the wrong
@@ -202,7 +208,9 @@ function join(exports: readonly TimedExport[]): ExportedTable {
   const gaps = used.slice(1).flatMap(({ name, fromMs }, index) => {
     const { toMs } = used[index]!;
     const [from, to] = [toMs!, fromMs!].map((timeMs) => new Date(timeMs).toISOString());
-    return fromMs! > toMs! ? [`${name}: no export has the changes from ${from} to ${to}`] : [];
+    return fromMs! > toMs!
+      ? [`Warning: no export of the table ${name} covers the changes from ${from} to ${to}.`]
+      : [];
   });
   return { ...used[0]!, files: used.flatMap(({ files }) => files), remarks: gaps };
 }

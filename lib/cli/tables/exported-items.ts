@@ -10,7 +10,7 @@ import { openText, type TextForm, textOf, textProblemOf } from '../text/text-inp
 
 const FORM: TextForm = {
   what: 'the file',
-  remedy: 'an import of tables takes lines of JSON, as DynamoDB exports them',
+  remedy: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
   // An item has 400 KB. In JSON each of its bytes may take six.
   lineBytesMax: 4 * 2 ** 20,
 };
@@ -76,21 +76,22 @@ function writeIn(text: string): Write | string {
     line = JSON.parse(text);
   } catch {
     return text.trim() === '{'
-      ? "is the first of a JSON text: `jq -c '.Items[]'` gives each item of a scan a line of its own"
-      : 'is no JSON: each item needs a line of its own';
+      ? "starts a multi-line JSON document. To convert the output of a Scan to one item per line, use `jq -c '.Items[]'`"
+      : 'is not valid JSON. Put each item on a line of its own';
   }
   const { Item: item, Keys: keys, NewImage: image, ...rest } = Object(line) as Partial<Line>;
   // Only a line without the members of an export may be an item alone.
   const isAlone = (item ?? image ?? keys) === undefined && isItem(line);
   const written = isAlone ? line : (item ?? image ?? keys);
-  if (!isObject(written)) return 'is no line of an export, such as {"Item":{"id":{"S":"a"}}}';
+  if (!isObject(written))
+    return 'is not a DynamoDB item. Expected a line such as {"Item":{"id":{"S":"a"}}}';
   const other = Object.keys(rest).find((name) => !['Metadata', 'OldImage'].includes(name));
   const problem =
     findJsonLoss(text) ??
     (isAlone || other === undefined
       ? problemOfItem(written)
-      : `no export has ${JSON.stringify(other)}`);
-  if (problem !== null) return `cannot be kept as it is: ${problem}`;
+      : `the field ${JSON.stringify(other)} is not part of the export format`);
+  if (problem !== null) return `cannot be imported without losing data: ${problem}`;
   // Without a new image the item was deleted.
   return written === keys ? { DeleteRequest: { Key: keys } } : { PutRequest: { Item: written } };
 }
@@ -112,14 +113,15 @@ const types: ReadonlySet<string> = new Set('S N B BOOL NULL L M SS NS BS'.split(
 function problemOfItem(item: object): string | null {
   for (const [name, value] of Object.entries(item)) {
     const problem = problemOfValue(value);
-    if (problem !== null) return `${JSON.stringify(name)} ${problem}`;
+    if (problem !== null) return `attribute ${JSON.stringify(name)}: ${problem}`;
   }
   return null;
 }
 
 function problemOfValue(value: unknown): string | null {
   const [type = '', ...others] = isObject(value) ? Object.keys(value) : [];
-  if (!types.has(type) || others.length > 0) return 'is no value with one type, such as {"S":"a"}';
+  if (!types.has(type) || others.length > 0)
+    return 'expected a value with exactly one DynamoDB type, such as {"S":"a"}';
   const { M: map, L: list } = value as { readonly M?: unknown; readonly L?: unknown };
   if (isObject(map)) return problemOfItem(map);
   if (!Array.isArray(list)) return null;

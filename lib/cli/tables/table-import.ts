@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { surveyDirectory } from '../../../workers/instruments.ts';
 import { untilAborted } from '../../base/until-aborted.ts';
+import { asSentence } from '../../errors.ts';
 import { DynamoService } from '../../serve/dynamo/service.ts';
 import { noFaults } from '../../serve/faults.ts';
 import { type ApiCaller, isApiError } from '../../serve/move/api-client.ts';
@@ -16,7 +17,7 @@ import { TableAccess, type Write } from '../../serve/move/table-access.ts';
 import type { TableDescription } from '../../serve/move/table-definition.ts';
 import { findTable } from '../../serve/move/table-settings.ts';
 import { openOwnCluster } from '../../serve/own-cluster.ts';
-import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
@@ -91,12 +92,12 @@ export async function importTables(
         readBytes += count;
       });
       results.push({ table: name, itemCount });
-      output.say(`${name}: ${plural(itemCount, 'item')}`);
+      output.say(`Imported ${plural(itemCount, 'item')} into the table ${name}.`);
     }
   } finally {
     service.close();
   }
-  if (bad.count > 0) output.say(`${plural(bad.count, 'line')} left out`);
+  if (bad.count > 0) output.say(`Skipped ${plural(bad.count, 'invalid line')}.`);
   output.result({ tables: results, badCount: bad.count });
   return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
 }
@@ -108,20 +109,22 @@ async function plan(
   bad: BadLines,
 ): Promise<PlannedTable[]> {
   if (tables.length > 1 && (given !== undefined || keys !== undefined)) {
-    const names = tables.map(({ name }) => name ?? 'one without a name').join(', ');
+    const names = tables.map(({ name }) => name ?? 'an unnamed table').join(', ');
     throw new InputError(
-      `these files are of several tables (${names}): name the folder of one, or leave out --table and --keys`,
+      `--table and --keys apply to one table, but the export contains several (${names}). Pass the directory of one table, or remove these options.`,
     );
   }
   const planned: PlannedTable[] = [];
   for (const table of tables) {
     const name = given ?? table.name;
     if (name === null) {
-      throw new InputError('these files do not say the name of their table: use --table');
+      throw new InputError(
+        'The export does not contain the name of its table. Pass the name with --table.',
+      );
     }
     if (planned.some((other) => other.name === name)) {
       throw new InputError(
-        `there are several exports of the table ${name}: name the folder of one, and import them from the oldest to the latest`,
+        `The directory contains several exports of the table ${name}, and their order is unknown. Import their directories one at a time, from oldest to newest.`,
       );
     }
     const sample = await firstItem(table, bad);
@@ -129,12 +132,14 @@ async function plan(
     const paths = table.files.map((file) => file.path);
     if (!isListed && paths.length > 1 && (await haveChanges(paths))) {
       throw new InputError(
-        `${dirname(paths[0]!)} has files of incremental exports, and only their manifests say which come first: name the folder that has those too`,
+        `${dirname(paths[0]!)} contains files of incremental exports, which cannot be ordered without their manifests. Pass the parent directory that also contains the manifests.`,
       );
     }
     // A manifest says that a table was empty. Without one an empty file is what a failed export has left.
     if (sample === null && !isListed) {
-      throw new InputError(`there is nothing to import: ${paths[0]} has no item`);
+      throw new InputError(
+        `There is nothing to import, because ${paths[0]} contains no items. Check that the export succeeded.`,
+      );
     }
     planned.push({ ...table, name, sample });
   }
@@ -162,14 +167,14 @@ function itemOf(write: Write): Item {
 }
 
 function problemOfLine({ file, number }: ExportedLine, problem: string): InputError {
-  return new InputError(`${file}: line ${number} ${problem}`);
+  return new InputError(asSentence(`Line ${number} of ${file} ${problem}`));
 }
 
 function checkKeys({ TableName, KeySchema }: TableDescription, keys?: readonly string[]): void {
   const present = KeySchema.map((element) => element.AttributeName).join(',');
   if (keys === undefined || keys.join(',') === present) return;
   throw new InputError(
-    `--keys: got ${keys.join(',')}, but the table ${TableName} is there already, with the key ${present}`,
+    `--keys is ${keys.join(',')}, but the table ${TableName} already exists with the key ${present}. Remove --keys, or import into another table with --table.`,
   );
 }
 
@@ -182,7 +187,7 @@ async function creationOf(table: PlannedTable, given?: readonly string[]): Promi
     const type = Object.keys(sample?.[AttributeName] ?? {})[0] ?? (sample === null ? 'S' : '');
     if (['S', 'N', 'B'].includes(type)) return { AttributeName, AttributeType: type };
     throw new InputError(
-      `--keys: ${AttributeName} is no key of ${name}: ${type === '' ? 'the first item lacks it' : `it has the type ${type}`}`,
+      `${AttributeName} cannot be a key attribute of the table ${name}, because ${type === '' ? 'the first item does not have it' : `its type is ${type}`}. For --keys, choose attributes of type S, N or B that every item has.`,
     );
   });
   return {
@@ -203,13 +208,13 @@ async function askForKeys({ name, sample }: PlannedTable): Promise<readonly stri
     .map(([attribute]) => attribute);
   if (process.stdin.isTTY !== true) {
     throw new InputError(
-      `the files do not say what the key of ${name} is: use --keys, such as --keys id, or --keys customer,day with a sort key. The first item has ${candidates.join(', ')}`,
+      `The export does not contain the key schema of the table ${name}. Pass the partition key and optional sort key, as in --keys id or --keys customer,day. Candidates in the first item: ${candidates.join(', ')}.`,
     );
   }
   const questions = createInterface({ input: process.stdin, output: process.stderr });
   try {
     const text = await questions.question(
-      `Which attribute is the key of ${name}? With a sort key name both, such as customer,day.\nThe first item has ${candidates.join(', ')}: `,
+      `The export does not contain the key schema of the table ${name}.\nCandidates in the first item: ${candidates.join(', ')}.\nEnter the partition key and optional sort key, such as id or customer,day: `,
     );
     return text.split(',').map((word) => word.trim());
   } finally {
@@ -222,7 +227,7 @@ async function create(caller: ApiCaller, name: string, request: object): Promise
     await caller.request('CreateTable', request);
   } catch (error) {
     if (isApiError(error, 'ValidationException')) {
-      throw new InputError(`the table ${name} cannot be created: ${(error as Error).message}`);
+      throw inputErrorOf(`Cannot create the table ${name}`, error, 'Check --table and --keys.');
     }
     throw error;
   }
@@ -249,7 +254,7 @@ async function writeFiles(
     await access.write(writes, (write, { message }) => {
       itemCount--;
       const { line } = written.get(keyText(itemOf(write)))!;
-      bad.add(problemOfLine(line, `is refused: ${message.replace(/^\w+: /, '')}`));
+      bad.add(problemOfLine(line, `was rejected: ${message.replace(/^\w+: /, '')}`));
     });
   };
   for (const { path, itemCount: expected } of files) {
@@ -264,7 +269,7 @@ async function writeFiles(
       const item = itemOf(write);
       const missing = keyNames.find((name) => !Object.hasOwn(item, name));
       if (missing !== undefined) {
-        bad.add(problemOfLine(line, `has no ${missing}, which is in the key`));
+        bad.add(problemOfLine(line, `is missing the key attribute ${missing}`));
         continue;
       }
       const key = keyText(item);
@@ -276,7 +281,7 @@ async function writeFiles(
     }
     if (expected !== null && expected !== lineCount) {
       throw new InputError(
-        `${path}: it has ${plural(lineCount, 'item')}, and ${expected} by its manifest. Copy the file again`,
+        `${path} contains ${plural(lineCount, 'item')}, but the export's manifest lists ${expected}. Download the file again.`,
       );
     }
   }

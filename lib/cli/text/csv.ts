@@ -98,7 +98,7 @@ export class CsvParser {
 
   private problemOf(fields: Fields): string | null {
     if (fields === 'open') return 'a quoted field is not closed';
-    if (fields === 'misquoted') return 'a quote stands where none may be';
+    if (fields === 'misquoted') return 'a field contains an unescaped quote';
     const count = fields.findLastIndex((field, index) => index < this.columnCount || field !== '');
     if (count + 1 === this.columnCount) return null;
     return `${count + 1} columns, expected ${this.columnCount}`;

@@ -16,7 +16,7 @@ export interface Script {
 
 const FORM: TextForm = {
   what: 'the script',
-  remedy: 'save the script as plain text',
+  remedy: 'Save the script as plain text.',
   // Enough for a `put` of the largest value.
   lineBytesMax: 16 * 2 ** 20,
 };
@@ -37,9 +37,10 @@ async function* readCommands(input: TextInput): AsyncGenerator<ScriptLine> {
       if (text === '' || text.startsWith('#')) continue;
       commandCount += 1;
       const problem = textProblemOf(line);
-      yield { text, problem: problem === null ? null : `line ${number} ${problem}` };
+      yield { text, problem: problem === null ? null : `Line ${number} ${problem}.` };
     }
   }
   // A file without commands is a mistake. A pipe may be empty.
-  if (commandCount === 0 && input.size !== null) throw new InputError('the script has no command');
+  if (commandCount === 0 && input.size !== null)
+    throw new InputError('The script contains no commands. Write one REPL command per line.');
 }

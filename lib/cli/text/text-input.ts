@@ -12,14 +12,14 @@ import { fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { messageOf } from '../../errors.ts';
-import { InputError } from '../terminal/exit.ts';
+import { codeOf } from '../../errors.ts';
+import { InputError, inputErrorOf } from '../terminal/exit.ts';
 
 /** The text that a command expects. */
 export interface TextForm {
   /** The name of the text in messages, such as `the file`. */
   readonly what: string;
-  /** The advice about another kind of file, such as `save it as CSV`. */
+  /** The advice about another kind of file, as a sentence such as `Save it as CSV.` */
   readonly remedy: string;
   /** The longest line, in bytes, with its end. */
   readonly lineBytesMax: number;
@@ -100,7 +100,9 @@ export async function readText(file: string, form: TextForm, bytesMax: number): 
         texts.push(textOf(line));
       }
       if (size > bytesMax) {
-        throw new InputError(`${file}: it is longer than ${megabytes(bytesMax)}`);
+        throw new InputError(
+          `${file} is larger than the limit of ${megabytes(bytesMax)}. Check that it is the right file.`,
+        );
       }
     }
     return texts.join('\n');
@@ -118,10 +120,10 @@ export function textOf(line: Buffer): string {
   return text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
 }
 
-/** Explains why a line is not valid text. `null`: it is valid. */
+/** Explains why a line is not valid text, in words that follow `Line 7`. `null`: it is valid. */
 export function textProblemOf(line: Buffer): string | null {
-  if (!isUtf8(line)) return 'is no UTF-8: save the file as UTF-8';
-  return line.includes(0) ? 'has a NUL, which no text has' : null;
+  if (!isUtf8(line)) return 'is not valid UTF-8. Save the file as UTF-8';
+  return line.includes(0) ? 'contains a NUL byte. Check that the file is a text file' : null;
 }
 
 async function openFile(file: string, what: string): Promise<FileHandle> {
@@ -129,9 +131,9 @@ async function openFile(file: string, what: string): Promise<FileHandle> {
     const handle = await open(file);
     if (!(await handle.stat()).isDirectory()) return handle;
     await handle.close();
-    throw new Error(`${file} is a folder`);
+    throw new Error(`${file} is a directory`);
   } catch (error) {
-    throw new InputError(`cannot read ${what}: ${messageOf(error)}`);
+    throw inputErrorOf(`Cannot read ${what}`, error, 'Check the path and its permissions.');
   }
 }
 
@@ -144,7 +146,7 @@ async function* readChunks(source: Chunks, name: string): AsyncGenerator<Buffer>
   try {
     yield* source;
   } catch (error) {
-    throw new InputError(`${name}: ${messageOf(error)}`);
+    throw inputErrorOf(`Cannot read ${name}`, error);
   }
 }
 
@@ -156,15 +158,19 @@ async function decode(source: Chunks, name: string, form: TextForm): Promise<Chu
   if (kind.type === 'text') return toUtf8(chunks, kind.encoding);
   const unpacked = await peek(unpack(chunks, name));
   const packed = kindOf(unpacked.head, name.replace(/\.gz$/i, ''));
-  if (packed.type === 'gzip') throw refusal(name, 'packed twice', 'unpack', form);
+  if (packed.type === 'gzip') throw refusal(name, 'gzipped twice', 'unpack', form);
   if (packed.type === 'other') throw refusal(name, packed.what, packed.remedy, form);
   return toUtf8(unpacked.chunks, packed.encoding);
 }
 
 function refusal(name: string, what: string, remedy: Remedy, form: TextForm): InputError {
   const say =
-    remedy === 'save' ? form.remedy : remedy === 'unpack' ? 'unpack it first' : remedy.say;
-  return new InputError(`${name}: this is ${what}: ${say}`);
+    remedy === 'save'
+      ? form.remedy
+      : remedy === 'unpack'
+        ? `${what.endsWith('archive') ? 'Extract' : 'Decompress'} it first.`
+        : remedy.say;
+  return new InputError(`${name} is ${what}. ${say}`);
 }
 
 /**
@@ -194,8 +200,8 @@ async function* unpack(chunks: Chunks, name: string): AsyncGenerator<Buffer> {
   try {
     yield* gunzip;
   } catch (error) {
-    const isCutOff = error instanceof Error && 'code' in error && error.code === 'Z_BUF_ERROR';
-    throw new InputError(`${name}: ${isCutOff ? 'the packed file is cut off' : messageOf(error)}`);
+    const cause = codeOf(error) === 'Z_BUF_ERROR' ? 'the gzip data is truncated' : error;
+    throw inputErrorOf(`Cannot decompress ${name}`, cause, 'Copy or download the file again.');
   }
 }
 
@@ -226,7 +232,7 @@ function utf8Of(bytes: Buffer, encoding: Encoding): Buffer {
 }
 
 function megabytes(bytes: number): string {
-  return `${bytes / 2 ** 20} MB`;
+  return `${bytes / 2 ** 20} MiB`;
 }
 
 async function* splitLines(
@@ -260,7 +266,7 @@ async function* splitLines(
     length += chunk.length - start;
     if (length > lineBytesMax) {
       throw new InputError(
-        `${name}: line ${lineCount + 1} is longer than ${megabytes(lineBytesMax)}`,
+        `Line ${lineCount + 1} of ${name} is longer than the limit of ${megabytes(lineBytesMax)}. Check that it is the right file, and that it has line breaks.`,
       );
     }
     if (lines.length > 0) yield lines;
@@ -299,34 +305,38 @@ type Remedy = 'save' | 'unpack' | { readonly say: string };
 /** This many bytes suffice to recognize gzip and the encodings of text. */
 const KIND_BYTES_MIN = 4;
 
-const UTF_32 = { say: 'save it as UTF-8' };
+const UTF_32 = { say: 'Save it as UTF-8.' };
 
 /** Kinds of files by their first bytes. Each character stands for one byte. */
 const SIGNATURES: readonly (readonly [start: RegExp, what: string, remedy: Remedy])[] = [
   [/^%PDF-/, 'a PDF file', 'save'],
   [/^\{\\rtf/, 'a rich text file', 'save'],
-  [/^\xd0\xcf\x11\xe0/, 'an Excel workbook, old or protected', 'save'],
+  [/^\xd0\xcf\x11\xe0/, 'a legacy or password-protected Excel workbook', 'save'],
   [/^PAR1/, 'a Parquet file', 'save'],
-  [/^\s*<(?:!doctype )?html/i, 'a web page', 'save'],
+  [/^\s*<(?:!doctype )?html/i, 'an HTML page', 'save'],
   [/^<\?xml/, 'an XML file', 'save'],
-  [/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/, 'text in UTF-32', UTF_32],
-  [/^BZh\d/, 'packed with bzip2', 'unpack'],
-  [/^\xfd7zXZ\0/, 'packed with xz', 'unpack'],
-  [/^\x28\xb5\x2f\xfd/, 'packed with zstd', 'unpack'],
+  [/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/, 'encoded as UTF-32', UTF_32],
+  [/^BZh\d/, 'compressed with bzip2', 'unpack'],
+  [/^\xfd7zXZ\0/, 'compressed with xz', 'unpack'],
+  [/^\x28\xb5\x2f\xfd/, 'compressed with zstd', 'unpack'],
   [/^7z\xbc\xaf/, 'a 7z archive', 'unpack'],
   [/^Rar!\x1a/, 'a RAR archive', 'unpack'],
   [/^[\s\S]{257}ustar/, 'a tar archive', 'unpack'],
   [
     /^SQLite format 3\0/,
     'an SQLite database',
-    { say: '`ringlet export` writes down what a data folder holds' },
+    { say: 'If it belongs to a Ringlet data directory, convert that with `ringlet export` first.' },
   ],
   [
     /^(?:\xe0\x01\0\xea|\$ion_\d)/,
-    'an export in the format ION',
-    { say: 'export the table again in the format DYNAMODB_JSON' },
+    'a DynamoDB export in the ION format',
+    { say: 'Export the table again in the DYNAMODB_JSON format.' },
   ],
-  [/^version https:\/\/git-lfs/, 'a placeholder', { say: '`git lfs pull` brings the file itself' }],
+  [
+    /^version https:\/\/git-lfs/,
+    'a Git LFS pointer',
+    { say: 'Run `git lfs pull` to download the actual file.' },
+  ],
 ];
 
 /** Kinds of files that are zip archives, by the file's name or by one of the first entries. */
@@ -359,7 +369,7 @@ function kindOf(head: Buffer, name: string): FileKind {
   const found = SIGNATURES.find(([pattern]) => pattern.test(start));
   if (found !== undefined) return { type: 'other', what: found[1], remedy: found[2] };
   const encoding = encodingOf(head);
-  if (encoding === null) return { type: 'other', what: 'no text', remedy: 'save' };
+  if (encoding === null) return { type: 'other', what: 'not a text file', remedy: 'save' };
   return { type: 'text', encoding };
 }
 

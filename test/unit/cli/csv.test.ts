@@ -18,7 +18,7 @@ function brief(items: readonly CsvItem[]): string[] {
 }
 
 const open = 'a quoted field is not closed';
-const misquoted = 'a quote stands where none may be';
+const misquoted = 'a field contains an unescaped quote';
 
 const cases: [title: string, text: string, expected: string[]][] = [
   ['nothing', '', []],

@@ -14,7 +14,7 @@ import {
 } from '../../../lib/cli/text/text-input.ts';
 import '../../helpers/runner/same-cases.ts';
 
-const form: TextForm = { what: 'the file', remedy: 'save it as CSV', lineBytesMax: 2 ** 20 };
+const form: TextForm = { what: 'the file', remedy: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
 
 async function withFile<T>(
   content: Uint8Array,
@@ -139,21 +139,24 @@ test('text: marks in the middle are those of files that were put together', asyn
 const start = (text: string) => Buffer.from(text.padEnd(1000, '\x01\x02'), 'latin1');
 
 const others: [content: Buffer, message: RegExp, name?: string][] = [
-  [start('PK\x03\x04'), /: this is an Excel workbook: save it as CSV$/, 'Online Retail.xlsx'],
-  [start('PK\x03\x04…[Content_Types].xml…xl/workbook.xml'), /an Excel workbook: save/],
-  [start('PK\x03\x04'), /a zip archive: unpack it first$/, 'data.zip'],
+  [start('PK\x03\x04'), /\.xlsx is an Excel workbook\. Save it as CSV\.$/, 'Online Retail.xlsx'],
+  [start('PK\x03\x04…[Content_Types].xml…xl/workbook.xml'), /an Excel workbook\. Save/],
+  [start('PK\x03\x04'), /a zip archive\. Extract it first\.$/, 'data.zip'],
   [start('PK\x03\x04'), /a zip archive or an Excel workbook/],
   [start('PK\x03\x04…word/document.xml'), /a Word document/],
-  [start('\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1'), /an Excel workbook, old or protected: save/],
-  [start('%PDF-1.7'), /a PDF file: save it as CSV$/],
-  [start('SQLite format 3\0'), /an SQLite database: `ringlet export`/],
+  [
+    start('\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1'),
+    /a legacy or password-protected Excel workbook\. Save/,
+  ],
+  [start('%PDF-1.7'), /a PDF file\. Save it as CSV\.$/],
+  [start('SQLite format 3\0'), /an SQLite database\. .*`ringlet export`/],
   [start('{\\rtf1\\ansi'), /a rich text file/],
-  [start('\n<!DOCTYPE HTML>'), /a web page/],
-  [start(`${'a'.repeat(257)}ustar`), /a tar archive: unpack/],
-  [start('(\xb5/\xfd'), /packed with zstd: unpack/],
-  [start('\xff\xfe\0\0a\0\0\0'), /text in UTF-32: save it as UTF-8$/],
+  [start('\n<!DOCTYPE HTML>'), /an HTML page/],
+  [start(`${'a'.repeat(257)}ustar`), /a tar archive\. Extract/],
+  [start('(\xb5/\xfd'), /compressed with zstd\. Decompress/],
+  [start('\xff\xfe\0\0a\0\0\0'), /encoded as UTF-32\. Save it as UTF-8\.$/],
   [start('version https://git-lfs.github.com/spec/v1'), /git lfs pull/],
-  [Buffer.alloc(1000), /this is no text/],
+  [Buffer.alloc(1000), /is not a text file/],
 ];
 
 for (const [content, message, name] of others) {
@@ -168,15 +171,18 @@ test('text: what cannot be unpacked is said', async (t) => {
   const packed = gzipSync(Buffer.from('a line\n'.repeat(1000)));
   const refuse = (bytes: Uint8Array, message: RegExp) =>
     t.throwsAsync(withFile(bytes, readLines), { name: 'InputError', message });
-  await refuse(packed.subarray(0, -10), /the packed file is cut off$/);
-  await refuse(gzipSync(packed), /packed twice: unpack it first$/);
+  await refuse(
+    packed.subarray(0, -10),
+    /the gzip data is truncated\. Copy or download the file again\.$/,
+  );
+  await refuse(gzipSync(packed), /gzipped twice\. Decompress it first\.$/);
   await refuse(packed.fill(0, 20, 30), /file: /);
-  await t.throwsAsync(readLines(tmpdir()), { message: /cannot read the file: .* is a folder/ });
-  await t.throwsAsync(readLines('/nowhere/at/all'), { message: /cannot read the file: ENOENT/ });
+  await t.throwsAsync(readLines(tmpdir()), { message: /Cannot read the file: .* is a directory/ });
+  await t.throwsAsync(readLines('/nowhere/at/all'), { message: /Cannot read the file: ENOENT/ });
 });
 
 test('text: a line without an end is refused at its limit', async (t) => {
-  const message = /line 2 is longer than 1 MB$/;
+  const message = /^Line 2 of .* is longer than the limit of 1 MiB\./;
   for (const character of ['x', '\r']) {
     // Packed, 64 MB are 64 KB.
     const bomb = gzipSync(Buffer.from(`a\n${character.repeat(2 ** 26)}`), { level: 1 });
@@ -189,6 +195,6 @@ test('text: a line without an end is refused at its limit', async (t) => {
   const long = Buffer.alloc(200, 'a\n');
   await t.throwsAsync(
     withFile(long, (file) => readText(file, form, 100)),
-    { message: /longer than/ },
+    { message: /larger than/ },
   );
 });
