@@ -1,7 +1,7 @@
 /** `cluster.network`: makes the links between nodes fail, for tests of an application. */
 
 import type { ActorAddress } from '../base/address.ts';
-import { checkFunction, readOptions, show } from '../base/check.ts';
+import { checkFunction, invalidOption, readOptions, show } from '../base/check.ts';
 import { inspect } from '../base/console.ts';
 import { suggestion } from '../base/suggestion.ts';
 import { RingletError } from '../errors.ts';
@@ -20,69 +20,84 @@ import type { ClusterHost } from '../runtime/host.ts';
 import type { NodeNames } from './node-names.ts';
 
 /**
- * Chooses messages between nodes, for a rule or an observer. A filter that is left out accepts any
- * message.
+ * Selects messages between nodes for a rule or an observer. An omitted field matches every message.
  */
 export interface MessageFilter {
-  /** Ids of the sending nodes. @default any */
+  /**
+   * The ids of the sending nodes.
+   * @default any node
+   */
   readonly from?: readonly string[] | undefined;
-  /** Ids of the receiving nodes. @default any */
+  /**
+   * The ids of the receiving nodes.
+   * @default any node
+   */
   readonly to?: readonly string[] | undefined;
-  /** Kinds of messages, such as `ReplicaPut`; docs/testing.md lists them. @default any */
+  /**
+   * The message kinds to match, such as `ReplicaPut`. The type `MessageKindName` lists them all,
+   * and docs/fault-injection.md has examples.
+   * @default any kind
+   */
   readonly kinds?: readonly MessageKindName[] | undefined;
 }
 
-/** The verdict of a link on one message. */
+/** Describes what the network did with one message. `cluster.network.observe` reports these. */
 export interface ObservedVerdict {
-  /** The sending node. */
+  /** The id of the sending node. */
   readonly from: string;
-  /** The receiving node. */
+  /** The id of the receiving node. */
   readonly to: string;
+  /** The kind of message, such as `ReplicaPut`. */
   readonly kind: MessageKindName;
-  /** Milliseconds on the sending thread's clock. */
+  /** The time of the verdict in milliseconds, on the sending thread's clock. */
   readonly timeMs: number;
-  /** The link's decision about the message. */
+  /** Whether the message was delivered, delayed, dropped, duplicated or held. */
   readonly verdict: Verdict;
 }
 
 /**
- * Counters of one link: what became of its messages while any fault, rule or observer was in place.
+ * The message counters of one link. Messages are counted only while a fault, rule or observer is
+ * active.
  */
 export interface LinkStats extends Omit<LinkCounters, 'source' | 'target'> {
-  /** The sending node. */
+  /** The id of the sending node. */
   readonly from: string;
-  /** The receiving node. */
+  /** The id of the receiving node. */
   readonly to: string;
 }
 
-/** One direction of one link. All methods reject with RINGLET_CLOSED once the cluster is closed. */
+/**
+ * Injects faults into the link from one node to another, in that direction only. All methods reject
+ * with RINGLET_CLOSED after the cluster is closed.
+ */
 export interface LinkControl {
   /**
-   * Replaces the link's settings as a whole. Those that are not given get their default values.
+   * Replaces all of the link's settings. Omitted settings return to their default values.
    *
    * @throws {RingletError} RINGLET_FAULT_SPEC
    */
   set(settings: Partial<LinkSettings>): Promise<void>;
-  /** Returns the link to the default settings. */
+  /** Removes the link's own settings, so that it uses the network's default settings again. */
   reset(): Promise<void>;
-  /** Keeps all messages that are sent from now on, until {@link release}. */
+  /** Holds back every message sent on this link from now on, until you call {@link release}. */
   hold(): Promise<void>;
-  /** Ends {@link hold} and delivers the kept messages in order. */
+  /** Ends a {@link hold} and delivers the held messages in order. */
   release(): Promise<void>;
 }
 
-/** The part of a host that the links use. */
+/** The host operations that {@link ClusterNetwork} needs. For internal use. */
 export type NetworkHost = Pick<
   ClusterHost<unknown>,
   'applyNetwork' | 'observeNetwork' | 'networkCounters'
 >;
 
 /**
- * The links between the nodes, which fail on command. Clients reach every node, whatever is set
- * here.
+ * Injects faults into the links between nodes: network partitions, latency, message loss and more.
+ * Faults never affect clients, which can always reach every node.
  *
- * All methods resolve when every thread has taken the change. They reject with RINGLET_FAULT_SPEC
- * if a node does not exist or a setting or rule is wrong, and with RINGLET_CLOSED.
+ * Each method resolves once every thread has applied the change. It rejects with RINGLET_FAULT_SPEC
+ * if a node does not exist or a setting or rule is invalid, and with RINGLET_CLOSED after the
+ * cluster is closed.
  *
  * @example
  * await cluster.network.partition([['a', 'b'], ['c', 'd', 'e']]);
@@ -92,37 +107,40 @@ export class ClusterNetwork {
   private readonly names: NodeNames;
   private readonly host: NetworkHost;
 
-  /** Use `cluster.network`. */
+  /** For internal use. Get the instance from `cluster.network`. */
   constructor(names: NodeNames, host: NetworkHost) {
     this.names = names;
     this.host = host;
   }
 
   /**
-   * Cuts all links between groups of nodes. Nodes that are not named form one more group. Replaces
-   * an earlier partition.
+   * Creates a network partition, so that nodes can reach only the nodes in their own group. Nodes
+   * that are not listed form one more group. Replaces any earlier partition.
    */
   async partition(groups: readonly (readonly string[])[]): Promise<void> {
-    const lists = checkList(groups, 'lists of node ids');
+    const lists = checkList('groups', groups, 'arrays of node ids');
     await this.apply({ type: 'partition', groups: lists.map((ids) => this.addresses(ids)) });
   }
 
-  /** Cuts the links from each node of `from` to each of `to`. The opposite direction stays open. */
+  /**
+   * Drops all messages from the nodes in `from` to the nodes in `to`. Messages in the opposite
+   * direction still arrive.
+   */
   async block(from: readonly string[], to: readonly string[]): Promise<void> {
     const [sources, targets] = [this.addresses(from), this.addresses(to)];
     await this.apply({ type: 'block', sources, targets });
   }
 
-  /** Undoes {@link block} for these links. */
+  /** Removes a {@link block} from the links that lead from the nodes in `from` to those in `to`. */
   async unblock(from: readonly string[], to: readonly string[]): Promise<void> {
     const [sources, targets] = [this.addresses(from), this.addresses(to)];
     await this.apply({ type: 'unblock', sources, targets });
   }
 
   /**
-   * Returns one direction of the link between two nodes.
+   * Returns the controls for the link from one node to another, in that direction only.
    *
-   * @throws {RingletError} RINGLET_FAULT_SPEC if there is no such node
+   * @throws {RingletError} RINGLET_FAULT_SPEC if either node does not exist.
    * @example await cluster.network.link('a', 'b').set({ loss: 0.1, latencyMs: 20 });
    */
   link(from: string, to: string): LinkControl {
@@ -135,7 +153,7 @@ export class ClusterNetwork {
     };
   }
 
-  /** Sets the settings of all links that have none of their own. `null` undoes it. */
+  /** Applies settings to every link that has none of its own. Pass `null` to remove them. */
   async setDefault(settings: Partial<LinkSettings> | null): Promise<void> {
     await this.apply(
       settings === null ? { type: 'reset-default' } : { type: 'set-default', settings },
@@ -143,12 +161,13 @@ export class ClusterNetwork {
   }
 
   /**
-   * Adds a rule for certain messages. If several rules choose a message, the first one decides.
+   * Adds a rule that delays, drops, duplicates, holds or delivers the messages that match a filter.
+   * If several rules match a message, the first one applies.
    *
-   * @param id A name for the rule. It replaces a rule of the same name.
-   * @param options.probability The share of the chosen messages that it applies to, from 0 to 1.
-   * @default 1
-   * @returns a function that removes the rule
+   * @param id The rule's name. An existing rule with this name is replaced.
+   * @param options.probability The fraction of matching messages that the rule applies to, from 0
+   * to 1. Defaults to 1.
+   * @returns A function that removes the rule.
    */
   async rule(
     id: string,
@@ -162,15 +181,15 @@ export class ClusterNetwork {
     return () => this.apply({ type: 'remove-rule', id });
   }
 
-  /** Undoes every fault and rule, and delivers the messages that were held. */
+  /** Removes all network faults and rules, and delivers any held messages. */
   async heal(): Promise<void> {
     await this.apply({ type: 'heal' });
   }
 
   /**
-   * Calls `listener` for every message that `filter` chooses, with what the link did to it.
+   * Calls `listener` for every message that matches `filter`, with what the network did to it.
    *
-   * @returns a function that ends it
+   * @returns A function that stops observing.
    */
   async observe(
     filter: MessageFilter,
@@ -189,7 +208,8 @@ export class ClusterNetwork {
   }
 
   /**
-   * Returns the counters of all links. They count only while a fault, rule or observer is in place.
+   * Returns the message counters of all links. Messages are counted only while a fault, rule or
+   * observer is active.
    */
   async counters(): Promise<LinkStats[]> {
     const counters = await this.host.networkCounters();
@@ -213,7 +233,7 @@ export class ClusterNetwork {
     return {
       sources: from === undefined ? null : this.addresses(from),
       targets: to === undefined ? null : this.addresses(to),
-      kinds: kinds === undefined ? null : checkList(kinds, 'message kinds').map(kindOf),
+      kinds: kinds === undefined ? null : checkList('kinds', kinds, 'message kinds').map(kindOf),
     };
   }
 
@@ -222,20 +242,22 @@ export class ClusterNetwork {
   }
 
   private addresses(ids: readonly string[]): ActorAddress[] {
-    return checkList(ids, 'node ids').map((id) => this.address(id));
+    return checkList('nodes', ids, 'node ids').map((id) => this.address(id));
   }
 }
 
 const filterOptionNames = { from: true, to: true, kinds: true } as const;
 
-function checkList<T>(list: readonly T[], what: string): readonly T[] {
+function checkList<T>(name: string, list: readonly T[], what: string): readonly T[] {
   if (Array.isArray(list)) return list;
-  throw new RingletError('RINGLET_FAULT_SPEC', `got ${show(list)}, expected a list of ${what}`);
+  throw invalidOption(name, list, `an array of ${what}`, 'RINGLET_FAULT_SPEC');
 }
 
 function kindOf(name: MessageKindName): MessageKind {
   const kind = kindOfName(name);
   if (kind !== undefined) return kind;
-  const hint = suggestion(name, Object.keys(MessageKind));
-  throw new RingletError('RINGLET_FAULT_SPEC', `there is no message kind ${show(name)}${hint}`);
+  const advice =
+    suggestion(name, Object.keys(MessageKind)) ||
+    'Use one of the names in the type `MessageKindName`, such as `ReplicaPut`.';
+  throw new RingletError('RINGLET_FAULT_SPEC', `Unknown message kind ${show(name)}`, { advice });
 }

@@ -1,25 +1,27 @@
 /** `cluster.node(id)`: a node of a running cluster, to stop, start or watch it. */
 import type { ActorAddress } from '../base/address.ts';
-import { show } from '../base/check.ts';
+import { invalidOption } from '../base/check.ts';
 import { inspect } from '../base/console.ts';
-import { RingletError } from '../errors.ts';
 import type { ClusterHost } from '../runtime/host.ts';
 
-/** The part of a host's statistics in which a node's own are found. */
+/** The part of a thread's statistics that holds the statistics of its nodes. */
 export interface HostThreadStats<NodeStats> {
+  /** The statistics of each node that runs on the thread. */
   readonly nodes: readonly NodeStats[];
 }
 
 /**
- * One node of a running cluster. All methods reject with RINGLET_CLOSED once the cluster is closed,
- * and with RINGLET_NODE_UNKNOWN once the node has left.
+ * A handle for one node of a running cluster, used to kill, restart, pause or monitor it. All
+ * methods reject with RINGLET_CLOSED after the cluster is closed, and with RINGLET_NODE_UNKNOWN
+ * after the node has left the cluster.
  */
 export class ClusterNode<NodeStats> {
+  /** The node's id. */
   readonly id: string;
   private readonly address: ActorAddress;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
-  /** Use `cluster.node(id)`. */
+  /** For internal use. Get an instance from `cluster.node(id)`. */
   constructor(
     id: string,
     address: ActorAddress,
@@ -30,75 +32,79 @@ export class ClusterNode<NodeStats> {
     this.host = host;
   }
 
-  /** False after {@link kill}, and while the node's thread or store has failed. */
+  /**
+   * Whether the node is running. It is false after {@link kill}, and while the node is down because
+   * its thread or store has failed.
+   */
   get isUp(): boolean {
     return this.host.isUp(this.address);
   }
 
   /**
-   * Stops the node at once, as a crash would. What its store had not committed is lost, and it
-   * sends nothing more.
+   * Stops the node immediately, like a crash. Uncommitted writes in its store are lost, and it
+   * sends no more messages.
    */
   async kill(): Promise<void> {
     await this.host.killNode(this.address);
   }
 
   /**
-   * Starts the node from its store, and its thread if that has ended. A node that runs is killed
-   * first.
+   * Starts the node from its store, and restarts its thread if that has exited. A running node is
+   * killed first.
    *
-   * @throws {RingletError} what is wrong with its file (RINGLET_STORE_*, RINGLET_DATADIR_*,
-   * RINGLET_FORMAT_NEWER); RINGLET_NODE_STOPPED if it was stopped again before it was up
+   * @throws {RingletError} RINGLET_STORE_*, RINGLET_DATADIR_* or RINGLET_FORMAT_NEWER if its files
+   * cannot be used. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
    */
   async restart(): Promise<void> {
     await this.host.restartNode(this.address);
   }
 
   /**
-   * Kills the node and removes its files, as if its disk had been replaced. After {@link restart} it
-   * is empty, and gets its records from the other nodes. What no other node had is lost.
+   * Kills the node and deletes its files, as if its disk had been replaced. After {@link restart},
+   * it starts empty and recovers its records from the other nodes. Data that only this node had is
+   * lost.
    *
-   * @throws {RingletError} RINGLET_DATADIR if the system does not let the files go
+   * @throws {RingletError} RINGLET_DATADIR if the files cannot be deleted.
    */
   async wipe(): Promise<void> {
     await this.host.wipeNode(this.address);
   }
 
   /**
-   * Makes the node stand still, as a long garbage collection would. Messages and timers wait,
-   * within their limits, until {@link resume}.
+   * Suspends the node, like a long GC pause. Its messages and timers wait until {@link resume}.
+   * Messages that exceed the mailbox limits are rejected.
    *
-   * @throws {RingletError} RINGLET_NODE_STOPPED if its thread is not running
+   * @throws {RingletError} RINGLET_NODE_STOPPED if the node or its thread is not running.
    */
   async pause(): Promise<void> {
     await this.host.pauseNode(this.address);
   }
 
   /**
-   * Ends {@link pause}: the node continues with what has waited.
+   * Resumes the node after {@link pause}. It then processes the messages and timers that waited.
    *
-   * @throws {RingletError} RINGLET_NODE_STOPPED if its thread is not running
+   * @throws {RingletError} RINGLET_NODE_STOPPED if the node or its thread is not running.
    */
   async resume(): Promise<void> {
     await this.host.resumeNode(this.address);
   }
 
   /**
-   * Sets the node's wall clock ahead or back, which matters to last-writer-wins. It stays so until
-   * the next call, even over a restart.
+   * Shifts the node's wall clock to simulate clock skew, which affects last-writer-wins. The skew
+   * lasts until the next call, even if the node restarts.
    *
-   * @param skewMs Milliseconds ahead of the machine's clock; negative: behind it.
+   * @param skewMs The offset from the machine's clock in milliseconds. Negative values are behind
+   * it.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
   async skewClock(skewMs: number): Promise<void> {
     if (!Number.isFinite(skewMs)) {
-      const problem = `skewMs: got ${show(skewMs)}, expected a number of milliseconds`;
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      throw invalidOption('skewMs', skewMs, 'a finite number of milliseconds');
     }
     await this.host.skewClock(this.address, skewMs);
   }
 
-  /** Returns gauges and counters since the node started; `null` while it is down. */
+  /** Returns the node's gauges and its counters since it started, or `null` while it is down. */
   async stats(): Promise<NodeStats | null> {
     const nodes = (await this.host.stats()).flatMap((thread) => thread.nodes);
     return nodes.find((node) => (node as { address?: unknown }).address === this.address) ?? null;

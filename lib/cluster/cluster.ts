@@ -15,9 +15,10 @@ import { type BucketsOptions, listNames } from '../bucket/names.ts';
 import type { BucketOptions } from '../bucket/options.ts';
 import type { AllBucketsEnvironment } from '../bucket/scan.ts';
 import type { Client } from '../client/client.ts';
+import { closedError } from '../client/request-errors.ts';
 import { Session } from '../client/session.ts';
 import type { ClusterConfig } from '../config.ts';
-import { isRingletError, RingletError } from '../errors.ts';
+import { isRingletError } from '../errors.ts';
 import type { ItemAccess, OwnItems } from '../map/item-access.ts';
 import { MapAccess } from '../map/map-access.ts';
 import type { MapEnvironment } from '../map/map-environment.ts';
@@ -57,18 +58,21 @@ export interface ClusterEnvironment extends BucketEnvironment {
   readonly traceScope: TraceScope;
 }
 
-/** The parts from which `Cluster.open` makes a cluster. */
+/** The components from which `Cluster.open` builds a cluster. For internal use. */
 interface ClusterParts<NodeStats> {
   readonly config: ClusterConfig;
   readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
   readonly environment: ClusterEnvironment;
-  /** The folder with the nodes' files. */
+  /** The path of the data directory. */
   readonly dataDir: string;
-  /** Events that happened while the host opened. */
+  /** The events that were emitted while the cluster was opening. */
   readonly openEvents: readonly HostEvent[];
-  /** The items of maps. @default opened for the environment's client */
+  /**
+   * Provides access to map items.
+   * @default opened with the environment's client
+   */
   readonly items?: ClusterItems;
-  /** Is given the items of maps, so that clients in other threads can change them. */
+  /** Receives the access to map items, so that it can be offered to clients in other threads. */
   readonly serveItems?: (items: OwnItems) => void;
 }
 
@@ -76,13 +80,16 @@ export type ClusterItems = ItemAccess & Pick<OwnItems, 'close'>;
 
 /** A running cluster of nodes. `Cluster.open` returns one. */
 export class RunningCluster<NodeStats> extends MapAccess {
-  /** All options, with defaults filled in. `nodes` are those with which the cluster was opened. */
+  /**
+   * The cluster's options, with defaults filled in. `nodes` lists the nodes at the time the cluster
+   * was opened; use {@link nodeIds} for the current ones.
+   */
   readonly config: ClusterConfig;
-  /** The folder with the nodes' files. */
+  /** The path of the data directory, which holds the nodes' files. */
   readonly dataDir: string;
-  /** Reports nodes that start and stop, and problems of stores and buckets. */
+  /** Emits an event when a node starts or stops, or when a store, disk or bucket has a problem. */
   readonly events = new ClusterEvents();
-  /** The links between the nodes, which fail on command. */
+  /** Injects network faults between nodes, such as partitions, latency and message loss. */
   readonly network: ClusterNetwork;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
   private readonly environment: ClusterEnvironment;
@@ -94,6 +101,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   private lastTransition: RingTransition | null = null;
   private closing: Promise<void> | null = null;
 
+  /** For internal use. Call `Cluster.open` to get a cluster. */
   constructor(parts: ClusterParts<NodeStats>) {
     super();
     this.config = parts.config;
@@ -116,10 +124,11 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Opens a bucket: a name space with a codec, quorums and a resolver of its own. Buckets need no
-   * creation: the same name with the same options is the same bucket.
+   * Returns a bucket: an eventually consistent key-value namespace with its own codec, quorums and
+   * conflict resolver. Buckets do not have to be created first. The same name and options always
+   * refer to the same bucket.
    *
-   * @param name Text of 1 to 64 bytes.
+   * @param name A string of 1 to 64 bytes in UTF-8.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N,
    * RINGLET_QUORUM_IMPOSSIBLE
    * @example
@@ -130,12 +139,13 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Lists the names of all buckets that have a key, in the order of their characters. A bucket is
-   * left out if all its keys were deleted or have expired.
+   * Returns the sorted names of all buckets that contain at least one key. A bucket is omitted if
+   * all of its keys have been deleted or have expired.
    *
-   * Every owner must answer, so the call fails while a node is down, unless `r` is lower.
+   * By default every replica must respond, so the call fails while a node is down. Pass a lower `r`
+   * to tolerate that.
    *
-   * @throws {RingletError} as `bucket.entries`
+   * @throws {RingletError} The same errors as `bucket.entries`.
    * @example for (const name of await cluster.buckets()) console.log(name);
    */
   buckets(options: BucketsOptions = {}): Promise<string[]> {
@@ -143,9 +153,12 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * The same for maps: lists the names of those that have an item.
+   * Returns the sorted names of all maps that contain at least one item.
    *
-   * @throws {RingletError} as {@link buckets}
+   * By default every replica must respond, so the call fails while a node is down. Pass a lower `r`
+   * to tolerate that.
+   *
+   * @throws {RingletError} The same errors as {@link buckets}.
    * @example for (const name of await cluster.maps()) console.log(name);
    */
   maps(options: BucketsOptions = {}): Promise<string[]> {
@@ -153,15 +166,15 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Starts a session: a request that is given `{ session }` never falls behind what the session has
-   * seen.
+   * Creates a session, which gives bucket requests read-your-writes and monotonic reads. Pass it to
+   * each request as `{ session }`.
    *
-   * For each key by itself, a session reads its own writes and never reads less than before. Its
-   * writes without a context replace what it has seen. If no such answer can be had, a read fails
-   * with RINGLET_SESSION_BEHIND. A write that ended as indefinite is not part of the session.
+   * The guarantees apply to each key separately. A write without a context replaces the versions
+   * that the session has seen. If no reachable replica is recent enough, a read fails with
+   * RINGLET_SESSION_BEHIND. A write that failed with an unknown outcome is not part of the session.
    *
-   * @param token The `token` of an earlier session, to continue it. @default a session that has
-   * seen nothing
+   * @param token The `token` of an earlier session, to resume it. Omit it to start an empty
+   * session.
    * @throws {RingletError} RINGLET_SESSION_INVALID
    * @example
    * const session = cluster.session();
@@ -172,8 +185,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Compares the owners of partitions with each other now, and repairs what differs, instead of
-   * waiting for anti-entropy. Partitions with an owner that cannot be reached are skipped.
+   * Compares the replicas of each partition and repairs any differences now, instead of waiting for
+   * background anti-entropy. Partitions with an unreachable replica node are skipped.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE,
    * RINGLET_ABORTED, RINGLET_CLOSED
@@ -186,19 +199,20 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Lists what the buckets and maps hold as lines of JSON without line ends, one for each key:
-   * `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. Nothing is lost, whatever the
-   * codecs.
+   * Exports the contents of buckets and maps as JSON Lines, with one line per key and no line
+   * terminators: `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. The export is
+   * lossless for every codec.
    *
-   * A value is written as `json` if its bytes are exactly what `JSON.stringify` makes of it, else
-   * as `text` if they are text, else as `base64`. A key that is not text is written as `base64`
-   * too. A key with siblings has `siblings`, a list of such values. Lines of maps begin with `map`,
-   * and a key in a group is a list of two.
+   * A value is written as `json` if its bytes are exactly what `JSON.stringify` would produce, as
+   * `text` if they are other text, and as `base64` otherwise. A key that is not text is also
+   * written as `base64`. A key with siblings has a `siblings` array of such values. Map items have
+   * `map` instead of `bucket`, and a grouped key is a two-element array.
    *
-   * This is no snapshot: requests go on meanwhile, as with `bucket.entries`. Every owner must
-   * answer, so the export fails while a node is down, unless `r` is lower.
+   * The export is not a snapshot: as with `bucket.entries`, concurrent writes may or may not be
+   * included. By default every replica must respond, so the export fails while a node is down. Pass
+   * a lower `r` to tolerate that.
    *
-   * @throws {RingletError} as `bucket.entries`, from the iterator
+   * @throws {RingletError} The iterator throws the same errors as `bucket.entries`.
    * @example
    * for await (const line of cluster.export({ buckets: ['carts'] })) file.write(`${line}\n`);
    */
@@ -208,16 +222,16 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Writes the lines of an {@link export}, of this cluster or another. Each key is read and then
-   * replaced, siblings included, unless it already holds the same. So an import that ended early
-   * can be repeated. Keys that no line names stay as they are.
+   * Imports lines that {@link export} produced, from this cluster or another one. Each key is read
+   * and then replaced, including its siblings, unless it already has the same value. An interrupted
+   * import is therefore safe to run again. Keys that do not appear in the input are not changed.
    *
-   * What others write to a key meanwhile stays as a sibling; in maps, and in buckets with
-   * `lastWriterWins`, the later write stays.
+   * A concurrent write to the same key is kept as a sibling. In maps, and in buckets with
+   * `lastWriterWins`, the later write wins.
    *
-   * @param lines Text, or its UTF-8. Empty lines are skipped.
-   * @throws {RingletError} RINGLET_LINE_INVALID with the number of the line, unless there is
-   * `onBadLine`; as `bucket.get` and `bucket.put`
+   * @param lines The lines, as strings or UTF-8 bytes. Blank lines are skipped.
+   * @throws {RingletError} RINGLET_LINE_INVALID with the line number, unless you pass `onBadLine`.
+   * Also the same errors as `bucket.get` and `bucket.put`.
    * @example
    * const lines = readline.createInterface({ input: file });
    * const { writtenCount } = await cluster.import(lines);
@@ -236,7 +250,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Returns a node of this cluster, to stop, start or watch it.
+   * Returns a handle for one node, which you can use to kill, restart, pause or monitor it.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example await cluster.node('b').kill();
@@ -246,19 +260,19 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Ids of all nodes, in the order in which they were added, including those that are about to join
-   * or to leave.
+   * The ids of all nodes in the order they were added, including nodes that are joining or leaving.
    */
   get nodeIds(): readonly string[] {
     return this.names.ids;
   }
 
   /**
-   * Reads what each node holds of a key, in the order of {@link nodeIds}, to look into a problem. The
-   * nodes do not notice: no copy is repaired.
+   * Returns what each node stores for a key, in the order of {@link nodeIds}. Use it for debugging.
+   * It reads the stores directly, so it does not trigger read repair.
    *
-   * @param bucket A bucket of this cluster. Only its name and its codec count.
-   * @throws {RingletError} as `bucket.get` for a bad key; RINGLET_CLOSED; what the codec throws
+   * @param bucket A bucket of this cluster. Only its name and codec are used.
+   * @throws {RingletError} RINGLET_CLOSED, the same errors as `bucket.get` for an invalid key, and
+   * any error that the codec throws.
    * @example
    * for (const { node, state, siblings } of await cluster.replicas(carts, 'cart:42')) {
    *   console.log(node, state, siblings);
@@ -266,7 +280,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    */
   async replicas<T>(bucket: Bucket<T>, key: Key): Promise<ReplicaView<T>[]> {
     const { host } = this;
-    if (host.isClosed) throw new RingletError('RINGLET_CLOSED', 'replicas: the cluster is closed');
+    if (host.isClosed) throw closedError('replicas');
     const { partition, recordKey } = this.locate(bucket, key);
     const read = async ({ address, id }: HostNode): Promise<ReplicaView<T>> => {
       const record = host.isUp(address)
@@ -278,10 +292,12 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * The ids of the nodes that keep a key, in the order of its preference list (Dynamo §4.3).
+   * Returns the ids of the nodes that store a key's replicas, in the order of the key's preference
+   * list (Dynamo §4.3).
    *
-   * @param n How many. @default the cluster's N
-   * @throws {RingletError} as `bucket.get` for a bad key; RINGLET_OPTION_INVALID
+   * @param n The number of nodes to return. Defaults to the cluster's replication factor.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, and the same errors as `bucket.get` for an
+   * invalid key.
    * @example const [first] = cluster.preferenceList(carts, 'cart:42');
    */
   preferenceList(
@@ -301,8 +317,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Describes the ring as its members know it: who shares it, which changes are pending and which
-   * were made.
+   * Returns the current state of the ring: its members, the replica nodes of each partition, and
+   * pending and completed membership changes.
    *
    * @example console.log(cluster.ring().members);
    */
@@ -311,8 +327,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Begins a plan to change the ring while the cluster runs (Dynamo §4.9). Nothing happens before
-   * its `commit()`.
+   * Starts a plan to add, remove or reweight nodes while the cluster is running (Dynamo §4.9).
+   * Nothing changes until you call the plan's `commit()`.
    *
    * @example
    * const change = await cluster.plan().join('f').leave('b').commit();
@@ -325,8 +341,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Returns all changes of the ring that are under way, as one change; `null` if there are none.
-   * Use it to follow a change that was under way when the cluster was opened.
+   * Returns all membership changes in progress as a single transition, or `null` if there are none.
+   * Use it to follow a change that was already in progress when the cluster was opened.
    *
    * @example await cluster.transition()?.done;
    */
@@ -338,7 +354,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Returns gauges and counters of all threads and their nodes.
+   * Returns the gauges and counters of every thread and of the nodes that run on it.
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
@@ -347,8 +363,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Compares the copies of every key by reading all that the stores of running nodes hold. Writes
-   * that are under way, and hints that are not delivered yet, show as differences.
+   * Checks that all replicas of every key are identical, by reading everything that the running
+   * nodes store. Writes in flight and undelivered hints show up as differences.
    *
    * @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED
    * @example const { divergedCount, hintCount } = await cluster.verify();
@@ -357,7 +373,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const given = readOptions('verify option', options, { signal: true, onProgress: true });
     const { host } = this;
     // In a closed cluster no node is up. No copies would be compared, and all would seem well.
-    if (host.isClosed) throw new RingletError('RINGLET_CLOSED', 'verify: the cluster is closed');
+    if (host.isClosed) throw closedError('verify');
     const scope = {
       host,
       nodes: host.nodes.map(({ address }) => address),
@@ -368,13 +384,14 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 
   /**
-   * Runs a function and records what its requests made the nodes do: who asked whom, when, and with
-   * what result, down to repairs and hints.
+   * Runs a function and records the messages that its requests cause between nodes, with their
+   * timing and outcome. The trace includes read repairs and hinted handoffs.
    *
-   * Requests that others make meanwhile are left out. Requests of a client in another thread cannot
-   * be traced.
+   * Concurrent requests from other code are not recorded. Requests from a client in another thread
+   * cannot be traced.
    *
-   * @param work The function. If it throws, `result` of the trace throws the same.
+   * @param work The function to trace. If it throws, reading the trace's `result` throws that
+   * error.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_CLOSED
    * @example console.log(String(await cluster.trace(() => carts.get('cart:42'))));
    */
@@ -382,16 +399,16 @@ export class RunningCluster<NodeStats> extends MapAccess {
     return this.tracing.trace(work, options);
   }
 
-  /** Publishes an event of the host. Called by the public entry. */
+  /** Publishes an event from the nodes' host on {@link events}. For internal use. */
   dispatch({ member, ...event }: HostEvent): void {
     this.events.publish({ ...event, node: this.names.idOf(member) });
   }
 
   /**
-   * Ends requests that are under way, closes all stores properly and releases the folder. Further
-   * calls wait for the same end.
+   * Shuts the cluster down: rejects requests in flight, closes all stores cleanly and unlocks the
+   * data directory. It is safe to call more than once; every call waits for the same shutdown.
    *
-   * @throws {RingletError} what the closing of a store throws, after everything is released
+   * @throws {RingletError} Any error from closing a store, after all resources have been released.
    * @example await cluster.close(); // Or declare it with `await using`.
    */
   close(): Promise<void> {
@@ -404,6 +421,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     return first === null ? this.host.close() : first.then(() => this.host.close());
   }
 
+  /** Calls {@link close} at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

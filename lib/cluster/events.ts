@@ -9,78 +9,100 @@ import { queueMicrotask } from '../base/time.ts';
 import type { FewerCopies } from '../bucket/bucket.ts';
 import type { FolderReport } from '../runtime/host.ts';
 
-/** An event of a node or a bucket, by its `type`. */
+/** An event about a node, store, disk or bucket. The `type` field identifies the kind of event. */
 export type ClusterEvent =
   | {
-      /** A node is up. */
+      /** A node has started. */
       readonly type: 'up';
       /** The node's id. */
       readonly node: string;
-      /** In which state its store was found. */
+      /**
+       * The state in which the node found its store: `created`, `opened`, `recovered`, `suspect`,
+       * `rolled-back` or `quarantined`.
+       */
       readonly reason: string;
     }
   | {
-      /** A node is down, or could not be started. */
+      /** A node has stopped, or has failed to start. */
       readonly type: 'down';
       /** The node's id. */
       readonly node: string;
-      /** Why the node stopped, or could not be started. */
+      /**
+       * Why the node stopped or failed to start: `killed`, `removed`, `has left`, or a description
+       * of the failure. `another process has taken the data folder` means that this process lost
+       * its lock on the data directory and must be restarted.
+       */
       readonly reason: string;
     }
   | {
-      /** A node's store is not as the node left it. */
+      /** A node has found at startup that its store was not closed cleanly or has lost data. */
       readonly type: 'store';
       /** The node's id. */
       readonly node: string;
       /**
-       * `rolled-back` and `quarantined`: the node lost records. `suspect`: it may have. It gets
-       * them back from the others.
+       * What happened to the store. The node recovers lost records from the other replicas.
+       *
+       * - `recovered`: the node or its process was killed, and nothing was lost.
+       * - `rolled-back`: the store is missing commits, or its file is missing.
+       * - `quarantined`: the file was corrupt, so it was renamed and replaced with an empty one.
+       * - `suspect`: the last run ended with a disk error, so records may have been lost.
        */
       readonly status: 'recovered' | 'rolled-back' | 'quarantined' | 'suspect';
-      /** The problem in words. */
+      /** A human-readable description of the problem. */
       readonly detail: string;
     }
   | {
       /**
-       * A bucket is opened with a greater N than some of its keys were written with. Reads may miss
-       * such a key until it was read once with `r` set to the new N. Reported once for each bucket.
+       * A bucket was opened with a higher replication factor (N) than some of its keys were written
+       * with. Reads may miss such a key until it has been read once with `r` set to the new N.
+       * Emitted once per bucket.
        */
       readonly type: 'copies';
-      /** The id of a node that has such a key. */
+      /** The id of a node that stores such a key. */
       readonly node: string;
       /** The bucket's name. */
       readonly bucket: string;
-      /** The old and the new N, and what to do. */
+      /** A human-readable message with the old and new replication factors and what to do. */
       readonly reason: string;
     }
   | {
-      /** One of several folders cannot be used, or can again. */
+      /** One of the cluster's several data directories has become unusable or usable again. */
       readonly type: 'folder';
-      /** The id of a node that has its files there. */
+      /** The id of a node that keeps its files in this directory. */
       readonly node: string;
-      /** The folder's path. */
+      /** The path of the data directory. */
       readonly folder: string;
       /**
-       * As in `cluster.disks()`, or a warning. `shared`: several nodes would be lost together. `diverged`:
-       * the folder and another one have each taken writes alone.
+       * The directory's status as reported by `cluster.disks()`, or one of two warnings.
+       *
+       * - `shared`: several nodes share a directory or disk, so they would be lost together.
+       * - `diverged`: this directory and another one each accepted writes while the other was
+       *   unavailable.
        */
       readonly status: FolderReport['status'] | 'shared' | 'diverged';
-      /** The news in words. */
+      /** A human-readable description of the status. */
       readonly detail: string;
     }
   | {
-      /** Acknowledged writes may be on one disk only, or all are on two again. */
+      /**
+       * Disk redundancy has changed: acknowledged writes may now exist on only one disk, or they
+       * are all on two disks again.
+       */
       readonly type: 'disks';
-      /** The id of a node on the disk that has, or had, the only copies; of three disks, one that catches up. */
+      /**
+       * The id of a node on the disk that holds, or held, the only replicas. With three disks, it
+       * is the id of a node that is catching up.
+       */
       readonly node: string;
-      /** That node's folder. */
+      /** The path of that node's data directory. */
       readonly folder: string;
-      /** The number of disks that are sure to have every write. */
+      /** The number of disks that are guaranteed to hold each acknowledged write. */
       readonly status: 'one' | 'two';
-      /** The news in words. */
+      /** A human-readable description of the change. */
       readonly detail: string;
     };
 
+/** The variant of {@link ClusterEvent} that has the given `type`. */
 type EventOf<Type extends ClusterEvent['type']> = Extract<ClusterEvent, { readonly type: Type }>;
 type Listener = (event: ClusterEvent) => void;
 
@@ -101,27 +123,34 @@ const RECENT_COUNT_MAX = 1000;
  */
 const REPORTED_BUCKET_COUNT_MAX = 1000;
 
-/** The events of a cluster: new ones through {@link on}, the last thousand in {@link recent}. */
+/**
+ * The event stream of a cluster. Subscribe to new events with {@link on}, or read the last 1,000
+ * from {@link recent}.
+ */
 export class ClusterEvents {
   private readonly listeners = new Set<Listener>();
   private readonly latest: ClusterEvent[] = [];
 
-  /**
-   * The last thousand events, the oldest first. Those from while the cluster opened are included.
-   */
+  /** The last 1,000 events, oldest first, including those emitted while the cluster was opening. */
   get recent(): readonly ClusterEvent[] {
     return [...this.latest];
   }
 
   /**
-   * Calls `listener` at every event, or at those of one type.
+   * Calls `listener` for every event. To receive only one type of event, pass the type first.
    *
-   * @returns a function that ends it
+   * @returns A function that unsubscribes the listener.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    * @example
    * const stop = cluster.events.on('down', ({ node, reason }) => console.error(node, reason));
    */
   on(listener: (event: ClusterEvent) => void): () => void;
+  /**
+   * Calls `listener` for every event of the given type.
+   *
+   * @returns A function that unsubscribes the listener.
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   */
   on<Type extends ClusterEvent['type']>(
     type: Type,
     listener: (event: EventOf<Type>) => void,
@@ -145,7 +174,7 @@ export class ClusterEvents {
     return { recent: this.recent };
   }
 
-  /** Reports an event. Called by the cluster. */
+  /** Records an event and passes it to the listeners. For internal use. */
   publish(event: ClusterEvent): void {
     this.latest.push(event);
     if (this.latest.length > RECENT_COUNT_MAX) this.latest.shift();
@@ -168,7 +197,7 @@ export function fewerCopiesListener(
   return ({ bucket, node, written, opened }) => {
     if (told.has(bucket) || told.size === REPORTED_BUCKET_COUNT_MAX) return;
     told.add(bucket);
-    const reason = `written with N=${written}, opened with N=${opened}: read each key once with r=${opened}`;
+    const reason = `the bucket was opened with N=${opened}, but some of its keys were written with N=${written} and reads may miss them. Read each key once with r=${opened} to add the missing replicas.`;
     events.publish({ type: 'copies', node: nameOf(node), bucket, reason });
   };
 }

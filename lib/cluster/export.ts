@@ -21,22 +21,31 @@ import type { OwnItems } from '../map/item-access.ts';
 import { scanItems } from '../map/item-scan.ts';
 import { formatRecord, type LineValue, valuesOf } from './record-line.ts';
 
-/** Options of `cluster.export`. */
+/** Options for `cluster.export`. */
 export interface ExportOptions {
-  /** Names of the buckets. @default all buckets, or none if there is `maps` */
+  /**
+   * The names of the buckets to export.
+   * @default all buckets, or none if `maps` is set
+   */
   readonly buckets?: readonly string[] | undefined;
-  /** Names of the maps. @default all maps, or none if there is `buckets` */
+  /**
+   * The names of the maps to export.
+   * @default all maps, or none if `buckets` is set
+   */
   readonly maps?: readonly string[] | undefined;
   /**
-   * Owners that must answer for each partition. With fewer than all, keys may be missing of a
-   * bucket or map that keeps fewer copies than the cluster.
+   * The number of replicas that must respond for each partition. With fewer than all, the export
+   * can miss keys of a bucket or map whose replication factor is lower than the cluster's.
    *
-   * @default N, or all nodes if there are fewer
+   * @default N, or the number of nodes if that is lower
    */
   readonly r?: number | undefined;
-  /** Milliseconds for each page of keys. @default the cluster's `requestTimeoutMs` */
+  /**
+   * The timeout for each page of keys, in milliseconds.
+   * @default the cluster's `requestTimeoutMs`
+   */
   readonly timeoutMs?: number | undefined;
-  /** Ends the export with RINGLET_ABORTED. */
+  /** Aborts the export, which then fails with RINGLET_ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 

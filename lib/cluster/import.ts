@@ -33,7 +33,7 @@ import {
   type Replication,
   resolveReplication,
 } from '../config.ts';
-import { checkAborted, isRingletError, type RingletError } from '../errors.ts';
+import { adviceOf, checkAborted, isRingletError, problemOf, RingletError } from '../errors.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
@@ -48,32 +48,33 @@ import {
   valuesOf,
 } from './record-line.ts';
 
-/** Options of `cluster.import`. */
+/** Options for `cluster.import`. */
 export interface ImportOptions {
   /**
-   * Called for each line that cannot be used, with the line's number, counted from 1. The line is
-   * skipped. If this throws, the import ends with that error.
+   * Called for each invalid line with its error and its line number, starting at 1. The line is
+   * then skipped. If the callback throws, the import fails with that error.
    *
-   * @default the import ends with the error of the line
+   * @default the import fails at the first invalid line
    */
   readonly onBadLine?: ((error: RingletError, line: number) => void) | undefined;
   /**
-   * Milliseconds for each request. Failures that may pass are retried for up to twice as long.
+   * The timeout for each request, in milliseconds. Transient failures are retried for up to twice
+   * this time.
    *
    * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
-  /** Ends the import early. What was written until then stays. */
+  /** Aborts the import. Keys that were already written are kept. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The result of an import. Empty lines are not counted. */
+/** The result of `cluster.import`. Blank lines are not counted. */
 export interface ImportResult {
-  /** Keys that were written. */
+  /** The number of keys that were written. */
   readonly writtenCount: number;
-  /** Keys that already held the same. */
+  /** The number of keys that were not written because they already had the same value. */
   readonly unchangedCount: number;
-  /** Lines that were skipped because they cannot be used. */
+  /** The number of invalid lines that were skipped. */
   readonly badCount: number;
 }
 
@@ -94,7 +95,8 @@ export async function importLines(
   options: ImportOptions,
 ): Promise<ImportResult> {
   const importer = new Importer(environment, options);
-  if (!isIterable(lines)) throw invalidOption('lines', lines, 'a list or an iterator of lines');
+  if (!isIterable(lines))
+    throw invalidOption('lines', lines, 'an array or another iterable of lines');
   try {
     for await (const line of lines) {
       await importer.add(line);
@@ -147,7 +149,7 @@ class Importer {
   /** Resolves when the next line may be added. */
   async add(text: string | Uint8Array): Promise<void> {
     this.lineCount++;
-    checkAborted('import', this.signal);
+    checkAborted('import()', this.signal);
     if (isBlank(text)) return;
     const write = this.read(text);
     if (write === null) return;
@@ -279,14 +281,20 @@ function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite,
   checkBoolean('lastWriterWins', lastWriterWins);
   const countMax = lastWriterWins ? 1 : limits.siblingCountMax;
   if (values.length > countMax) {
-    throw new Error(`siblings: got ${values.length}, at most ${countMax} are allowed`);
+    throw new Error(`The key has ${values.length} siblings, but the limit is ${countMax}`);
   }
   for (const { bytes } of values) {
     if (bytes.length <= limits.valueBytesMax) continue;
-    throw new Error(`value: got ${bytes.length} bytes, max ${limits.valueBytesMax}`);
+    throw new Error(
+      `The value is ${bytes.length} bytes, but the limit (valueBytesMax) is ${limits.valueBytesMax}`,
+    );
   }
   const written = { kind, location, lastWriterWins, values };
-  if (kind === 'map' && n !== null) throw new Error('n: maps have the copies of their cluster');
+  if (kind === 'map' && n !== null) {
+    throw new Error(
+      "A map item cannot have `n`, because maps use the cluster's replication factor",
+    );
+  }
   const whole = majorityOf({ ...replication, n: n ?? replication.n }, ring);
   if (kind === 'map') return { ...written, replication: whole };
   if (n === null) return { ...written, replication };
@@ -327,8 +335,9 @@ function singleRing(): Ring {
 }
 
 function withLine(error: RingletError, line: number): RingletError {
-  error.message = `line ${line}: ${error.message}`;
-  return error;
+  const { code, definite, cause } = error;
+  const problem = `Line ${line}: ${problemOf(error)}`;
+  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
 }
 
 /** Compares siblings without regard to their order. */

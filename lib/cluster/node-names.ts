@@ -8,6 +8,7 @@ import { suggestion } from '../base/suggestion.ts';
 import { type ErrorCode, RingletError } from '../errors.ts';
 import type { HostNode } from '../runtime/host.ts';
 
+/** Translates between node ids and their numeric addresses. For internal use. */
 export class NodeNames {
   private readonly present: () => readonly HostNode[];
   /** Names by address, also of nodes that have gone. */
@@ -17,24 +18,28 @@ export class NodeNames {
     this.present = present;
   }
 
+  /** The ids of the current nodes. */
   get ids(): readonly string[] {
     return this.present().map(({ id }) => id);
   }
 
-  /** One more than the greatest address of a present node. */
+  /** One more than the highest address of a current node. */
   get addressCount(): number {
     return Math.max(...this.present().map(({ address }) => address)) + 1;
   }
 
-  /** @throws {RingletError} `code`, with the nearest name */
+  /**
+   * Returns the address of the node with this id.
+   *
+   * @throws {RingletError} `code` if the node does not exist.
+   */
   addressOf(id: string, code: ErrorCode): ActorAddress {
     const node = this.present().find((candidate) => candidate.id === id);
     if (node !== undefined) return node.address;
-    const hint = suggestion(id, this.ids);
-    throw new RingletError(code, `there is no node ${show(id)}${hint}`);
+    throw unknownNodeError(code, id, this.ids);
   }
 
-  /** The name of the node that has the address, or had it last. */
+  /** Returns the id of the node that has this address, or that had it last. */
   idOf(address: ActorAddress): string {
     let id = this.known.get(address);
     if (id === undefined || this.present().some((node) => node.address === address)) {
@@ -43,4 +48,21 @@ export class NodeNames {
     }
     return id ?? `#${address}`;
   }
+}
+
+/** A longer list would make the error message hard to read. */
+const IDS_LISTED_MAX = 6;
+
+/** The error for an id that is not one of `ids`. */
+export function unknownNodeError(
+  code: ErrorCode,
+  id: string,
+  ids: readonly string[],
+): RingletError {
+  const listed =
+    ids.length > IDS_LISTED_MAX
+      ? 'an id from `cluster.nodeIds`'
+      : `one of these ids: ${ids.join(', ')}`;
+  const advice = suggestion(id, ids) || `Use ${listed}.`;
+  return new RingletError(code, `The cluster has no node ${show(id)}`, { advice });
 }

@@ -21,7 +21,7 @@ import {
 import { findJsonLoss } from '../base/json-loss.ts';
 import type { ItemKey } from '../base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../clock/version-set.ts';
-import { messageOf, problemOf, RingletError, typeName } from '../errors.ts';
+import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../errors.ts';
 
 /** The content of a line. */
 export interface LineRecord {
@@ -107,11 +107,13 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
  */
 export function parseRecord(line: string | Uint8Array): LineRecord {
   try {
-    const members = readOptions<LineMembers>('member of a line', parseJson(line), lineNames);
+    const members = readOptions<LineMembers>('field', parseJson(line), lineNames);
     const { bucket, map, key, n = null, lastWriterWins = false, siblings, ...value } = members;
     const kind = map === undefined ? 'bucket' : 'map';
     const name = kind === 'map' ? map : bucket;
-    if (typeof name !== 'string') throw new Error(`${kind}: got ${typeName(name)}, expected text`);
+    if (typeof name !== 'string') {
+      throw new Error(`Invalid ${kind}: got ${typeName(name)}, expected a string`);
+    }
     if (kind === 'map') checkMapLine(members);
     const values = siblings === undefined ? [parseValue(value)] : parseSiblings(siblings, value);
     const itemKey = kind === 'map' ? parseItemKey(key) : parseKey(key);
@@ -123,31 +125,37 @@ export function parseRecord(line: string | Uint8Array): LineRecord {
 
 /** Turns what is wrong with a line into the error that says so. */
 export function lineError(cause: unknown): RingletError {
-  return new RingletError('RINGLET_LINE_INVALID', problemOf(cause), { cause });
+  const advice = `${adviceOf(cause) ?? 'Fix the line.'} Then run the import again, which skips keys that are already imported.`;
+  return new RingletError('RINGLET_LINE_INVALID', problemOf(cause), { cause, advice });
+}
+
+/** An invalid line with specific advice, to which {@link lineError} adds how to continue. */
+function invalidLine(problem: string, advice?: string): RingletError {
+  return new RingletError('RINGLET_LINE_INVALID', problem, { advice });
 }
 
 function parseJson(line: string | Uint8Array): LineMembers {
   if (typeof line !== 'string' && !isBytes(line)) {
-    throw new Error(`got ${typeName(line)}, expected text`);
+    throw new Error(`Invalid line: got ${typeName(line)}, expected a string or a Uint8Array`);
   }
   const text = typeof line === 'string' ? line.replace(/^\ufeff/, '') : decodeLine(line);
   const members = parseText(text);
   if (Array.isArray(members)) {
-    throw new Error(`got a list, expected a plain object: ${ONE_RECORD_A_LINE}`);
+    throw invalidLine('The line is a JSON array instead of an object', ONE_RECORD_A_LINE);
   }
-  checkObject('', members, 'a plain object');
+  checkObject('record', members, 'a JSON object');
   const loss = findJsonLoss(text);
-  if (loss !== null) throw new Error(loss);
+  if (loss !== null) throw new Error(`The line cannot be imported without loss: ${loss}`);
   return members as LineMembers;
 }
 
-const ONE_RECORD_A_LINE = 'write each record on a line of its own';
+const ONE_RECORD_A_LINE = 'Write each record as one JSON object on its own line.';
 
 function decodeLine(line: Uint8Array): string {
   try {
     return lineDecoder.decode(line);
   } catch {
-    throw new Error('it is no UTF-8: save the file as UTF-8');
+    throw invalidLine('The line is not valid UTF-8', 'Save the file as UTF-8.');
   }
 }
 
@@ -155,7 +163,8 @@ function parseText(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new Error(`it is no JSON${describeJsonError(text, messageOf(error))}`);
+    const [reason, advice] = describeJsonError(text, messageOf(error));
+    throw invalidLine(`The line is not valid JSON${reason}`, advice);
   }
 }
 
@@ -163,45 +172,50 @@ function parseText(text: string): unknown {
  * Says where and why a text is no JSON, as far as the engine tells. The engine's own message quotes
  * the data; this shows one character at most.
  */
-function describeJsonError(text: string, message: string): string {
-  if (/^\s*\[/.test(text)) return `: it begins a list, ${ONE_RECORD_A_LINE}`;
+function describeJsonError(text: string, message: string): [reason: string, advice?: string] {
+  if (/^\s*\[/.test(text)) return [': it starts an array', ONE_RECORD_A_LINE];
   const position = Number(/ position (\d+)/.exec(message)?.[1] ?? Number.NaN);
   if (position >= text.trimEnd().length || /end of JSON/.test(message)) {
-    return `: it ends too early, ${ONE_RECORD_A_LINE}`;
+    return [': it ends in the middle of a record', ONE_RECORD_A_LINE];
   }
   if (/ after JSON /.test(message)) {
     return text.trim().includes('\n')
-      ? ': it has several lines, pass each by itself, as `readline` reads them'
-      : `: more follows the record, ${ONE_RECORD_A_LINE}`;
+      ? [': it contains several lines', 'Pass each line as a separate string, as `readline` does.']
+      : [': there is more text after the record', ONE_RECORD_A_LINE];
   }
-  if (position >= 0) return ` from character ${position + 1} on`;
+  if (position >= 0) return [`: there is a syntax error at character ${position + 1}`];
   const [, character] = /^Unexpected token '(\S)'/u.exec(message) ?? [];
-  return character === undefined ? '' : `: ${character} is not allowed there`;
+  return [
+    character === undefined ? '' : `: it has an unexpected character ${JSON.stringify(character)}`,
+  ];
 }
 
 /** @throws if a value is no plain object */
 function checkObject(name: string, value: unknown, expected: string): void {
   if (typeName(value) !== 'Object') {
-    throw new Error(`${name}got ${typeName(value)}, expected ${expected}`);
+    throw new Error(`Invalid ${name}: got ${typeName(value)}, expected ${expected}`);
   }
 }
 
 /** Refuses what only lines of buckets have. */
 function checkMapLine(members: LineMembers): void {
   for (const name of ['bucket', 'lastWriterWins', 'siblings'] as const) {
-    if (members[name] !== undefined) throw new Error(`${name}: an item of a map has none`);
+    if (members[name] !== undefined)
+      throw new Error(`A map item cannot have the field \`${name}\``);
   }
 }
 
 function parseSiblings(siblings: unknown, value: ValueMembers): LineValue[] {
   if (!Array.isArray(siblings) || siblings.length === 0) {
-    throw new Error(`siblings: got ${typeName(siblings)}, expected a list of values`);
+    throw new Error(
+      `Invalid siblings: got ${typeName(siblings)}, expected a non-empty array of values`,
+    );
   }
   if (Object.keys(value).length > 0)
-    throw new Error('siblings: a line has either siblings or a value, not both');
+    throw new Error('A line can have either `siblings` or a single value, but not both');
   return siblings.map((sibling: ValueMembers) => {
-    checkObject('siblings: ', sibling, 'each to be such as {"text": "…"}');
-    return parseValue(readOptions('member of a sibling', sibling, valueNames));
+    checkObject('sibling', sibling, 'an object such as {"text": "…"}');
+    return parseValue(readOptions('sibling field', sibling, valueNames));
   });
 }
 

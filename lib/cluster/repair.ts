@@ -6,78 +6,100 @@
  * the ring.
  */
 import type { PartitionId, RecordKey } from '../base/address.ts';
-import { checkFunction, checkSignal, checkWhole, readOptions } from '../base/check.ts';
+import {
+  checkFunction,
+  checkSignal,
+  checkWhole,
+  conflictingOptions,
+  readOptions,
+} from '../base/check.ts';
 import { type ItemKey, type Key, publicNames } from '../base/key.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import type { Client } from '../client/client.ts';
 import { isTransient } from '../client/retry.ts';
 import { type ClusterConfig, checkTimeout } from '../config.ts';
-import { RingletError } from '../errors.ts';
 
-/** Options of `cluster.repair`. */
+/** Options for `cluster.repair`. */
 export interface RepairOptions {
-  /** The name of the only bucket to repair. @default all buckets and maps */
+  /**
+   * Repairs only the bucket with this name.
+   * @default all buckets and maps
+   */
   readonly bucket?: string | undefined;
-  /** The name of the only map to repair. Not together with `bucket`. */
+  /** Repairs only the map with this name. Cannot be combined with `bucket`. */
   readonly map?: string | undefined;
-  /** The only partition to repair, from 0. @default all, one after the other */
+  /**
+   * Repairs only the partition with this number, starting at 0.
+   * @default all partitions, one at a time
+   */
   readonly partition?: number | undefined;
-  /** Milliseconds for each partition. @default the cluster's `requestTimeoutMs` */
+  /**
+   * The timeout for each partition, in milliseconds.
+   * @default the cluster's `requestTimeoutMs`
+   */
   readonly timeoutMs?: number | undefined;
-  /** Ends the repair early. What was repaired until then stays so. */
+  /** Aborts the repair. Repairs that were already made are kept. */
   readonly signal?: AbortSignal | undefined;
-  /** Called after each partition. If this throws, the repair ends with that error. */
+  /** Called after each partition. If the callback throws, the repair fails with that error. */
   readonly onProgress?: ((progress: RepairProgress) => void) | undefined;
 }
 
-/** The progress of a repair. */
+/** Counts how many records a repair has compared and copied. */
 export interface RepairCounts {
-  /** Keys whose records were compared, because something in their range differed. */
+  /** The number of keys that were compared individually because their key range differed. */
   readonly comparedCount: number;
-  /** Records that the asked owners sent to others. */
+  /** The number of records that the coordinating replicas sent to other replicas. */
   readonly sentCount: number;
-  /** Records that the asked owners got from others. */
+  /** The number of records that the coordinating replicas received from other replicas. */
   readonly receivedCount: number;
 }
 
-/** How far a repair has got. The counts are totals of all partitions until now. */
+/** The progress of `cluster.repair`. The counts are totals over all partitions so far. */
 export interface RepairProgress extends RepairCounts {
-  /** The partition that was just compared. */
+  /** The number of the partition that was just compared. */
   readonly partition: number;
-  /** Partitions that are done. */
+  /** The number of partitions processed so far. */
   readonly doneCount: number;
-  /** Partitions that the repair visits. */
+  /** The total number of partitions that the repair will process. */
   readonly totalCount: number;
 }
 
-/** A key whose value is lost. */
+/** Identifies a bucket key whose value is lost because no intact replica was found. */
 export interface DamagedKey {
+  /** The name of the bucket. */
   readonly bucket: string;
-  /** The key as the application wrote it. */
+  /** The key, as the application wrote it. */
   readonly key: Key;
 }
 
-/** An item of a map whose value is lost. */
+/** Identifies a map item whose value is lost because no intact replica was found. */
 export interface DamagedItem {
+  /** The name of the map. */
   readonly map: string;
-  /** The key as the application wrote it. */
+  /** The item's key, as the application wrote it. */
   readonly key: ItemKey;
 }
 
-/** The result of a repair. */
+/** The result of `cluster.repair`. */
 export interface RepairResult extends RepairCounts {
   /**
-   * Keys that could not be repaired: an owner has a damaged copy, and no node that was asked has a
-   * sound one. Write such a key anew or delete it. At most 1000 for each partition.
+   * The bucket keys that could not be repaired, because one replica is corrupt and no replica that
+   * was asked is intact. Overwrite or delete these keys. At most 1,000 are listed per partition.
    */
   readonly damagedKeys: readonly DamagedKey[];
-  /** The same for items of maps. */
+  /**
+   * The map items that could not be repaired, because one replica is corrupt and no replica that
+   * was asked is intact. Overwrite or delete these items.
+   */
   readonly damagedItems: readonly DamagedItem[];
-  /** The same for what maps keep of transactions. Some of their changes may be missing. */
+  /**
+   * The number of internal transaction records that are corrupt and could not be repaired. Some
+   * changes of those transactions may be missing.
+   */
   readonly damagedTransactionCount: number;
   /**
-   * True if every owner of every partition was compared with the others and no record was found
-   * damaged in all its copies.
+   * True if all replicas of every partition were compared and no record was corrupt on all of its
+   * replicas.
    */
   readonly isComplete: boolean;
 }
@@ -131,7 +153,7 @@ export async function repairPartitions(
 function prefixOf({ bucket, map }: RepairOptions): string {
   if (map === undefined) return bucket === undefined ? '' : bucketKeyPrefix(bucket);
   if (bucket === undefined) return mapKeyPrefix(map);
-  throw new RingletError('RINGLET_OPTION_INVALID', 'map: it cannot be given with `bucket`');
+  throw conflictingOptions('bucket', 'map');
 }
 
 function namesOf(damaged: readonly RecordKey[]) {

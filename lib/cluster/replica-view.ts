@@ -4,27 +4,33 @@ import { decodeVersionSet, siblingsOf } from '../clock/version-set.ts';
 import type { VersionVector } from '../clock/version-vector.ts';
 import { CORRUPT, type StoredRecord } from '../store/contract.ts';
 
-/** One value of a key, or a tombstone, with the dot of its write. */
+/**
+ * One stored version of a key: a value or a tombstone. `actor` and `counter` together identify the
+ * write that created it (its "dot" in the version vector).
+ */
 export interface SiblingView<T> {
-  /** `undefined` in a tombstone. */
+  /** The decoded value, or `undefined` for a tombstone. */
   readonly value: T | undefined;
-  /** The write was a delete. */
+  /** True if this version was written by a delete. */
   readonly isTombstone: boolean;
-  /** The actor of the dot: the node that coordinated the write, in one incarnation of its store. */
+  /** Identifies the node that coordinated the write, and the incarnation of that node's store. */
   readonly actor: number;
-  /** The counter of the dot. Where the last writer wins it is the write's timestamp. */
+  /** The write's counter for that actor. With `lastWriterWins`, it is the write's timestamp. */
   readonly counter: number;
 }
 
-/** The copy of a key on one node. */
+/** What one node stores for a key. `cluster.replicas` returns one for each node. */
 export interface ReplicaView<T> {
-  /** The id of the node. */
+  /** The node's id. */
   readonly node: string;
-  /** `damaged`: the record is there and cannot be read. */
+  /**
+   * Whether the node has the key. `down` means that the node is not running, `missing` that it has
+   * no record, `damaged` that its record is corrupt, and `stored` that its record was read.
+   */
   readonly state: 'down' | 'missing' | 'damaged' | 'stored';
-  /** In the same order at every node. Empty unless the state is `stored`. */
+  /** The stored versions, in the same order on every node. Empty unless `state` is `stored`. */
   readonly siblings: readonly SiblingView<T>[];
-  /** By actor, how many writes the record has seen. */
+  /** The record's version vector: how many writes of each actor it has seen. */
   readonly vector: VersionVector;
 }
 

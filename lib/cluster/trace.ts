@@ -8,13 +8,17 @@
 import { inspect } from '../base/console.ts';
 
 /**
- * The kind of request behind a span.
- * - `get`, `put`, `scan`: a request of the application, to the node that coordinates it.
- * - `read`, `copy`: the coordinator reads a replica, or sends it the written record.
- * - `hint`: the same record, to a node that keeps it for an owner that cannot be reached.
- * - `handoff`: the kept record reaches that owner.
- * - `repair`: a node is sent what it lacked.
- * - `forward`: the node that the request named owns no copy, and sends it on to one that does.
+ * The kind of request that a trace span represents.
+ *
+ * - `get`, `put`, `scan`: the application's request to the coordinator node.
+ * - `read`: the coordinator reads from a replica.
+ * - `copy`: the coordinator sends a written record to a replica.
+ * - `hint`: the coordinator sends the record to a fallback node, which holds it for an unreachable
+ *   replica node.
+ * - `handoff`: the fallback node delivers the hint to that replica node.
+ * - `repair`: read repair sends a replica the data that it was missing.
+ * - `forward`: the node chosen by the request is not a replica node, and forwards the request to
+ *   one.
  */
 export type TraceSpanType =
   | 'get'
@@ -27,70 +31,83 @@ export type TraceSpanType =
   | 'repair'
   | 'forward';
 
-/** A question and its answer. Times are in milliseconds, by the clock of `performance.now()`. */
+/**
+ * One request and its response in a trace. Times are in milliseconds, on the clock of
+ * `performance.now()`.
+ */
 export interface TraceSpan {
-  /** The span's index in `spans`. */
+  /** The span's index in `trace.spans`. */
   readonly id: number;
-  /** The span that caused this one; `null` if the application asked. */
+  /** The id of the span that caused this one, or `null` for a request from the application. */
   readonly parent: number | null;
+  /** The kind of request. */
   readonly type: TraceSpanType;
-  /** The node that asked; `null` for the application. */
+  /** The id of the node that sent the request, or `null` if the application sent it. */
   readonly from: string | null;
-  /** The node that was asked; `null` if the request was refused before it was sent. */
+  /** The id of the receiving node, or `null` if the request was rejected before it was sent. */
   readonly to: string | null;
   /**
-   * For a get or put its key, with the bucket or map; for a scan its partition; for a hint the node
-   * that it is kept for. Otherwise empty.
+   * The subject of the request: the bucket or map and the key for a get or put, the partition for a
+   * scan, or the intended replica node for a hint. Empty for other spans.
    */
   readonly about: string;
-  /** When the question was sent. */
+  /** The time at which the request was sent. */
   readonly startMs: number;
   /**
-   * When the answer was sent, which for a write is when it was durable. `null` if there was none,
-   * or none was wanted.
+   * The time at which the response was sent, or `null` if there was no response or none was
+   * expected. A write is acknowledged only once it is durable.
    */
   readonly endMs: number | null;
   /**
-   * The status of the answer, such as `stored`; the code of an error; or what became of the
-   * message.
+   * The outcome of the request: a response status such as `stored`, an error code, or what happened
+   * to the message, such as `dropped: partition` or `no answer`.
+   *
+   * `asked as well` marks a request that the client also sent to another node. `read directly`
+   * marks a read that was served from shared memory without a message.
    */
   readonly status: string;
-  /** True if there was no answer, or a refusal. */
+  /** True if the request was rejected or got no response. */
   readonly hasFailed: boolean;
 }
 
 /**
- * The result of `cluster.trace`. As text it is a tree of its spans.
+ * The result of `cluster.trace`. Converting it to a string shows its spans as a tree.
  *
  * @example console.log(String(trace));
  */
 export class Trace<T> {
-  /** The spans, in the order in which they began. */
+  /** The recorded spans, ordered by start time. */
   readonly spans: readonly TraceSpan[];
-  /** Messages that were left out because the trace was full. */
+  /** The number of messages that were not recorded because the trace reached its size limit. */
   readonly omittedCount: number;
   private readonly outcome: PromiseSettledResult<T>;
 
-  /** Use `cluster.trace`. */
+  /** For internal use. Get a trace from `cluster.trace`. */
   constructor(outcome: PromiseSettledResult<T>, spans: readonly TraceSpan[], omittedCount: number) {
     this.outcome = outcome;
     this.spans = spans;
     this.omittedCount = omittedCount;
   }
 
-  /** The result of the traced function. @throws what it threw */
+  /**
+   * The return value of the traced function. If the function threw, reading this property throws
+   * the same error.
+   */
   get result(): T {
     if (this.outcome.status === 'fulfilled') return this.outcome.value;
     throw this.outcome.reason;
   }
 
   /**
-   * The spans as a tree: who asked whom for what, when, for how long, and with what result. Times
-   * count from the first span.
+   * Formats the spans as a tree, with the sender, receiver, type, start time, duration and outcome
+   * of each. Times are relative to the first span.
    */
   toString(): string {
     const { spans, omittedCount } = this;
-    const omitted = omittedCount === 0 ? [] : [`and ${omittedCount} messages that did not fit`];
+    const omitted =
+      omittedCount === 0
+        ? []
+        : [`(${omittedCount} more messages were not recorded because the trace is full)`];
     return [...formatSpans(spans), ...omitted].join('\n');
   }
 

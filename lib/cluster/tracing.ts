@@ -17,21 +17,22 @@ import type { ClusterHost } from '../runtime/host.ts';
 import { Trace, type TraceSpan } from './trace.ts';
 import { createSpans, type Observation } from './trace-spans.ts';
 
-/** Options of `cluster.trace`. */
+/** Options for `cluster.trace`. */
 export interface TraceOptions {
   /**
-   * Milliseconds to wait, after the function has ended, for copies, repairs and hints that are
-   * still under way. The trace ends earlier if nothing is under way any more. From 0 to 3600000.
+   * How long to keep recording after the function returns, in milliseconds from 0 to 3600000. This
+   * captures replica writes, read repairs and hints that are still in flight. The trace ends
+   * earlier once nothing is in flight.
    *
    * @default 1000
    */
   readonly waitMs?: number | undefined;
   /**
-   * Called with the spans so far when the function has ended, and then whenever they change. If this
-   * throws, the trace ends with that error.
+   * Called with the spans recorded so far when the function returns, and again whenever they
+   * change. If the callback throws, the trace fails with that error.
    */
   readonly onProgress?: ((spans: readonly TraceSpan[]) => void) | undefined;
-  /** Ends the wait early. The trace has what was recorded until then. */
+  /** Stops waiting for messages in flight. The trace contains what was recorded until then. */
   readonly signal?: AbortSignal | undefined;
 }
 

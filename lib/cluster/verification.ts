@@ -11,35 +11,43 @@ import type { PreferenceLists } from '../ring/ring.ts';
 import type { ClusterHost, CopyContent, ListedSpace, StoredCopy } from '../runtime/host.ts';
 import { isEqualDigest } from '../store/digest.ts';
 
-/** The result of `cluster.verify()`. If all is well, every count but `keyCount` is 0. */
+/**
+ * The result of `cluster.verify()`. In a healthy, idle cluster, every count except `keyCount` is 0.
+ */
 export interface VerifyReport {
   /**
-   * Keys that were compared. Deleted and expired keys count until they are collected, and so do a few
-   * records that maps keep for themselves.
+   * The number of keys that were compared. It includes deleted and expired keys until they are
+   * garbage-collected, and a few internal records of maps.
    */
   readonly keyCount: number;
   /**
-   * Keys whose running owners do not all hold the same bytes: a copy is missing, damaged or
-   * different.
+   * The number of keys whose replicas on running nodes are not identical, because one is missing,
+   * corrupt or different.
    */
   readonly divergedCount: number;
-  /** Copies that an owner lacks. */
+  /** The number of replicas that are missing from a node that should store them. */
   readonly missingCount: number;
-  /** Copies and hints that fail their checksum. */
+  /** The number of replicas and hints that fail their checksum. */
   readonly damagedCount: number;
-  /** Copies on nodes that do not own the key; hints do not count. */
+  /**
+   * The number of records stored on a node that is not one of the key's replica nodes, excluding
+   * hints.
+   */
   readonly strayCount: number;
-  /** Writes that nodes hold for others and have not delivered yet. */
+  /** The number of hints: writes that a node holds for another node and has not delivered yet. */
   readonly hintCount: number;
-  /** Nodes that were down at the beginning or went down later. Their copies were not compared. */
+  /**
+   * The number of nodes that were down or went down during the check. Their replicas were not
+   * compared.
+   */
   readonly downCount: number;
 }
 
-/** Options of `cluster.verify`. */
+/** Options for `cluster.verify`. */
 export interface VerifyOptions {
-  /** Ends the work between two partitions, with RINGLET_ABORTED. */
+  /** Aborts the check after the current partition. The call then rejects with RINGLET_ABORTED. */
   readonly signal?: AbortSignal | undefined;
-  /** Called with the number of partitions that were compared, and the number of all. */
+  /** Called with the number of partitions compared so far and the total number of partitions. */
   readonly onProgress?: ((doneCount: number, partitionCount: number) => void) | undefined;
 }
 
@@ -107,7 +115,7 @@ class Verification {
     visit: (partition: PartitionId, holdings: readonly NodeCopies[]) => void,
   ): Promise<void> {
     for (let partition: PartitionId | null = 0 as PartitionId; partition !== null; ) {
-      checkAborted('verify', this.options.signal);
+      checkAborted('verify()', this.options.signal);
       const holdings: NodeCopies[] = [];
       let next: PartitionId | null = null;
       const collect = async (node: ActorAddress, current: PartitionId): Promise<void> => {

@@ -165,7 +165,11 @@ export class NetworkFaults {
 
   private setRule(id: string, rule: MessageRule): void {
     if (!this.rules.has(id) && this.rules.size >= RULE_COUNT_MAX) {
-      throw new RingletError('RINGLET_FAULT_SPEC', `more than ${RULE_COUNT_MAX} message rules`);
+      throw new RingletError(
+        'RINGLET_FAULT_SPEC',
+        `The network already has ${RULE_COUNT_MAX} message rules, which is the limit`,
+        { advice: 'Remove a rule first, or replace one by reusing its id.' },
+      );
     }
     this.rules.set(id, rule);
   }

@@ -11,37 +11,40 @@ import type { Message } from '../protocol/messages.ts';
 import type { LinkSettings, NetworkCommand } from './rules.ts';
 
 /**
- * Why an envelope was dropped:
+ * The reason why the network dropped a message.
  *
- * - `partition`: a partition or a block cuts the link.
- * - `loss`: the link lost it at random.
+ * - `partition`: a network partition or a block disconnects the link.
+ * - `loss`: the link's `loss` setting dropped it at random.
  * - `rule`: a message rule dropped it.
- * - `queue`: the queue for the link's bandwidth was full.
- * - `limit`: too many envelopes were held or delayed.
+ * - `queue`: the link's bandwidth queue was full.
+ * - `limit`: too many messages were already held or delayed.
  */
 export type DropReason = 'partition' | 'loss' | 'rule' | 'queue' | 'limit';
 
 /**
- * Counts of one link's envelopes. Nothing is counted while the network has no fault, rule or
- * observer.
+ * The message counters of one link. Messages are counted only while a fault, rule or observer is
+ * active.
  */
 export interface LinkCounters {
+  /** The address of the sending node. */
   source: ActorAddress;
+  /** The address of the receiving node. */
   target: ActorAddress;
-  /** Envelopes, without duplicates. */
+  /** The number of messages sent, excluding duplicates. */
   sent: number;
-  /** Duplicates that the link or a rule added. */
+  /** The number of duplicates that the link's settings or a rule created. */
   duplicated: number;
-  /** Envelopes and duplicates that arrived, at once or later. */
+  /** The number of messages delivered, immediately or after a delay, including duplicates. */
   delivered: number;
-  /** Envelopes and duplicates that were delayed. */
+  /** The number of messages that were delayed, including duplicates. */
   delayed: number;
-  /** Envelopes and duplicates that a held link or a rule kept. */
+  /** The number of messages that a held link or a rule held back, including duplicates. */
   held: number;
-  /** Held ones that were released. */
+  /** The number of held messages that were later released. */
   released: number;
+  /** The number of messages dropped, by reason. */
   dropped: Record<DropReason, number>;
-  /** Envelopes that are held or delayed at present. */
+  /** The number of messages that are currently held or delayed. */
   waiting: number;
 }
 

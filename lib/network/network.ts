@@ -58,6 +58,10 @@ interface HeldEnvelope {
   readonly ruleId: string | null;
 }
 
+/**
+ * Simulates the links between nodes, and decides whether each message is delivered, delayed,
+ * dropped, duplicated or held. It has no timer: callers pass the current time.
+ */
 export class Network {
   private readonly heldCountMax: number;
   private readonly faults: NetworkFaults;
@@ -65,11 +69,11 @@ export class Network {
   private readonly delayed = new DelayQueue<DelayedEnvelope>();
   /** In the order in which they were sent. */
   private held: HeldEnvelope[] = [];
-  /** True if there is no fault, no rule and no envelope that waits. */
+  /** True if there are no faults, no rules and no waiting messages. */
   isSound = true;
   /**
-   * True if the network is sound and has no observer. The caller may then deliver envelopes without
-   * calling {@link admit}, which would do the same and count nothing, and nothing is ever due.
+   * True if {@link isSound} is true and there are no observers. The caller may then deliver
+   * messages without calling {@link admit}, and no message is ever due.
    */
   isQuiet = true;
 
@@ -80,10 +84,10 @@ export class Network {
   }
 
   /**
-   * Changes the faults for what is sent from now on. Envelopes that are already delayed arrive even
-   * if the command cuts their link.
+   * Applies a fault command to messages sent from now on. Messages that are already delayed still
+   * arrive, even if the command disconnects their link.
    *
-   * @throws {RingletError} RINGLET_FAULT_SPEC if there would be too many rules
+   * @throws {RingletError} RINGLET_FAULT_SPEC if there would be too many rules.
    */
   apply(command: NetworkCommand, nowMs: number, deliver: Deliver): void {
     this.faults.execute(command);
@@ -92,8 +96,8 @@ export class Network {
   }
 
   /**
-   * Decides on an envelope. `deliver` is called now, later by {@link releaseDue} or {@link apply},
-   * or never.
+   * Decides what happens to a message. `deliver` is called immediately, later by {@link releaseDue}
+   * or {@link apply}, or never.
    */
   admit(
     nowMs: number,
@@ -111,17 +115,17 @@ export class Network {
     this.judge(link, message, { nowMs, deliver });
   }
 
-  /** When {@link releaseDue} must be called next; Infinity if nothing is delayed. */
+  /** Returns when {@link releaseDue} must next be called, or Infinity if no message is delayed. */
   dueMs(): number {
     return this.delayed.dueMs;
   }
 
-  /** True if a message of a matching kind is delayed. Looks at all delayed messages. */
+  /** Returns true if a message of a matching kind is delayed. It scans all delayed messages. */
   hasDelayed(isWanted: (kind: MessageKind) => boolean): boolean {
     return this.delayed.some(({ message }) => isWanted(message.kind));
   }
 
-  /** Delivers the delayed envelopes that are due, in order. */
+  /** Delivers the delayed messages that are due, in order. */
   releaseDue(nowMs: number, deliver: Deliver): void {
     if (this.delayed.dueMs > nowMs) return;
     while (this.delayed.dueMs <= nowMs) {
@@ -134,7 +138,7 @@ export class Network {
     this.updateFlags();
   }
 
-  /** Loses all envelopes that wait. */
+  /** Drops all delayed and held messages. */
   loseWaiting(): void {
     const lose = ({ counters }: Link) => {
       counters.waiting--;
@@ -149,7 +153,10 @@ export class Network {
     this.updateFlags();
   }
 
-  /** Counts of each link that was used while the network was not quiet, by source and target. */
+  /**
+   * Returns the counters of each link that carried a message while a fault, rule or observer was
+   * active, sorted by source and target.
+   */
   counters(): LinkCounters[] {
     return [...this.faults.links]
       .filter((link) => link.counters.sent > 0)
@@ -158,10 +165,10 @@ export class Network {
   }
 
   /**
-   * Calls `callback` for each verdict on an envelope that `filter` chooses. The callback must not
+   * Calls `callback` with each verdict on a message that matches `filter`. The callback must not
    * call the network.
    *
-   * @returns a function that ends it
+   * @returns A function that stops observing.
    */
   observe(filter: VerdictFilter, callback: (event: VerdictEvent) => void): () => void {
     const remove = this.observers.add(filter, callback);
@@ -173,8 +180,8 @@ export class Network {
   }
 
   /**
-   * The commands that put the present faults on a new network, such as that of a thread that starts
-   * late.
+   * Returns the commands that recreate the current faults on a new network, such as that of a
+   * restarted thread.
    */
   standingCommands(): NetworkCommand[] {
     return this.faults.standingCommands();

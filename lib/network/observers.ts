@@ -7,38 +7,47 @@ import type { DropReason, Link } from './link.ts';
 import { type EnvelopeFilter, matchesFilter } from './rules.ts';
 
 /**
- * The decision of the network about an envelope. `duplicate` announces a second copy, which then
- * gets a verdict of its own. A held envelope gets another verdict when it is released.
+ * What the network did with a message: deliver, delay, drop, duplicate or hold it. After a
+ * `duplicate` verdict, the duplicate gets a verdict of its own. A held message gets another verdict
+ * when it is released.
  */
 export type Verdict =
   | { readonly type: 'deliver' }
   | {
       readonly type: 'delay';
-      /** Milliseconds until it is delivered. */
+      /** The delay before delivery, in milliseconds. */
       readonly delayMs: number;
     }
   | {
       readonly type: 'drop';
-      /** The fault or limit that dropped it. */
+      /** The fault or limit that caused the message to be dropped. */
       readonly reason: DropReason;
     }
   | { readonly type: 'duplicate' }
   | { readonly type: 'hold' };
 
-/** The verdict on one envelope. */
+/** Describes what the network did with one message. */
 export interface VerdictEvent {
+  /** The time of the verdict, in milliseconds. */
   readonly timeMs: number;
+  /** The address of the sending node. */
   readonly source: ActorAddress;
+  /** The address of the receiving node. */
   readonly target: ActorAddress;
+  /** The kind of message. */
   readonly kind: MessageKind;
+  /** Whether the message was delivered, delayed, dropped, duplicated or held. */
   readonly verdict: Verdict;
-  /** Present if the observer's filter has `isTraced`. */
+  /** The message's trace information. Present only if the observer's filter sets `isTraced`. */
   readonly traced?: TracedMessage;
 }
 
-/** Which verdicts an observer is told. */
+/** Selects the messages whose verdicts an observer receives. */
 export interface VerdictFilter extends EnvelopeFilter {
-  /** Only verdicts on messages of traced requests. @default false */
+  /**
+   * Matches only the messages of traced requests.
+   * @default false
+   */
   readonly isTraced?: boolean;
 }
 

@@ -13,39 +13,57 @@ import { RingletError } from '../errors.ts';
 import { kindName, kindOfName, MessageKind, type MessageKindName } from '../protocol/messages.ts';
 
 /**
- * Latency, losses and bandwidth of a link. A link leads from one node to another, in one direction.
+ * The simulated latency, message loss and bandwidth of a link. A link carries messages from one
+ * node to another, in one direction.
  */
 export interface LinkSettings {
-  /** Milliseconds that each message takes at least. 0 to 3600000. @default 0 */
+  /**
+   * The minimum delay of each message, in milliseconds from 0 to 3600000.
+   * @default 0
+   */
   readonly latencyMs: number;
-  /** Random milliseconds that are added to the latency. 0 to 3600000. @default 0 */
+  /**
+   * The random delay that is added to the latency, in milliseconds from 0 to 3600000.
+   * @default 0
+   */
   readonly jitterMs: number;
   /**
-   * `uniform` adds from 0 to `jitterMs`. `exponential` adds `jitterMs` on average, and sometimes
-   * much more.
+   * How jitter is distributed. `uniform` adds between 0 and `jitterMs`. `exponential` adds
+   * `jitterMs` on average, with a long tail.
    * @default 'uniform'
    */
   readonly jitterDistribution: 'uniform' | 'exponential';
-  /** Share of messages that are lost. 0 to 1. @default 0 */
+  /**
+   * The fraction of messages that are dropped, from 0 to 1.
+   * @default 0
+   */
   readonly loss: number;
-  /** Share of messages that arrive twice. 0 to 1. @default 0 */
+  /**
+   * The fraction of messages that are delivered twice, from 0 to 1.
+   * @default 0
+   */
   readonly duplication: number;
   /**
-   * Share of messages that others may overtake. The rest arrives in the order of sending. 0 to 1.
+   * The fraction of messages that may be delivered out of order, from 0 to 1. All other messages
+   * arrive in the order they were sent.
    * @default 0
    */
   readonly reordering: number;
   /**
-   * Milliseconds by which these messages are delayed, so that others do overtake them. 0 to
-   * 3600000.
+   * The extra delay of a reordered message, which lets later messages overtake it. It is in
+   * milliseconds, from 0 to 3600000.
    * @default 10
    */
   readonly reorderMs: number;
-  /** At least 1; `null` for no limit. Sizes of messages are estimates. @default null */
+  /**
+   * The link's bandwidth in bytes per second (at least 1), or `null` for no limit. Message sizes
+   * are estimated.
+   * @default null
+   */
   readonly bandwidthBytesPerSecond: number | null;
   /**
-   * Bytes that can wait while the bandwidth is used up. Further messages are dropped, but an empty
-   * queue takes one of any size. At least 1.
+   * The maximum number of bytes that can be queued while the bandwidth is exhausted (at least 1).
+   * Further messages are dropped, but an empty queue accepts a message of any size.
    * @default 1048576 (1 MiB)
    */
   readonly queueBytesMax: number;
@@ -64,63 +82,77 @@ export const defaultLinkSettings: LinkSettings = Object.freeze({
   queueBytesMax: 1024 * 1024,
 });
 
-/** Chooses envelopes that match all three lists. `null` matches every envelope. */
+/** Selects the messages that match all three fields. A `null` field matches every message. */
 export interface EnvelopeFilter {
+  /** The addresses of the sending nodes. */
   readonly sources: readonly ActorAddress[] | null;
+  /** The addresses of the receiving nodes. */
   readonly targets: readonly ActorAddress[] | null;
+  /** The message kinds to match. */
   readonly kinds: readonly MessageKind[] | null;
 }
 
-/** The effect of a rule on the messages that it chooses. */
+/**
+ * What a network rule does with matching messages: deliver, delay, drop, duplicate or hold them.
+ */
 export type RuleVerdict =
   | { readonly type: 'deliver' }
   | {
       readonly type: 'delay';
-      /** Milliseconds until it is delivered. */
+      /** The delay before delivery, in milliseconds. */
       readonly delayMs: number;
     }
   | { readonly type: 'drop' }
-  /** Delivers the message at once, and again later. */
+  /** Delivers the message immediately, and a second time after a delay. */
   | {
       readonly type: 'duplicate';
-      /** Milliseconds until the second delivery. */
+      /** The delay before the second delivery, in milliseconds. */
       readonly delayMs: number;
     }
-  /** Keeps the message until the rule is removed. */
+  /** Holds the message back until the rule is removed. */
   | { readonly type: 'hold' };
 
 /**
- * Decides what happens to certain messages, for example to those of one kind. The link's settings
- * do not apply to them: no latency, loss or bandwidth, and no order.
+ * A rule that determines what happens to matching messages. These messages bypass the link's
+ * settings (latency, loss and bandwidth) and its ordering guarantee.
  */
 export interface MessageRule extends EnvelopeFilter {
   readonly verdict: RuleVerdict;
   /**
-   * Share of the matching messages that the rule applies to. The next rule may apply to the rest. 0
-   * to 1.
+   * The fraction of matching messages that the rule applies to, from 0 to 1. The next rule may
+   * apply to the rest.
    */
   readonly probability: number;
 }
 
-/** A {@link MessageRule} as an application writes it. */
+/** The options of a {@link MessageRule}, before defaults are filled in. */
 export interface MessageRuleOptions {
-  /** @default every node */
+  /**
+   * The addresses of the sending nodes.
+   * @default every node
+   */
   readonly sources?: readonly ActorAddress[] | null;
-  /** @default every node */
+  /**
+   * The addresses of the receiving nodes.
+   * @default every node
+   */
   readonly targets?: readonly ActorAddress[] | null;
   /**
-   * Kinds of messages, by number or by name. Rules apply only to messages between nodes.
+   * The message kinds to match, by number or by name. Rules apply only to messages between nodes.
    * @default every kind
    */
   readonly kinds?: readonly (MessageKind | MessageKindName)[] | null;
-  /** `delayMs` of `duplicate` is 0 by default. */
+  /** What to do with matching messages. For `duplicate`, `delayMs` defaults to 0. */
   readonly verdict: RuleVerdict | { readonly type: 'duplicate' };
-  /** @default 1 */
+  /**
+   * The fraction of matching messages that the rule applies to, from 0 to 1.
+   * @default 1
+   */
   readonly probability?: number | undefined;
 }
 
 type Command<Settings, Rule> =
-  /** Sets all settings of one link. Those that are left out get their defaults. */
+  /** Replaces all settings of one link. Omitted settings return to their defaults. */
   | {
       readonly type: 'set-link';
       readonly source: ActorAddress;
@@ -134,11 +166,11 @@ type Command<Settings, Rule> =
   /** Undoes `set-default`. */
   | { readonly type: 'reset-default' }
   /**
-   * Cuts all links between nodes of different groups. Nodes in no group form another one. Replaces
-   * the present partition; without groups, ends it.
+   * Creates a network partition between the groups. Nodes in no group form one more group. It
+   * replaces the current partition, and an empty array of groups ends it.
    */
   | { readonly type: 'partition'; readonly groups: readonly (readonly ActorAddress[])[] }
-  /** Cuts the links from each source to each target, but not those back. */
+  /** Drops messages from each source to each target, but not in the opposite direction. */
   | {
       readonly type: 'block';
       readonly sources: readonly ActorAddress[];
@@ -151,23 +183,23 @@ type Command<Settings, Rule> =
       readonly targets: readonly ActorAddress[];
     }
   /**
-   * Adds a rule behind the present ones. If there is one with this id, replaces it in its position
-   * and delivers what it held.
+   * Appends a rule. An existing rule with this id is replaced in place, and the messages that it
+   * held are delivered.
    */
   | { readonly type: 'rule'; readonly id: string; readonly rule: Rule }
   /** Removes a rule, if it exists, and delivers what it held, in order. */
   | { readonly type: 'remove-rule'; readonly id: string }
-  /** Keeps all further messages of a link. */
+  /** Holds back all further messages on a link. */
   | { readonly type: 'hold'; readonly source: ActorAddress; readonly target: ActorAddress }
-  /** Ends `hold` and delivers what it kept, in order. */
+  /** Ends a `hold` and delivers the held messages in order. */
   | { readonly type: 'release'; readonly source: ActorAddress; readonly target: ActorAddress }
-  /** Ends all faults and delivers what is held, in order. Delayed messages stay delayed. */
+  /** Removes all faults and delivers held messages in order. Delayed messages stay delayed. */
   | { readonly type: 'heal' };
 
-/** A checked and complete command. */
+/** A validated command that injects or removes a network fault, with defaults filled in. */
 export type NetworkCommand = Command<LinkSettings, MessageRule>;
 
-/** A command as an application writes it. */
+/** A command that injects or removes a network fault, before validation and defaults. */
 export type NetworkCommandOptions = Command<Partial<LinkSettings>, MessageRuleOptions>;
 
 const RULE_ID_LENGTH_MAX = 64;
@@ -310,7 +342,7 @@ function resolveKind(kind: MessageKind | MessageKindName): MessageKind {
   const found = typeof kind === 'string' ? kindOfName(kind) : kinds.find((own) => own === kind);
   if (found !== undefined) return found;
   if (typeof kind === 'string') throw unknownName('message kind', kind, kinds.map(kindName));
-  throw invalid('kinds', kind, 'kinds of messages');
+  throw invalid('kinds', kind, 'message kinds');
 }
 
 function resolveLink(
@@ -320,8 +352,9 @@ function resolveLink(
   const source = checkNode('source', link.source, nodeCount);
   const target = checkNode('target', link.target, nodeCount);
   if (source === target) {
-    const problem = 'link: got a node and itself, expected another node than the source';
-    throw new RingletError('RINGLET_FAULT_SPEC', problem);
+    throw new RingletError('RINGLET_FAULT_SPEC', 'A link cannot lead from a node to itself', {
+      advice: 'Pass two different nodes.',
+    });
   }
   return { source, target };
 }
@@ -330,13 +363,16 @@ function resolveGroups(
   groups: readonly (readonly ActorAddress[])[],
   nodeCount: number,
 ): readonly (readonly ActorAddress[])[] {
-  if (!Array.isArray(groups)) throw invalid('groups', groups, 'a list of lists of nodes');
+  if (!Array.isArray(groups)) throw invalid('groups', groups, 'an array of arrays of nodes');
   const resolved = groups.map((group) => checkNodes('groups', group, nodeCount));
   const seen = new Set<ActorAddress>();
   for (const node of resolved.flat()) {
     if (seen.has(node)) {
-      const problem = 'groups: got a node twice, expected each node in one group';
-      throw new RingletError('RINGLET_FAULT_SPEC', problem);
+      throw new RingletError(
+        'RINGLET_FAULT_SPEC',
+        'A node appears twice in the groups of the network partition',
+        { advice: 'List each node in only one group.' },
+      );
     }
     seen.add(node);
   }
@@ -345,7 +381,7 @@ function resolveGroups(
 
 function checkNode(name: string, node: ActorAddress, nodeCount: number): ActorAddress {
   if (Number.isInteger(node) && node >= 0 && node < nodeCount) return node;
-  throw invalid(name, node, `a node's address from 0 to ${nodeCount - 1}`);
+  throw invalid(name, node, `a node address from 0 to ${nodeCount - 1}`);
 }
 
 function checkNodes(name: string, nodes: readonly ActorAddress[], nodeCount: number) {
@@ -355,7 +391,7 @@ function checkNodes(name: string, nodes: readonly ActorAddress[], nodeCount: num
 /** Refuses an empty list: it would choose nothing, which must be a mistake. */
 function checkList<T>(name: string, list: readonly T[]): readonly T[] {
   if (Array.isArray(list) && list.length > 0) return list;
-  throw invalid(name, list, 'a list that is not empty');
+  throw invalid(name, list, 'a non-empty array');
 }
 
 function checkRuleId(id: string): string {
@@ -371,7 +407,7 @@ function checkType(
 ): void {
   checkObject(what, value);
   checkName(what, value.type, Object.keys(fieldsOf));
-  checkFields(`field of \`${value.type}\``, value, fieldsOf[value.type]!);
+  checkFields(`\`${value.type}\` field`, value, fieldsOf[value.type]!);
 }
 
 function checkFields(what: string, value: object, known: readonly string[]): void {
@@ -391,8 +427,16 @@ function checkName(what: string, name: unknown, known: readonly string[]): void 
 }
 
 function unknownName(what: string, name: string, known: readonly string[]): RingletError {
-  const problem = `unknown ${what} ${show(name)}${suggestion(name, known)}`;
-  return new RingletError('RINGLET_FAULT_SPEC', problem);
+  const advice = suggestion(name, known) || listValidNames(known);
+  return new RingletError('RINGLET_FAULT_SPEC', `Unknown ${what} ${show(name)}`, { advice });
+}
+
+/** Only the message kinds are too many to list. */
+const NAMES_LISTED_MAX = 16;
+
+function listValidNames(known: readonly string[]): string {
+  const listed = known.slice(0, NAMES_LISTED_MAX).join(', ');
+  return `Valid names ${known.length > NAMES_LISTED_MAX ? 'include' : 'are'}: ${listed}.`;
 }
 
 function invalid(name: string, value: unknown, expected: string): RingletError {

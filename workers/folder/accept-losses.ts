@@ -17,7 +17,7 @@ import {
   setAsideFiles,
 } from './data-directory.ts';
 import { awaitDeparture } from './departure.ts';
-import { attempt, directoryError, explainError } from './directory-error.ts';
+import { attempt, directoryError, explainError, troubleError } from './directory-error.ts';
 import {
   CLUSTER_FILE,
   markPathIn,
@@ -25,7 +25,7 @@ import {
   storeFilesIn,
   syncNames,
 } from './directory-names.ts';
-import { isSameFolder, lookInto } from './folder-search.ts';
+import { isSameFolder, lookInto, OF_OTHER_CLUSTER } from './folder-search.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitDepartures } from './hold-cluster.ts';
 
@@ -54,7 +54,12 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
   const { folders, notes } = directory;
   try {
     if (folders.cluster.revision !== cluster.revision) {
-      throw directoryError('RINGLET_DATADIR_LOCKED', name, 'a program has had it open meanwhile');
+      throw directoryError(
+        'RINGLET_DATADIR_LOCKED',
+        name,
+        'another process opened the cluster while it was being recovered',
+        'Stop that process, then run `ringlet recover` again.',
+      );
     }
     for (const { path, status, nodes } of folders.reports) {
       const isNeeded = nodes.some((id) => !moves.has(id));
@@ -71,8 +76,9 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
     }
     folders.change({ generation: folders.cluster.generation + 1 });
     await folders.saved();
-    const troubled = folders.reports.find(({ status }) => status !== 'ok');
-    if (troubled) throw directoryError('RINGLET_DATADIR', troubled.path, troubled.detail);
+    for (const { path, status, detail } of folders.reports) {
+      if (status !== 'ok') throw troubleError(path, { status, detail });
+    }
   } finally {
     directory.close();
   }
@@ -91,8 +97,8 @@ async function whileHeld(name: string, work: (directory: string) => void): Promi
 async function setFolderAside(name: string, clusterId: string): Promise<void> {
   const old = findCluster(name);
   if (old?.clusterId !== clusterId) {
-    const problem = 'it belongs to another cluster; give its nodes another folder with --folder';
-    throw directoryError('RINGLET_DATADIR_FOREIGN', name, problem);
+    const advice = "Give this cluster's nodes another directory with `--folder NODE=PATH`.";
+    throw directoryError('RINGLET_DATADIR_FOREIGN', name, OF_OTHER_CLUSTER, advice);
   }
   await whileHeld(name, (directory) => {
     for (const { id } of old.members) {

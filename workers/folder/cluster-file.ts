@@ -137,12 +137,14 @@ export function checkUnused(directory: string): void {
     throw directoryError(
       'RINGLET_STORE_CORRUPT',
       file,
-      'missing, although the folder has stores of nodes; if these do not belong to Ringlet, use another folder',
+      'the file is missing, but the directory contains store files (*.db)',
+      "Restore the file from a backup or run `ringlet recover`. If the store files are not Ringlet's, use another directory.",
     );
   }
   if (hasMarks(directory)) {
-    const problem = `missing, and so are the files of its nodes; to begin anew, delete \`${MARKS_FOLDER}\` too`;
-    throw directoryError('RINGLET_STORE_ROLLED_BACK', file, problem);
+    const problem = `the file and the nodes' stores are missing, but the \`${MARKS_FOLDER}\` subdirectory shows that a cluster was here`;
+    const advice = `Restore the files from a backup, or delete \`${MARKS_FOLDER}\` too to start an empty cluster.`;
+    throw directoryError('RINGLET_STORE_ROLLED_BACK', file, problem, advice);
   }
 }
 
@@ -222,18 +224,24 @@ function writeFileAtomically(file: string, text: string): void {
   publishFile(unfinished, file);
 }
 
+function corruptError(file: string): Error {
+  const advice = 'Restore the file from a backup, or run `ringlet recover`.';
+  return directoryError('RINGLET_STORE_CORRUPT', file, 'the file is corrupt', advice);
+}
+
 function readCluster(file: string): ClusterFile {
   const cluster = parseCluster(fs.readFileSync(file, 'utf8'));
-  if (cluster === null) throw directoryError('RINGLET_STORE_CORRUPT', file, 'not readable');
+  if (cluster === null) throw corruptError(file);
   if (cluster.format > CLUSTER_FORMAT_VERSION) {
-    const problem = `format ${cluster.format}, this Ringlet knows up to ${CLUSTER_FORMAT_VERSION}`;
-    throw directoryError('RINGLET_FORMAT_NEWER', file, problem);
+    const problem = `the file has format version ${cluster.format}, but this release of Ringlet supports only versions up to ${CLUSTER_FORMAT_VERSION}`;
+    const advice = 'Upgrade to the release of Ringlet that wrote the file, or a later one.';
+    throw directoryError('RINGLET_FORMAT_NEWER', file, problem, advice);
   }
   // Files from before nodes had racks lack the field.
   const nodes = cluster.nodes.map((node) => ({ ...node, rack: node.rack ?? null }));
   const { members, nextAddress } = cluster.format === 1 ? foundingMembers(nodes) : cluster;
   const membership = cluster.format === 1 ? null : readMembership(cluster);
-  if (membership === undefined) throw directoryError('RINGLET_STORE_CORRUPT', file, 'not readable');
+  if (membership === undefined) throw corruptError(file);
   const read = { ...cluster, nodes, members, nextAddress, membership };
   if (cluster.format >= 3) return read;
   // Earlier formats do not say who has started. Only a cluster in memory has left no file at all.

@@ -20,11 +20,11 @@ import {
   writeCluster,
   writeSpare,
 } from './cluster-file.ts';
-import { directoryError } from './directory-error.ts';
+import { directoryError, troubleError } from './directory-error.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { createMarksFolder, prepareDirectory } from './directory-names.ts';
 import { FIRST_DISK, isNumberedDisk, newFolder, newFolderId, withNodes } from './folder-layout.ts';
-import { type FoundFolder, folderOf, OF_OTHER_CLUSTER } from './folder-search.ts';
+import { type FoundFolder, folderOf, MISSING, OF_OTHER_CLUSTER } from './folder-search.ts';
 import { holdDirectory } from './held-directory.ts';
 import { type FolderCluster, NodeFolder } from './node-folder.ts';
 
@@ -121,8 +121,8 @@ export class ClusterFolders implements FolderCluster {
 
   /** The error for a node that cannot start because of its folder. */
   errorOf(nodeId: string): Error {
-    const { path, detail } = reportOf(folderOf(this.folders, nodeId)!);
-    return directoryError('RINGLET_DATADIR', path, detail);
+    const { entry, trouble } = folderOf(this.folders, nodeId)!;
+    return troubleError(entry.path, trouble ?? MISSING);
   }
 
   async onTrouble(folder: NodeFolder): Promise<void> {
@@ -226,13 +226,11 @@ export class ClusterFolders implements FolderCluster {
     const layout = this.layoutWith([node]);
     if (layout === null) return;
     const { trouble, ...entry } = folderOf(layout, node.id)!;
-    if (trouble !== null) throw directoryError('RINGLET_DATADIR', entry.path, trouble.detail);
+    if (trouble !== null) throw troubleError(entry.path, trouble);
     const folder = this.folders.find(({ id }) => id === entry.id) ?? this.addFolder(entry);
     await this.saved();
     if (folder.trouble === null) await prepare?.(folder.path);
-    if (folder.trouble !== null) {
-      throw directoryError('RINGLET_DATADIR', entry.path, folder.trouble.detail);
-    }
+    if (folder.trouble !== null) throw troubleError(entry.path, folder.trouble);
     this.removeNode(node.id);
     const join = (one: ClusterFolder) => ({ ...one, nodes: [...one.nodes, node.id] });
     this.change({
@@ -305,9 +303,12 @@ export class ClusterFolders implements FolderCluster {
     if (other !== null) {
       const isOwn = other.clusterId === this.cluster.clusterId;
       const problem = isOwn
-        ? 'it holds an earlier state of this cluster; empty it'
+        ? 'the directory contains an older state of this cluster'
         : OF_OTHER_CLUSTER;
-      throw directoryError('RINGLET_DATADIR_FOREIGN', name, problem);
+      const advice = isOwn
+        ? 'Empty the directory, or choose another one.'
+        : 'Choose an empty directory.';
+      throw directoryError('RINGLET_DATADIR_FOREIGN', name, problem, advice);
     }
     checkUnused(directory);
     createMarksFolder(directory);

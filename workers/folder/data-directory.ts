@@ -12,7 +12,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/config.ts';
-import { isRingletError, RingletError } from '../../lib/errors.ts';
+import { isRingletError, quote, RingletError } from '../../lib/errors.ts';
 import type { HighWaterMark } from '../../lib/store/opening.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
@@ -29,7 +29,7 @@ import {
   writeCluster,
 } from './cluster-file.ts';
 import { ClusterFolders, type HeldCluster } from './cluster-folders.ts';
-import { attempt, directoryError } from './directory-error.ts';
+import { attempt } from './directory-error.ts';
 import {
   CLUSTER_FILE,
   checkNodeLinks,
@@ -196,7 +196,9 @@ function beginCopy(name: string, cluster: () => ClusterFile): DirectoryCopy {
   const directory = prepareDirectory(name);
   const unfinished = path.join(directory, UNFINISHED_FILE);
   if (fs.readdirSync(directory).length > 0) {
-    throw directoryError('RINGLET_DATADIR', name, 'not empty');
+    throw new RingletError('RINGLET_DATADIR', `The backup target ${quote(name)} is not empty`, {
+      advice: 'Choose a directory that is empty or does not exist yet.',
+    });
   }
   attempt(name, () => {
     fs.closeSync(fs.openSync(unfinished, 'wx', 0o600));
@@ -228,7 +230,8 @@ function checkEnvironment(): void {
   if (process.env.SQLITE_USE_URI === '1') {
     throw new RingletError(
       'RINGLET_DATADIR_NAME',
-      'SQLITE_USE_URI=1 is set in the environment; unset it',
+      'The environment has SQLITE_USE_URI=1, which makes SQLite interpret file names as URIs',
+      { advice: 'Unset SQLITE_USE_URI before you start the process.' },
     );
   }
 }
@@ -264,7 +267,11 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
     ...directoryOf(held, new ClusterFolders(held, {}), true),
     saveMembers: () => {},
     beginCopy: () => {
-      throw directoryError('RINGLET_DATADIR', directory, 'there are no files to copy');
+      throw new RingletError(
+        'RINGLET_DATADIR',
+        'backup(): the cluster keeps its data in memory, so there are no files to copy',
+        { advice: 'Use cluster.export() instead.' },
+      );
     },
     removeFiles: () => {},
     setAside: () => {},

@@ -1,6 +1,7 @@
 /** Errors about data folders and the files in them. */
 import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/errors.ts';
-import { cureFor, fileError, isFileLimit } from '../store/store-errors.ts';
+import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import { DISK_FULL_ADVICE, fileError, isFileLimit } from '../store/store-errors.ts';
 
 /**
  * Calls `work`, and converts an error of the file system to a RingletError that names the file.
@@ -20,7 +21,9 @@ export function attempt<T>(file: string, work: () => T): T {
 export function explainError(file: string, error: unknown): RingletError {
   // Another folder would not help then.
   const code = isFileLimit(error) ? 'RINGLET_STORE_FAILED' : 'RINGLET_DATADIR';
-  return fileError(error, code, `${quote(file)}: ${reasonOf(error)}${cureFor(error)}`, true);
+  return fileError(error, code, `Cannot use ${quote(file)}: ${reasonOf(error)}`, {
+    definite: true,
+  });
 }
 
 /** The system's words without code, call and path, such as `permission denied`. */
@@ -29,6 +32,37 @@ function reasonOf(error: unknown): string {
   return /^E[A-Z0-9]+: (.+), \w+(?: '.*)?$/s.exec(message)?.[1] ?? message;
 }
 
-export function directoryError(code: ErrorCode, file: string, problem: string): RingletError {
-  return new RingletError(code, `${quote(file)}: ${problem}`);
+/** @param reason Why the path cannot be used, as a clause that starts in lower case. */
+export function directoryError(
+  code: ErrorCode,
+  file: string,
+  reason: string,
+  advice: string,
+): RingletError {
+  return new RingletError(code, `Cannot use ${quote(file)}: ${reason}`, { advice });
+}
+
+const troubleAdvice: Readonly<Record<FolderTrouble['status'], string>> = {
+  missing: 'Mount its disk or put the directory back.',
+  foreign: "Put the cluster's own directory back, or see docs/disks.md for how to replace it.",
+  failing: 'Check its disk for errors.',
+  hanging: 'Check its disk, and retry when it responds again.',
+  full: DISK_FULL_ADVICE,
+  'read-only': 'Check its permissions, and that its disk is mounted with write access.',
+};
+
+/** The error for one of a cluster's several data directories that is unusable. */
+export function troubleError(directory: string, { status, detail }: FolderTrouble): RingletError {
+  return directoryError('RINGLET_DATADIR', directory, detail, troubleAdvice[status]);
+}
+
+/** The error for a directory that must contain a cluster, but does not. */
+export function noClusterError(directory: string): RingletError {
+  const advice = 'Check that the path is correct and that its disk is mounted.';
+  return directoryError(
+    'RINGLET_DATADIR',
+    directory,
+    'the directory does not contain a cluster',
+    advice,
+  );
 }

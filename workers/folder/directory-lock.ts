@@ -213,7 +213,12 @@ function takeLock(directory: string, file: string, options: LockOptions): Databa
   if (present?.ino === identity.ino) return database;
   // Another process is removing the folder, and has removed the file that was just locked.
   database.close();
-  throw directoryError('RINGLET_DATADIR_LOCKED', directory, 'another process is removing it');
+  throw directoryError(
+    'RINGLET_DATADIR_LOCKED',
+    directory,
+    'another process is deleting the directory',
+    'Retry in a moment, or use another directory.',
+  );
 }
 
 /**
@@ -290,19 +295,28 @@ function begin(database: Database.Database, directory: string, identity: FileIde
 }
 
 function lockedBySelf(directory: string): RingletError {
-  const problem = `process ${process.pid}, this one, has it open. A server that loads modules anew after a change keeps its cluster: \`await (globalThis.cluster ??= Cluster.open(…))\``;
-  return directoryError('RINGLET_DATADIR_LOCKED', directory, problem);
+  const problem = `the data directory is already open in this process (pid ${process.pid})`;
+  const advice =
+    'Reuse the open cluster or close it first. If your server reloads modules, keep the cluster in a global: `await (globalThis.cluster ??= Cluster.open(…))`.';
+  return directoryError('RINGLET_DATADIR_LOCKED', directory, problem, advice);
 }
 
 function lockedBy(directory: string, owner: Owner | null, identity: FileIdentity): RingletError {
   if (owner === null) return lockedError(directory, 'another process');
   const { pid, fingerprint } = owner;
   const isElsewhere = fingerprint !== null && !isOwner(owner, identity);
-  return lockedError(directory, `process ${pid}${isElsewhere ? ' of another container' : ''}`);
+  return lockedError(directory, `process ${pid}${isElsewhere ? ' in another container' : ''}`);
 }
 
 export function lockedError(directory: string, who: string): RingletError {
-  return directoryError('RINGLET_DATADIR_LOCKED', directory, `${who} has it open`);
+  const advice =
+    'Stop that process or wait for it with `lockTimeoutMs`. To use the directory from several processes, open it with `shared: true` in all of them.';
+  return directoryError(
+    'RINGLET_DATADIR_LOCKED',
+    directory,
+    `the data directory is locked by ${who}`,
+    advice,
+  );
 }
 
 // ------------------------------------------------------------------------------------------- looking at it

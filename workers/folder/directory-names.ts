@@ -42,7 +42,12 @@ export function checkDirectory(name: string, access: number): string {
   checkName(name);
   return attempt(name, () => {
     if (!fs.statSync(name).isDirectory()) {
-      throw directoryError('RINGLET_DATADIR', name, 'not a directory');
+      throw directoryError(
+        'RINGLET_DATADIR',
+        name,
+        'the path is not a directory',
+        'Pass the path of a directory.',
+      );
     }
     fs.accessSync(name, access);
     return fs.realpathSync(name);
@@ -68,21 +73,28 @@ function createDirectories(directory: string): void {
 
 /** @throws {RingletError} RINGLET_DATADIR_NAME */
 export function checkName(name: string): void {
-  const problem =
-    name === ''
-      ? 'empty'
-      : name.includes('\0')
-        ? 'has a NUL byte'
-        : name.trim() !== name
-          ? 'has white space at an end'
-          : name.startsWith('file:')
-            ? 'a URI'
-            : name === ':memory:'
-              ? 'not a directory'
-              : /^~[/\\]/.test(name)
-                ? 'begins with ~, which only shells expand; use os.homedir()'
-                : null;
-  if (problem !== null) throw directoryError('RINGLET_DATADIR_NAME', name, problem);
+  const found = findNameProblem(name);
+  if (found !== null) throw directoryError('RINGLET_DATADIR_NAME', name, ...found);
+}
+
+function findNameProblem(name: string): [reason: string, advice: string] | null {
+  if (name === '') return ['the path is empty', 'Pass the path of a directory.'];
+  if (name.includes('\0')) return ['the path contains a NUL byte', 'Remove it from the path.'];
+  if (name.trim() !== name)
+    return ['the path starts or ends with whitespace', 'Remove the whitespace.'];
+  if (name.startsWith('file:'))
+    return ['it is a URL instead of a path', 'Convert it with `fileURLToPath()` from `node:url`.'];
+  if (name === ':memory:')
+    return [
+      'it is not the path of a directory',
+      "Pass a directory path. For an in-memory cluster, set `durability: 'memory'` instead.",
+    ];
+  if (/^~[/\\]/.test(name))
+    return [
+      'the path starts with ~, which only shells expand',
+      'Build the path with `os.homedir()`.',
+    ];
+  return null;
 }
 
 /** @throws {RingletError} RINGLET_DATADIR_LINK */
@@ -102,10 +114,20 @@ function checkLinks(directory: string, names: readonly string[]): void {
     const status = fs.lstatSync(file, { throwIfNoEntry: false });
     if (status === undefined) continue;
     if (!status.isFile()) {
-      throw directoryError('RINGLET_DATADIR_LINK', file, 'a link or not a regular file');
+      throw directoryError(
+        'RINGLET_DATADIR_LINK',
+        file,
+        'it is a symbolic link or not a regular file',
+        'Replace it with a regular file. To keep data elsewhere, link to the whole data directory instead.',
+      );
     }
     if (status.nlink > 1) {
-      throw directoryError('RINGLET_DATADIR_LINK', file, `${status.nlink} names lead to this file`);
+      throw directoryError(
+        'RINGLET_DATADIR_LINK',
+        file,
+        `the file has ${status.nlink} hard links, so another cluster could write to it`,
+        'Replace it with a real copy, or delete the other links.',
+      );
     }
   }
 }
@@ -149,7 +171,12 @@ export function createMarksFolder(directory: string): void {
     fs.mkdirSync(folder, { mode: 0o700 });
     syncDirectory(directory);
   } else if (!status.isDirectory()) {
-    throw directoryError('RINGLET_DATADIR_LINK', folder, 'a link or not a directory');
+    throw directoryError(
+      'RINGLET_DATADIR_LINK',
+      folder,
+      'it is a symbolic link or not a directory',
+      'Replace it with a real directory.',
+    );
   }
 }
 

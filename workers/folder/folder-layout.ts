@@ -46,8 +46,9 @@ export function withNodes(
     const chosen = chooseFolder(folders, node, hasDevices);
     const disk = diskNamedBy(node);
     if (node.folder !== undefined && disk !== null && disk !== chosen.disk) {
-      const problem = `it is in rack ${chosen.disk}, so node ${node.id} cannot be in ${disk}`;
-      throw directoryError('RINGLET_DATADIR', chosen.path, problem);
+      const problem = `the directory is in rack ${chosen.disk}, but node ${node.id} is configured for rack ${disk}`;
+      const advice = 'Give all nodes in one directory the same `rack`, or omit it.';
+      throw directoryError('RINGLET_DATADIR', chosen.path, problem, advice);
     }
     const joined = { ...chosen, nodes: [...chosen.nodes, node.id] };
     folders = folders.includes(chosen)
@@ -76,8 +77,9 @@ function chooseFolder(
     (folder) => isWithin(name, folder.path) || isWithin(folder.path, name),
   );
   if (outer !== undefined && deviceOf(outer.path) === deviceOf(name)) {
-    const problem = `it and ${quote(outer.path)} lie in each other, and would be lost together`;
-    throw directoryError('RINGLET_DATADIR', name, problem);
+    const problem = `this directory and ${quote(outer.path)} are nested on the same disk, so they would be lost together`;
+    const advice = 'Choose data directories that do not contain each other.';
+    throw directoryError('RINGLET_DATADIR', name, problem, advice);
   }
   const near = present.find((folder) => hasDevices && deviceOf(folder.path) === deviceOf(name));
   return newFolder(name, disk ?? near?.disk ?? freeDisk(folders));

@@ -21,7 +21,7 @@ import {
   findCluster,
   noteOf,
 } from './cluster-file.ts';
-import { directoryError } from './directory-error.ts';
+import { directoryError, noClusterError } from './directory-error.ts';
 import { CLUSTER_FILE, storePathIn } from './directory-names.ts';
 
 /** A folder at the path where it was found, or where it was last. */
@@ -79,8 +79,9 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
     }
     const original = others.find((other) => !isSameFolder(other.path, found.path));
     if (original === undefined) return { ...folder, path: found.path, trouble: null };
-    const problem = `it is a copy of ${quote(original.path)}; name the original, or the copies of all folders`;
-    throw directoryError('RINGLET_DATADIR_FOREIGN', found.path, problem);
+    const problem = `the directory is a copy of ${quote(original.path)}, which is one of several data directories of a cluster`;
+    const advice = 'Open the original, or copy every data directory and pass all of the copies.';
+    throw directoryError('RINGLET_DATADIR_FOREIGN', found.path, problem, advice);
   });
   const sound = folders.filter(({ trouble }) => trouble === null).map((folder) => folder.path);
   const home = [...looks.keys()].find((name) => sound.includes(name)) ?? latest.path;
@@ -135,8 +136,9 @@ function chooseCluster(given: readonly FolderLook[]): string | null {
     ({ file, count }) => file.clusterId !== clusterId && count === first.count,
   );
   if (rival === undefined) return clusterId;
-  const problem = `it belongs to another cluster than ${quote(first.path)}`;
-  throw directoryError('RINGLET_DATADIR_FOREIGN', rival.path, problem);
+  const problem = `this directory and ${quote(first.path)} belong to different clusters`;
+  const advice = 'Pass only the data directories of one cluster.';
+  throw directoryError('RINGLET_DATADIR_FOREIGN', rival.path, problem, advice);
 }
 
 function latestOf(looks: readonly ClusterLook[]): ClusterLook {
@@ -154,8 +156,10 @@ function checkNotGivenUp(given: readonly ClusterLook[], latest: ClusterLook): vo
     file.folders.some(({ id, nodes }) => id === file.folderId && nodes.length > 0) &&
     latest.file.folders.every(({ id, path }) => id !== file.folderId && path !== name);
   if (!given.every(isGivenUp)) return;
-  const problem = `it was given up, and the cluster went on in ${quote(latest.path)}; it can be read where that folder is not mounted`;
-  throw directoryError('RINGLET_DATADIR_FOREIGN', given[0]!.path, problem);
+  const problem = `the cluster abandoned this directory and continued in ${quote(latest.path)}`;
+  const advice =
+    'Open that directory instead. To read the old data, open this one on a machine where the other is not mounted.';
+  throw directoryError('RINGLET_DATADIR_FOREIGN', given[0]!.path, problem, advice);
 }
 
 /** True if the folder with this file has gone on alone, and `latest` does not know how far. */
@@ -184,7 +188,7 @@ export function troubleOf(
     if (file.generation > generation) return { status: 'foreign', detail: WENT_ON };
     if (file.folderId === id) return null;
     const detail =
-      'it has been replaced, or holds a backup; `ringlet recover` sets its files aside';
+      'the directory has since been replaced or contains a backup (`ringlet recover` sets its files aside)';
     return { status: 'foreign', detail };
   }
   if (error !== null && !isRingletError(error, 'RINGLET_STORE_CORRUPT')) {
@@ -195,13 +199,14 @@ export function troubleOf(
   return MISSING;
 }
 
-const WENT_ON = 'it has gone on without the folders of this program, which were given up';
+const WENT_ON =
+  'the directory belongs to a newer state of the cluster, which abandoned the directories that this process opened';
 
-export const OF_OTHER_CLUSTER = 'it belongs to another cluster';
+export const OF_OTHER_CLUSTER = 'the directory belongs to another cluster';
 
 export const MISSING: FolderTrouble = {
   status: 'missing',
-  detail: 'it is missing or empty; is its disk mounted?',
+  detail: 'the directory is missing or empty (its disk may not be mounted)',
 };
 
 /** True for two names of one folder, also if that is yet to be made. */
@@ -249,12 +254,14 @@ export function findFittingCluster(name: string, options: ShapeOptions): FoundCl
   const found = searchCluster(folderNames(name, options));
   const { clusterId = null } = options;
   if (clusterId !== null && found?.cluster.clusterId !== clusterId) {
-    const problem = `${found === null ? 'the cluster is' : 'another cluster is there, and the former one'} gone; put its folder back, or mount its disk`;
-    throw directoryError('RINGLET_DATADIR', name, problem);
+    const problem =
+      found === null
+        ? 'the cluster that this process opened is no longer in the directory'
+        : 'the directory now contains a different cluster than the one that this process opened';
+    const advice = 'Put the original data directory back, or mount its disk.';
+    throw directoryError('RINGLET_DATADIR', name, problem, advice);
   }
-  if (found === null && options.create === false) {
-    throw directoryError('RINGLET_DATADIR', name, 'no cluster is there; is its disk mounted?');
-  }
+  if (found === null && options.create === false) throw noClusterError(name);
   if (found !== null) {
     checkShape(found, options);
     for (const node of options.shape.nodes) checkFolder(found, node);
@@ -275,9 +282,10 @@ function checkShape({ cluster, home }: FoundCluster, options: ShapeOptions): voi
     const [found, asked] = [describe(cluster[name]), describe(options.shape[name])];
     if (found === asked || (name === 'nodes' && describe(cluster.members) === asked)) continue;
     const code = name === 'partitions' ? 'RINGLET_RING_SIZE' : 'RINGLET_DATADIR_FOREIGN';
-    const way = name === 'nodes' ? ', and let nodes join or leave by `cluster.plan()`' : '';
-    const problem = `made with ${name} ${found}, not ${asked}: leave \`${name}\` out${way}`;
-    throw directoryError(code, path.join(home, CLUSTER_FILE), problem);
+    const way = name === 'nodes' ? ' To add or remove nodes, use `cluster.plan()`.' : '';
+    const problem = `the cluster was created with \`${name}\` set to ${found}, but the options specify ${asked}`;
+    const advice = `Omit \`${name}\` to use the stored setting.${way}`;
+    throw directoryError(code, path.join(home, CLUSTER_FILE), problem, advice);
   }
 }
 
@@ -297,6 +305,7 @@ function checkFolder(found: FoundCluster, { id, folder }: NodeConfig): void {
   if (folder === undefined || found.cluster.members.every((member) => member.id !== id)) return;
   const present = locateNode(found, id);
   if (present.problem !== null || isSameFolder(present.path, folder)) return;
-  const problem = `node ${id} has its files in ${quote(present.path)}; \`cluster.plan().replace\` moves a node to another folder`;
-  throw directoryError('RINGLET_DATADIR_FOREIGN', folder, problem);
+  const problem = `node ${id} keeps its files in ${quote(present.path)}, and changing \`folder\` does not move them`;
+  const advice = 'Pass the current directory. To move the node, use `cluster.plan().replace()`.';
+  throw directoryError('RINGLET_DATADIR_FOREIGN', folder, problem, advice);
 }

@@ -11,7 +11,7 @@ import type { FolderTrouble } from '../../lib/runtime/host.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
 import type { HeldCluster } from './cluster-folders.ts';
 import { awaitDeparture } from './departure.ts';
-import { directoryError } from './directory-error.ts';
+import { directoryError, troubleError } from './directory-error.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { withNodes } from './folder-layout.ts';
@@ -108,10 +108,7 @@ function holdSeveral(
   const held = folders.filter((folder) => 'path' in folder);
   const first = folders[seen.folders.findIndex((folder) => folder.path === seen.home)];
   const home = held.find((folder) => folder === first) ?? held[0];
-  if (home === undefined) {
-    const { detail } = folders[0] as FolderTrouble;
-    throw directoryError('RINGLET_DATADIR', seen.folders[0]!.path, detail);
-  }
+  if (home === undefined) throw troubleError(seen.folders[0]!.path, folders[0] as FolderTrouble);
   const entries = seen.folders.map(({ trouble: _, ...entry }) => entry);
   return {
     cluster: { ...cluster, folders: entries },
@@ -142,7 +139,12 @@ function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCl
 }
 
 function changedError(name: string): Error {
-  return directoryError('RINGLET_DATADIR_LOCKED', name, 'another process has just had it open');
+  return directoryError(
+    'RINGLET_DATADIR_LOCKED',
+    name,
+    'another process changed the cluster while it was being opened',
+    'Retry, or set `lockTimeoutMs` to retry automatically.',
+  );
 }
 
 /** The locks that were taken so far. */
@@ -157,7 +159,7 @@ class Locks {
   take(name: string): HeldDirectory {
     const { departures, ...options } = this.options;
     const departed = departures?.get(path.resolve(name)) ?? options.departed ?? null;
-    if (departed === 'hanging') throw directoryError('RINGLET_DATADIR', name, HANGING.detail);
+    if (departed === 'hanging') throw troubleError(name, HANGING);
     this.held.push(holdDirectory(name, { ...options, departed }));
     return this.held.at(-1)!;
   }

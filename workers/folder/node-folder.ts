@@ -31,7 +31,7 @@ import { holdDirectory } from './held-directory.ts';
 /** A disk with less room counts as full: a node's log grows by as much. */
 const ROOM_BYTES_MIN = 1024 * 1024;
 
-export const HANGING: FolderTrouble = { status: 'hanging', detail: 'its disk does not answer' };
+export const HANGING: FolderTrouble = { status: 'hanging', detail: 'the disk is not responding' };
 
 /**
  * A disk hangs if it has not answered after this many pauses. They are counted, because a single long
@@ -204,7 +204,7 @@ export class NodeFolder {
   }
 }
 
-const FULL: FolderTrouble = { status: 'full', detail: 'its disk is full' };
+const FULL: FolderTrouble = { status: 'full', detail: 'the disk is full' };
 
 /** The meaning of an error of the file system for a folder. */
 export function troubleBy(error: unknown): FolderTrouble {
@@ -213,7 +213,7 @@ export function troubleBy(error: unknown): FolderTrouble {
   const code = codeOf(reason) ?? '';
   if (['ENOENT', 'ENOTDIR'].includes(code)) return MISSING;
   const isReadOnly = ['EROFS', 'EACCES', 'EPERM', 'SQLITE_READONLY'].includes(code);
-  if (isReadOnly) return { status: 'read-only', detail: `it cannot be written to (${code})` };
+  if (isReadOnly) return { status: 'read-only', detail: `the directory is not writable (${code})` };
   return { status: 'failing', detail: problemOf(error) };
 }
 

@@ -5,7 +5,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaultLimits } from '../../lib/config.ts';
-import { quote, RingletError } from '../../lib/errors.ts';
 import { storeFiles, storeFilesIn } from '../folder/directory-names.ts';
 import { seedOf } from '../journal/commit-log.ts';
 import { blocksSuffix, logSuffixes, tableSuffixes } from '../journal/file-names.ts';
@@ -22,6 +21,7 @@ import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { openNodeStore } from '../store/open-store.ts';
 import { sealCopy } from '../store/store-backup.ts';
 import { copyStore } from '../store/store-copy.ts';
+import { diskFullError } from '../store/store-errors.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import type { CopiedNode } from './copy-manifest.ts';
@@ -111,9 +111,7 @@ export class CopiedStore {
     const { commitNumber } = store;
     store.close();
     // A store on a full disk closes without an error, and keeps its journal.
-    if (fs.existsSync(this.logPath)) {
-      throw new RingletError('RINGLET_DISK_FULL', `cannot write to ${quote(storePath)}`);
-    }
+    if (fs.existsSync(this.logPath)) throw diskFullError(storePath);
     await sealCopy(this.files, commitNumber);
     return commitNumber;
   }

@@ -27,6 +27,10 @@ const COPIES = '.copies';
 /** This file tells a target from other folders. It looks like a store, so no cluster is created beside it. */
 const LABEL_FILE = '_open-latest.db';
 
+const MOVE_AWAY = 'Move that directory elsewhere, then start the backup again.';
+const ONE_PER_TARGET = 'Stop that process, or choose another target directory.';
+const OWN_TARGET = 'Choose a new or empty directory as the target.';
+
 export class FollowTarget {
   readonly path: string;
   /** The name under which the copy is opened. */
@@ -82,8 +86,8 @@ export class FollowTarget {
     this.shown = this.findShown();
     const copiedId = this.shown?.manifest?.clusterId ?? clusterId;
     if (copiedId !== clusterId) {
-      const problem = 'a copy of another cluster, which stays as it is; name another target';
-      throw new FollowingEnded(this.latestPath, problem);
+      const problem = 'it is a backup of another cluster, and was left unchanged';
+      throw new FollowingEnded(this.latestPath, problem, 'Choose another target directory.');
     }
     void held.lost.then(() => {
       this.isLockLost = true;
@@ -96,8 +100,8 @@ export class FollowTarget {
     const real = fs.realpathSync(this.latestPath);
     const shown = this.copies.find((copy) => copy.path === real && copy.manifest !== null);
     if (shown !== undefined) return shown;
-    const problem = 'not a copy that this follower can go on with; move it away';
-    throw new FollowingEnded(real, problem);
+    const problem = 'it is not a backup that can be resumed';
+    throw new FollowingEnded(real, problem, MOVE_AWAY);
   }
 
   /** The copy that may be changed. */
@@ -110,9 +114,19 @@ export class FollowTarget {
     const file = path.join(this.path, LABEL_FILE);
     const label = fs.existsSync(file) ? fs.statSync(file, { throwIfNoEntry: false }) : undefined;
     if (label?.ino !== this.labelInode || label.dev !== this.device) {
-      throw new FollowingEnded(this.path, 'the target was deleted, or its disk was unmounted');
+      throw new FollowingEnded(
+        this.path,
+        'the target directory was deleted or its disk was unmounted',
+        'Put the directory back or mount its disk, then start the backup again.',
+      );
     }
-    if (this.isLockLost) throw new FollowingEnded(this.path, 'another follower has taken it');
+    if (this.isLockLost) {
+      throw new FollowingEnded(
+        this.path,
+        'another backup process has taken its lock',
+        ONE_PER_TARGET,
+      );
+    }
   }
 
   /** @throws {FollowingEnded} if the target is gone, or if somebody has opened or changed a copy */
@@ -130,12 +144,19 @@ export class FollowTarget {
     if (found === 'damaged') {
       throw new FollowingEnded(
         shown.path,
-        'files of the copy are gone; to follow again, move that folder away',
+        'some files of the backup are missing or truncated',
+        MOVE_AWAY,
       );
     }
     const isLinked =
       fs.existsSync(this.latestPath) && fs.realpathSync(this.latestPath) === shown.path;
-    if (!isLinked) throw new FollowingEnded(this.latestPath, 'the link was moved or deleted');
+    if (!isLinked) {
+      throw new FollowingEnded(
+        this.latestPath,
+        'the symbolic link was moved or deleted',
+        'Start the backup again to recreate it.',
+      );
+    }
   }
 
   /** Shows the hidden copy. @returns `false` if a program is just opening the shown one @throws as {@link check} */
@@ -179,23 +200,36 @@ export function resolveTarget(name: string): string {
 }
 
 function checkTarget(folder: string, source: FollowedSource): void {
-  const refuse = (problem: string) => new FollowingEnded(folder, problem);
+  const refuse = (problem: string, advice: string) => new FollowingEnded(folder, problem, advice);
   for (const other of source.folders) {
-    if (isWithin(folder, other)) throw refuse(`within ${quote(other)}, and would be lost with it`);
-    if (isWithin(other, folder)) throw refuse(`the data folder ${quote(other)} is within it`);
+    if (isWithin(folder, other)) {
+      throw refuse(
+        `it is inside the data directory ${quote(other)}, and would be lost with it`,
+        'Choose a target outside the data directory.',
+      );
+    }
+    if (isWithin(other, folder)) {
+      throw refuse(`it contains the data directory ${quote(other)}`, OWN_TARGET);
+    }
   }
   const status = fs.statSync(folder, { throwIfNoEntry: false });
   const names = status === undefined ? [] : fs.readdirSync(folder);
   if (names.includes(LABEL_FILE)) return;
   if (names.some((name) => name === CLUSTER_FILE || name.endsWith('.db'))) {
-    throw refuse('a data folder; --follow wants a folder of its own');
+    throw refuse('it is a data directory', OWN_TARGET);
   }
   const taken = names.find((name) => name === LATEST || name === COPIES);
-  if (taken !== undefined) throw refuse(`${quote(taken)} in it is not a follower's`);
+  if (taken !== undefined) {
+    throw refuse(
+      `it contains ${quote(taken)}, which was not created by a continuous backup`,
+      OWN_TARGET,
+    );
+  }
   const note = source.findNote();
   if (note === null || note.device === status?.dev) return;
   throw refuse(
-    `its copy is gone; mount its disk, or delete ${quote(note.path)} to begin a new copy here`,
+    'the backup that was here before is missing',
+    `Mount its disk, or delete ${quote(note.path)} to start a new backup here.`,
   );
 }
 
@@ -208,11 +242,11 @@ async function hold(folder: string): Promise<HeldDirectory> {
     return holdDirectory(folder, { departed: await awaitDeparture(folder) });
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
-    throw new FollowingEnded(folder, 'another follower writes to it');
+    throw new FollowingEnded(folder, 'another backup process is writing to it', ONE_PER_TARGET);
   }
 }
 
 function openedError(copy: FollowingCopy): FollowingEnded {
-  const problem = 'the copy was opened, and stays as it is; to follow again, move that folder away';
-  return new FollowingEnded(copy.path, problem);
+  const problem = 'this backup has been opened as a cluster, so it is no longer updated';
+  return new FollowingEnded(copy.path, problem, MOVE_AWAY);
 }

@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { encodeMembershipState } from '../../lib/ring/membership-codec.ts';
 import type { ClusterFile } from '../folder/cluster-file.ts';
-import { directoryError } from '../folder/directory-error.ts';
+import { noClusterError } from '../folder/directory-error.ts';
 import { storeFilesIn } from '../folder/directory-names.ts';
 import { type FoundCluster, locateNode, searchCluster } from '../folder/folder-search.ts';
 import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../journal/follower-notes.ts';
@@ -36,7 +36,7 @@ export class FollowedSource {
   /** @param folder, target Real paths. @throws {RingletError} RINGLET_DATADIR if no cluster is there */
   constructor(folder: string, target: string) {
     const found = searchCluster([folder]);
-    if (found === null) throw missingError(folder);
+    if (found === null) throw noClusterError(folder);
     this.path = folder;
     this.found = found;
     this.target = target;
@@ -61,10 +61,15 @@ export class FollowedSource {
    */
   readCluster(): ClusterFile {
     const found = searchCluster(this.folders);
-    if (found === null) throw missingError(this.path);
+    if (found === null) throw noClusterError(this.path);
     if (found.cluster.clusterId !== this.cluster.clusterId) {
-      const problem = 'another cluster is there now, and the copy stays as it is';
-      throw new FollowingEnded(found.home, problem);
+      const problem =
+        'the directory now contains a different cluster, so the backup was left unchanged';
+      throw new FollowingEnded(
+        found.home,
+        problem,
+        'To back up the new cluster, choose another target directory.',
+      );
     }
     this.found = found;
     return found.cluster;
@@ -136,8 +141,4 @@ function replaceFile(file: string, text: string): boolean {
   } catch {
     return false;
   }
-}
-
-function missingError(folder: string): Error {
-  return directoryError('RINGLET_DATADIR', folder, 'no cluster is there; is its disk mounted?');
 }

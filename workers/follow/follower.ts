@@ -12,7 +12,7 @@
  * Invariant: a pass that fails leaves the shown copy as it was. One without news writes nothing.
  */
 import fs from 'node:fs';
-import { messageOf, quote } from '../../lib/errors.ts';
+import { problemOf, quote } from '../../lib/errors.ts';
 import type { ClusterFile } from '../folder/cluster-file.ts';
 import { canOpenWith } from '../host/first-start.ts';
 import { COPYING_MS_MAX } from '../journal/follower-notes.ts';
@@ -129,8 +129,10 @@ export class Follower {
     const earlier = target.shown?.manifest ?? null;
     const lossy = earlier === null ? [] : nodesWithLoss(earlier, copy.manifest!);
     if (lossy.length > 0 && !canDoWithout(source.cluster, [...lossy, ...absentIds])) {
-      const problem = `it has lost what the copy has of ${lossy.join(', ')}, or was restored from a backup. The copy stays as it is; if that is meant, follow into another target`;
-      throw new FollowingEnded(source.path, problem);
+      const problem = `it has lost data that the backup still has (nodes: ${lossy.join(', ')}) or was restored to an older state, so the backup was left unchanged`;
+      const advice =
+        'Restore the data from the backup. If the older state is intended, choose another target directory.';
+      throw new FollowingEnded(source.path, problem, advice);
     }
     // The other nodes may be about to be set back too, one after the other. Then this must be the last good copy.
     if (lossy.length > 0 && !hasNewCommits(earlier!, copy.manifest!, lossy)) {
@@ -194,7 +196,7 @@ export class Follower {
     }
     return {
       status: 'waiting',
-      reason: `${quote(source.path)} changes faster than it can be read`,
+      reason: `${quote(source.path)} is changing faster than it can be read`,
     };
   }
 
@@ -212,7 +214,8 @@ export class Follower {
     if (problem === null && fs.existsSync(storePath) && HighWaterMarkFile.peek(markPath) !== null) {
       return !this.absent.isResting(id);
     }
-    const reason = problem ?? `${quote(storePath)} or its mark is missing or cannot be read`;
+    const reason =
+      problem ?? `${quote(storePath)} or its high-water mark file is missing or unreadable`;
     this.absent.add(id, reason, false);
     return false;
   }
@@ -220,7 +223,7 @@ export class Follower {
   /** @param copied The nodes that this pass has copied. @returns `false` if the node is absent */
   private async copyNode(copy: FollowingCopy, id: string, copied: Set<string>): Promise<boolean> {
     const file = quote(this.source.filesOf(id).storePath);
-    let reason = `${file} lacks commits, or changes faster than it can be copied`;
+    let reason = `${file} is missing commits, or is changing faster than it can be copied`;
     if (!copied.has(id)) {
       copied.add(id);
       const isIn = (one: FollowingCopy | null) => one?.nodes.some((node) => node.id === id);
@@ -230,7 +233,7 @@ export class Follower {
         if (await this.whileCopying(id, () => copy.copyNode(this.source, id))) return true;
       } catch (error) {
         if (isDiskFull(error)) throw error;
-        reason = `${file} cannot be copied: ${messageOf(error)}`;
+        reason = `${file} cannot be copied: ${problemOf(error)}`;
       }
     }
     this.absent.add(id, reason, true);

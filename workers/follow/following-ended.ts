@@ -5,8 +5,8 @@ import { explainError } from '../folder/directory-error.ts';
 export class FollowingEnded extends Error {
   override readonly name = 'FollowingEnded';
 
-  constructor(folder: string, problem: string) {
-    super(`${quote(folder)}: ${problem}`);
+  constructor(folder: string, problem: string, advice: string) {
+    super(`The continuous backup cannot use ${quote(folder)}: ${problem}. ${advice}`);
   }
 }
 

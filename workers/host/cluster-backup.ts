@@ -11,7 +11,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ActorAddress } from '../../lib/base/address.ts';
-import { readOptions, show } from '../../lib/base/check.ts';
+import { invalidOption, readOptions } from '../../lib/base/check.ts';
 import { checkAborted, RingletError } from '../../lib/errors.ts';
 import type { ClusterMembers } from '../folder/cluster-file.ts';
 import type { DataDirectory, DirectoryCopy } from '../folder/data-directory.ts';
@@ -26,22 +26,22 @@ import type { ThreadFleet } from './thread-fleet.ts';
 /** Attempts to stop all threads at the same time. */
 const CUT_ATTEMPTS = 10;
 
-/** Options of `cluster.backup`. */
+/** Options for `cluster.backup`. */
 export interface BackupOptions {
-  /** Aborts the backup. Nothing is left of it then. */
+  /** Aborts the backup and deletes the files that were copied so far. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Called several times a second. An error that it throws ends the backup, which then rejects with
-   * it.
+   * Called with the progress several times per second. If the callback throws, the backup fails
+   * with that error.
    */
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined;
 }
 
 /** The result of `cluster.backup`. */
 export interface BackupResult {
-  /** The real path of the new folder. */
+  /** The absolute path of the backup directory, with symbolic links resolved. */
   readonly path: string;
-  /** The total size of the nodes' files. */
+  /** The total size of the nodes' files in the backup, in bytes. */
   readonly bytes: number;
 }
 
@@ -83,9 +83,9 @@ export async function backUpCluster(
 ): Promise<BackupResult> {
   const given = readOptions('backup option', options, { signal: true, onProgress: true });
   if (typeof name !== 'string') {
-    throw new RingletError('RINGLET_DATADIR_NAME', `got ${show(name)}, expected a path`);
+    throw invalidOption('backup target', name, 'the path of a directory', 'RINGLET_DATADIR_NAME');
   }
-  checkAborted('backup', given.signal);
+  checkAborted('backup()', given.signal);
   host.phase.checkNotClosed();
   const copy = host.directory.beginCopy(name);
   const backup = new ClusterBackup(host, copy, given);
@@ -156,7 +156,11 @@ class ClusterBackup {
       const commitNumbers = new Map(reports.flatMap((report) => [...report.commitNumbers]));
       if (reports.every(({ wasHeld }) => wasHeld)) return { commitNumbers, members };
     }
-    throw new RingletError('RINGLET_OVERLOADED', 'the threads could not be stopped together');
+    throw new RingletError(
+      'RINGLET_OVERLOADED',
+      'backup(): the worker threads could not be paused at the same time to take a consistent snapshot',
+      { advice: 'Retry when the process is less busy.' },
+    );
   }
 
   /** Stops copying, and deletes what was copied. */
@@ -189,7 +193,7 @@ class ClusterBackup {
   private async untilDone(): Promise<void> {
     await this.ask(async (control, [node]) => {
       for (let isDone = false; !isDone; ) {
-        checkAborted('backup', this.options.signal);
+        checkAborted('backup()', this.options.signal);
         this.host.phase.checkNotClosed();
         const { isDone: isThreadDone, ...progress } = await control.call('awaitBackup');
         isDone = isThreadDone;
@@ -218,7 +222,8 @@ class ClusterBackup {
       this.nodes.find(({ address, life }) => present.get(address)?.life !== life) ??
       [...present.values()].find(({ address }) => !this.nodes.some((n) => n.address === address));
     if (changed === undefined) return;
-    const problem = `node ${changed.id} started or stopped during the backup; begin it again`;
-    throw new RingletError('RINGLET_NODE_STOPPED', problem, { definite: true });
+    const problem = `backup(): node ${changed.id} started or stopped during the backup, so the backup was discarded`;
+    const advice = 'Run the backup again.';
+    throw new RingletError('RINGLET_NODE_STOPPED', problem, { definite: true, advice });
   }
 }

@@ -7,7 +7,7 @@
  */
 import type { ActorAddress, PartitionId } from '../../lib/base/address.ts';
 import { defaultReplication, type Replication } from '../../lib/config.ts';
-import { isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
 import { diskOf, RingDisks } from '../../lib/ring/disks.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { Ring } from '../../lib/ring/ring.ts';
@@ -116,9 +116,13 @@ function refusalOf(errors: readonly unknown[]): unknown {
   if (first === undefined || (away === undefined && losses.length === 1)) return first ?? errors[0];
   const lack =
     away === undefined
-      ? `${losses.length} nodes have lost something, and the others cannot have all of it`
-      : 'the other folders may not have all writes, and `ringlet recover` opens what is left';
-  return new RingletError(first.code, `${problemOf(first)}; ${lack}`, { cause: first });
+      ? `in total, ${losses.length} nodes have lost data`
+      : 'the remaining data directories may not have every write';
+  const advice =
+    away === undefined
+      ? "Restore these nodes' files, including their logs, or accept the loss with `ringlet recover`."
+      : `${adviceOf(away) ?? ''} If it is lost permanently, run \`ringlet recover\` to continue with the remaining data.`.trimStart();
+  return new RingletError(first.code, `${problemOf(first)}; ${lack}`, { cause: first, advice });
 }
 
 /**

@@ -18,7 +18,8 @@ const CHECK_INTERVAL_MS = 1000;
  */
 export function watchForForgottenClose(countPorts: () => number): () => void {
   return watchForIdleness(countPorts, CHECK_INTERVAL_MS, () => {
-    const text = 'Only an open cluster seems to keep this process running: `close()` ends it';
+    const text =
+      'An open Ringlet cluster appears to be the only thing keeping this process alive. Call `cluster.close()` to let the process exit.';
     process.emitWarning(text, { code: 'RINGLET_STILL_OPEN' });
   });
 }

@@ -148,7 +148,11 @@ export class HostClients {
    */
   private takeAddress(): ActorAddress {
     if (this.endpoints.size + this.remotes.size >= CLIENT_COUNT_MAX) {
-      throw new RingletError('RINGLET_OVERLOADED', `${CLIENT_COUNT_MAX} clients are open`);
+      throw new RingletError(
+        'RINGLET_OVERLOADED',
+        `The cluster already has ${CLIENT_COUNT_MAX} connected clients, which is the limit`,
+        { advice: 'Close the clients that you no longer need, or reuse one.' },
+      );
     }
     for (;;) {
       const address = clientAddress(this.next);

@@ -148,7 +148,7 @@ export class HostDisks {
   /** A folder that was set back to a time after the last note looks sound when its nodes start. */
   private tellOfForgetting(member: ActorAddress, { id }: HostedNode): void {
     const { directory, onEvent } = this.options;
-    const detail = `${quote(directory.folders.pathOf(id))}: it is older than other nodes have seen it`;
+    const detail = `${quote(directory.folders.pathOf(id))}: the store is older than the state that other nodes last saw`;
     onEvent({ type: 'store', member, status: 'rolled-back', detail });
   }
 
@@ -186,7 +186,11 @@ export class HostDisks {
     for (const [address, node] of this.toExcuse(disk)) {
       node.isExcused = true;
       // A node on a full disk would answer reads with what is outdated.
-      if (node.state === 'up') void supervisor.stopForDisk(address, 'the other disk goes on alone');
+      if (node.state === 'up')
+        void supervisor.stopForDisk(
+          address,
+          "the node's disk is not accepting writes, so the cluster continues on the other disk",
+        );
       onExcused(address);
     }
   }
@@ -258,8 +262,8 @@ export class HostDisks {
     const folder = directory.folders.pathOf(node.id);
     const risk =
       alone === undefined
-        ? `writes may be on one disk only until ${quote(folder)} has caught up`
-        : `writes may be on the disk of ${quote(folder)} only`;
+        ? `writes may exist on only one disk until ${quote(folder)} has caught up`
+        : `writes may exist only on the disk of ${quote(folder)}`;
     const detail = isOnOne ? risk : 'all writes are on two disks again';
     onEvent({ type: 'disks', member, folder, status: isOnOne ? 'one' : 'two', detail });
   }
@@ -292,7 +296,7 @@ export class HostDisks {
   private warnOfDivergence(folder: FolderReport): void {
     if (!this.options.directory.folders.takeDiverged(folder.nodes[0] ?? '')) return;
     const detail =
-      'it and another disk have each gone on alone; an item that both have changed keeps the value of either';
+      'this disk and another one each accepted writes while the other was unavailable; an item that was changed on both keeps only one of the two values';
     this.tellOf(folder, { status: 'diverged', detail });
   }
 
@@ -303,8 +307,12 @@ export class HostDisks {
     for (const folder of folders.reports) {
       const warn = (detail: string) => this.tellOf(folder, { status: 'shared', detail });
       const near = neighbours.get(folder.path);
-      if (near !== undefined) warn(`it is on the same disk as ${quote(near)}`);
-      if (isNew && folder.nodes.length > 1) warn(`nodes ${folder.nodes.join(', ')} share it`);
+      if (near !== undefined)
+        warn(`the directory is on the same disk as ${quote(near)}, so both would be lost together`);
+      if (isNew && folder.nodes.length > 1)
+        warn(
+          `nodes ${folder.nodes.join(', ')} share this directory, so they would be lost together`,
+        );
     }
   }
 }

@@ -72,7 +72,11 @@ export class HostRing {
     const again = Array.from({ length: this.nextAddress }, (_, index) => index);
     const free = [...fresh, ...again.filter((index) => !used.has(index))];
     if (free.length >= count) return free.slice(0, count).map(nodeAddress);
-    throw new RingletError('RINGLET_RING_CHANGE', `a cluster has at most ${NODE_COUNT_MAX} nodes`);
+    throw new RingletError(
+      'RINGLET_RING_CHANGE',
+      `A cluster cannot have more than ${NODE_COUNT_MAX} nodes`,
+      { advice: 'Add fewer nodes, or let some nodes leave first.' },
+    );
   }
 
   /**
@@ -121,7 +125,7 @@ export class HostRing {
       if (outcome === 'removed') directory.setAside(node.id);
       else directory.removeFiles(node.id);
     } catch (error) {
-      const reason = `its files cannot be removed: ${problemOf(error)}`;
+      const reason = `the node has left the cluster, but its files could not be removed: ${problemOf(error)}`;
       onEvent({ type: 'down', member: address, reason });
     }
     nodes.remove(address);

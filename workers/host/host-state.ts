@@ -34,9 +34,15 @@ export class HostPhase {
 
   /** @throws {RingletError} RINGLET_CLOSED */
   checkNotClosed(): void {
-    if (this.current !== 'closed') return;
-    throw new RingletError('RINGLET_CLOSED', 'the cluster is closed');
+    if (this.current === 'closed') throw hostClosedError();
   }
+}
+
+/** The error for a call to a host that has closed. */
+export function hostClosedError(): RingletError {
+  return new RingletError('RINGLET_CLOSED', 'The cluster is closed', {
+    advice: 'Await all calls before you call close(), or open the cluster again.',
+  });
 }
 
 /** A node that the host runs, or would run if it was up. */
@@ -104,7 +110,9 @@ export class HostedNodes {
   get(address: ActorAddress): HostedNode {
     const node = this.nodes.get(address);
     if (node !== undefined) return node;
-    throw new RingletError('RINGLET_NODE_UNKNOWN', 'the node has left the cluster');
+    throw new RingletError('RINGLET_NODE_UNKNOWN', 'The node has left the cluster', {
+      advice: 'Use one of the nodes in `cluster.nodeIds`.',
+    });
   }
 
   /** The addresses of a thread's nodes. */

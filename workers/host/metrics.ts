@@ -22,28 +22,48 @@ import type { NodeStats, ThreadStats } from '../link/thread-messages.ts';
  */
 type Metric = readonly [name: string, help: string];
 
-const handoffRequests =
-  'Records that nodes sent to the owners for which they held them, by what came of it.';
-const sentRecords = 'Records that were sent to nodes that lacked them, by the reason.';
-const sentBytes = 'Bytes of records that were sent to nodes that lacked them, by the reason.';
+const handoffRequests = 'Attempts to hand a hint off to its replica node, by outcome.';
+const sentRecords = 'Records sent to nodes that were missing them, by reason.';
+const sentBytes = 'Bytes of records sent to nodes that were missing them, by reason.';
 const collections =
-  'Collections of deleted keys that ended without having removed anything, by the reason.';
+  'Tombstone garbage collection rounds that were abandoned without removing anything, by reason.';
 
 const nodeMetrics: Readonly<Record<keyof NodeCounters, Metric>> = {
-  getCount: ['coordinated_total{operation="get"}', 'Requests that the node coordinated.'],
-  putCount: ['coordinated_total{operation="put"}', 'Requests that the node coordinated.'],
-  scanCount: ['coordinated_total{operation="scan"}', 'Requests that the node coordinated.'],
-  timeoutCount: ['coordinated_failed_total{reason="timeout"}', 'Requests that failed at the node.'],
-  refusedCount: ['coordinated_failed_total{reason="refused"}', 'Requests that failed at the node.'],
-  hedgeCount: ['hedged_reads_total', 'Reads that asked one more replica because others were slow.'],
-  joinedCount: ['joined_reads_total', 'Reads that were answered together with an equal one.'],
+  getCount: [
+    'coordinated_total{operation="get"}',
+    'Requests that the node coordinated, by operation.',
+  ],
+  putCount: [
+    'coordinated_total{operation="put"}',
+    'Requests that the node coordinated, by operation.',
+  ],
+  scanCount: [
+    'coordinated_total{operation="scan"}',
+    'Requests that the node coordinated, by operation.',
+  ],
+  timeoutCount: [
+    'coordinated_failed_total{reason="timeout"}',
+    'Requests that the node coordinated and that failed, by reason.',
+  ],
+  refusedCount: [
+    'coordinated_failed_total{reason="refused"}',
+    'Requests that the node coordinated and that failed, by reason.',
+  ],
+  hedgeCount: [
+    'hedged_reads_total',
+    'Reads that were also sent to another replica because the first replicas were slow.',
+  ],
+  joinedCount: [
+    'joined_reads_total',
+    'Reads that were coalesced with an identical read in flight.',
+  ],
   sessionSearchCount: [
     'session_searches_total',
-    'Reads that asked on for what a session had seen.',
+    'Reads that queried more nodes because the first responses were older than the session.',
   ],
   fallbackCount: [
     'fallback_writes_total',
-    'Copies that were sent to fallbacks in place of owners.',
+    'Writes that were sent to a fallback node instead of an unreachable replica node.',
   ],
 
   repairCount: ['sent_records_total{reason="read-repair"}', sentRecords],
@@ -54,95 +74,164 @@ const nodeMetrics: Readonly<Record<keyof NodeCounters, Metric>> = {
   syncSentBytes: ['sent_bytes_total{reason="anti-entropy"}', sentBytes],
   handoffSentBytes: ['sent_bytes_total{reason="handoff"}', sentBytes],
 
-  recordCount: ['records', 'Sound records that the node keeps.'],
-  recordBytes: ['record_bytes', 'Bytes of the records that the node keeps.'],
+  recordCount: ['records', 'Intact records that the node stores.'],
+  recordBytes: ['record_bytes', 'Size of the records that the node stores, in bytes.'],
   uncountedCount: [
     'uncounted_partitions',
-    'Partitions whose records the node has not counted since its process died.',
+    'Partitions whose records the node has not yet recounted after a crash.',
   ],
-  siblingCountMax: ['siblings_max', 'The most versions that any record had.'],
-  vectorCountMax: ['clock_entries_max', 'The most entries that any version vector had.'],
-  mergeCount: ['merges_total', 'Merges that changed a record.'],
-  skewCount: ['clock_skews_total', 'Timestamps from too far in the future.'],
-  amnesiaCount: ['amnesia_total', 'Times the store found that it had forgotten something.'],
-  replacedCount: ['replaced_records_total', 'Damaged records that were replaced.'],
+  siblingCountMax: ['siblings_max', 'Highest number of siblings seen in one record.'],
+  vectorCountMax: ['clock_entries_max', 'Highest number of entries seen in one version vector.'],
+  mergeCount: ['merges_total', 'Merges that changed a stored record.'],
+  skewCount: [
+    'clock_skews_total',
+    'Timestamps that were too far in the future, which indicates clock skew.',
+  ],
+  amnesiaCount: [
+    'amnesia_total',
+    'Times the node detected that its store had lost earlier writes.',
+  ],
+  replacedCount: [
+    'replaced_records_total',
+    'Corrupt records that were replaced from another replica or by a new write.',
+  ],
   staleCount: [
     'stale_records_total',
-    'Records refused because they were read before a collection.',
+    'Incoming records that were rejected because they predate a tombstone garbage collection.',
   ],
-  emptiedCount: ['emptied_partitions_total', 'Partitions that were emptied to begin anew.'],
-  behindCount: ['behind_partitions', 'Partitions of which the node may lack something.'],
-  owedCount: ['owed_partitions', 'Partitions that are owed a comparison with their other owners.'],
+  emptiedCount: [
+    'emptied_partitions_total',
+    'Partitions that were cleared for a rebuild because they missed tombstone garbage collection.',
+  ],
+  behindCount: ['behind_partitions', 'Partitions for which the node may be missing data.'],
+  owedCount: [
+    'owed_partitions',
+    'Partitions that are waiting for anti-entropy with their other replicas.',
+  ],
 
-  hintCount: ['hints', 'Hints that the node holds for others.'],
-  hintBytes: ['hint_bytes', 'Bytes of the hints that the node holds.'],
-  hintRefusedCount: ['hints_refused_total', 'Hints that did not fit.'],
-  hintDroppedCount: ['hints_dropped_total', 'Damaged hints that were given up.'],
+  hintCount: ['hints', 'Hints that the node holds for other nodes.'],
+  hintBytes: ['hint_bytes', 'Size of the hints that the node holds, in bytes.'],
+  hintRefusedCount: [
+    'hints_refused_total',
+    'Hints that were rejected because hint storage was full.',
+  ],
+  hintDroppedCount: ['hints_dropped_total', 'Hints that were discarded because they were corrupt.'],
   handoffDeliveredCount: ['handoffs_total{outcome="delivered"}', handoffRequests],
   handoffStaleCount: ['handoffs_total{outcome="stale"}', handoffRequests],
   handoffRefusedCount: ['handoffs_total{outcome="refused"}', handoffRequests],
   handoffTimeoutCount: ['handoffs_total{outcome="timeout"}', handoffRequests],
 
-  syncCount: ['syncs_total', 'Comparisons with other owners that the node began.'],
-  syncFailedCount: ['syncs_failed_total', 'Comparisons in which the other owner did not answer.'],
-  syncRangeCount: ['sync_ranges_total', 'Ranges that were compared.'],
-  syncDifferentCount: ['sync_ranges_different_total', 'Ranges that differed.'],
-  syncKeyCount: ['sync_keys_total', 'Keys that were named to other owners.'],
-  syncReceivedCount: ['sync_received_records_total', 'Records that came in answer.'],
-  syncSettledCount: ['sync_settled_partitions_total', 'Owed partitions that are in sync.'],
+  syncCount: ['syncs_total', 'Anti-entropy exchanges that the node started.'],
+  syncFailedCount: [
+    'syncs_failed_total',
+    'Anti-entropy exchanges in which the other replica did not respond.',
+  ],
+  syncRangeCount: ['sync_ranges_total', 'Key ranges compared by anti-entropy.'],
+  syncDifferentCount: [
+    'sync_ranges_different_total',
+    'Key ranges that anti-entropy found to differ.',
+  ],
+  syncKeyCount: [
+    'sync_keys_total',
+    'Keys that the node sent to other replicas for comparison during anti-entropy.',
+  ],
+  syncReceivedCount: [
+    'sync_received_records_total',
+    'Records that the node received during anti-entropy.',
+  ],
+  syncSettledCount: [
+    'sync_settled_partitions_total',
+    'Partitions that were waiting for anti-entropy and were then confirmed to be in sync.',
+  ],
 
-  scrubPassCount: ['scrub_passes_total', 'Passes over all records that were completed.'],
-  scrubReadCount: ['scrub_read_records_total', 'Records and hints that passes read.'],
-  scrubCorruptCount: ['scrub_damaged_records_total', 'Damaged records that passes met.'],
-  scrubBuiltCount: ['scrub_built_trees_total', 'Partitions whose hash trees were built.'],
+  scrubPassCount: [
+    'scrub_passes_total',
+    'Completed scrub passes, each of which checks all records for corruption.',
+  ],
+  scrubReadCount: ['scrub_read_records_total', 'Records and hints read by the scrub.'],
+  scrubCorruptCount: ['scrub_damaged_records_total', 'Corrupt records found by the scrub.'],
+  scrubBuiltCount: ['scrub_built_trees_total', 'Partitions whose hash trees the scrub has built.'],
   scrubMismatchCount: [
     'scrub_mismatches_total',
-    'Hash trees that were not those of their records.',
+    'Hash trees that did not match the records of their partition.',
   ],
-  scrubStrayCount: ['scrub_stray_records', 'Records of others that the last pass found.'],
+  scrubStrayCount: [
+    'scrub_stray_records',
+    'Records found by the last scrub pass for which this node is not a replica node.',
+  ],
 
-  collectionCount: ['collections_total', 'Collections of deleted keys that were begun.'],
-  collectedCount: ['collected_records_total', 'Deleted keys that were removed.'],
-  shortenedCount: ['shortened_clocks_total', 'Version vectors that were shortened.'],
+  collectionCount: ['collections_total', 'Tombstone garbage collection rounds that were started.'],
+  collectedCount: ['collected_records_total', 'Tombstones removed by garbage collection.'],
+  shortenedCount: [
+    'shortened_clocks_total',
+    'Version vectors that were pruned by garbage collection.',
+  ],
   collectUnconfirmedCount: [
     'collect_unconfirmed_total',
-    'Deleted keys that a member did not confirm.',
+    'Tombstones that were kept because a member did not confirm them.',
   ],
   collectNotClearCount: ['collections_vain_total{reason="not-clear"}', collections],
   collectTimeoutCount: ['collections_vain_total{reason="timeout"}', collections],
   collectDownCount: ['collections_vain_total{reason="down"}', collections],
 
-  releasedCount: ['released_records_total', 'Records given up because others own them now.'],
-  transferRecordCount: ['transfer_received_records_total', 'Records of new partitions that came.'],
-  transferBytes: ['transfer_received_bytes_total', 'Bytes of records of new partitions that came.'],
-  transferFailedCount: ['transfer_failed_batches_total', 'Batches that were asked for in vain.'],
+  releasedCount: [
+    'released_records_total',
+    'Records that the node deleted because their partition moved to other nodes.',
+  ],
+  transferRecordCount: [
+    'transfer_received_records_total',
+    'Records received in partition transfers.',
+  ],
+  transferBytes: [
+    'transfer_received_bytes_total',
+    'Bytes of records received in partition transfers.',
+  ],
+  transferFailedCount: [
+    'transfer_failed_batches_total',
+    'Batch requests that failed during partition transfers.',
+  ],
 };
 
 const storeMetrics: Readonly<Record<keyof StoreStats, Metric>> = {
-  commitCount: ['store_commits_total', 'Commits of the store.'],
-  putCount: ['store_puts_total', 'Records that were put into the store.'],
-  getCount: ['store_gets_total', 'Records that were looked up in the store.'],
-  bufferedCount: ['store_buffered_records', 'Records that wait for their place in the file.'],
-  bufferedBytes: ['store_buffered_bytes', 'Bytes of the records that wait for their place.'],
-  journalBytes: ['store_journal_bytes', 'Bytes of the journal.'],
-  corruptCount: ['store_damaged_total', 'Damaged rows that were met, each time.'],
-  isReadOnly: ['store_read_only', '1 while the disk is full.'],
+  commitCount: ['store_commits_total', 'Commits made by the store.'],
+  putCount: ['store_puts_total', 'Records written to the store.'],
+  getCount: ['store_gets_total', 'Record lookups in the store.'],
+  bufferedCount: [
+    'store_buffered_records',
+    'Records in the write buffer that are not yet in the sorted tables of the store.',
+  ],
+  bufferedBytes: ['store_buffered_bytes', 'Size of the records in the write buffer, in bytes.'],
+  journalBytes: ['store_journal_bytes', 'Size of the journal (commit log), in bytes.'],
+  corruptCount: ['store_damaged_total', 'Times the store read a corrupt row.'],
+  isReadOnly: [
+    'store_read_only',
+    '1 if the store is read-only because the disk is full, otherwise 0.',
+  ],
 };
 
 const mailMetrics = {
-  mailboxCount: ['mailbox_messages', 'Messages that wait in the mailbox.'],
-  mailboxTakenCount: ['mailbox_taken_total', 'Messages that were taken out of the mailbox.'],
-  mailboxRefusedCount: ['mailbox_refused_total', 'Messages that did not fit into the mailbox.'],
+  mailboxCount: ['mailbox_messages', 'Messages waiting in the mailbox of the node.'],
+  mailboxTakenCount: ['mailbox_taken_total', 'Messages that the node has taken from its mailbox.'],
+  mailboxRefusedCount: [
+    'mailbox_refused_total',
+    'Messages that were rejected because the mailbox was full.',
+  ],
   expiredCount: [
     'mailbox_expired_total',
-    'Requests that had waited for too long to be worked for.',
+    'Requests that were dropped because they timed out in the mailbox.',
   ],
 } as const satisfies Partial<Record<keyof NodeStats, Metric>>;
 
 const threadMetrics = {
-  turnCount: ['turns_total', 'Turns of the thread.'],
-  messageCount: ['messages_total', 'Messages that the thread handled.'],
-  droppedCount: ['dropped_messages_total', 'Messages to nodes that are not there, or unreadable.'],
+  turnCount: [
+    'turns_total',
+    'Turns that the thread has run, each of which handles a batch of messages.',
+  ],
+  messageCount: ['messages_total', 'Messages that the thread has handled.'],
+  droppedCount: [
+    'dropped_messages_total',
+    'Messages that were dropped because they were malformed or their recipient was not running.',
+  ],
 } as const satisfies Partial<Record<keyof ThreadStats, Metric>>;
 
 interface MetricsSource {
@@ -161,12 +250,16 @@ export function collectMetrics({
 }: MetricsSource): MetricFamily[] {
   const families = new Families();
   for (const { id, isUp } of nodes) {
-    families.add(['up', '1 while the node is up.'], { node: id }, isUp);
+    families.add(['up', '1 if the node is up, otherwise 0.'], { node: id }, isUp);
   }
-  families.add(['on_one_disk', '1 while writes may be on one disk only.'], {}, disks.isOnOneDisk);
+  families.add(
+    ['on_one_disk', '1 if acknowledged writes may exist on only one disk, otherwise 0.'],
+    {},
+    disks.isOnOneDisk,
+  );
   for (const { path, status } of disks.folders.length > 1 ? disks.folders : []) {
     families.add(
-      ['folder_ok', '1 while the folder takes writes.'],
+      ['folder_ok', '1 if the data directory accepts writes, otherwise 0.'],
       { folder: path },
       status === 'ok',
     );
@@ -181,14 +274,18 @@ export function collectMetrics({
 function addNode(families: Families, node: NodeStats): void {
   const labels = { node: node.id };
   families.addAll(mailMetrics, node, labels);
-  const wait = 'How long the messages had waited that were taken out of the mailbox.';
+  const wait = 'Total time that messages waited in the mailbox, in seconds.';
   families.add(['mailbox_wait_seconds_total', wait], labels, node.mailboxWaitedMs / 1000);
   families.addAll(nodeMetrics, knownCounters(node.counters), labels);
   families.addAll(storeMetrics, node.store, labels);
-  const share = 'The part of its full speed that background work is granted.';
+  const share = 'Fraction of full speed at which background work may run, from 0 to 1.';
   families.add(['background_share', share], labels, node.background.share);
   const open = node.transfers.filter(({ state }) => state !== 'filled' && state !== 'canceled');
-  families.add(['transfers', 'Partitions that the node is being given.'], labels, open.length);
+  families.add(
+    ['transfers', 'Partitions that are being transferred to the node.'],
+    labels,
+    open.length,
+  );
 }
 
 /** Without the numbers that are not exact yet: an alarm would take them for a loss. */
@@ -236,7 +333,7 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
     {
       type: 'histogram',
       name: 'request_duration_seconds',
-      help: 'How long requests of the application took.',
+      help: 'Latency of application requests, in seconds.',
       samples: all.map(({ labels, counts, count, sumMs }) => ({
         labels,
         buckets: counts.map((below, index) => ({
@@ -250,7 +347,7 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
     {
       type: 'counter',
       name: 'requests_failed_total',
-      help: 'Requests of the application that failed.',
+      help: 'Application requests that failed.',
       samples: all.map(({ labels, failedCount }) => ({ labels, value: failedCount })),
     },
   ];

@@ -10,7 +10,7 @@ import { existsSync } from 'node:fs';
 import type { ActorAddress } from '../../lib/base/address.ts';
 import type { SharedMemory } from '../../lib/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/client/node-choice.ts';
-import { decodeError, problemOf, quote, RingletError } from '../../lib/errors.ts';
+import { adviceOf, decodeError, problemOf, quote, RingletError } from '../../lib/errors.ts';
 import { diskOf } from '../../lib/ring/disks.ts';
 import type { MembershipState } from '../../lib/ring/membership.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../link/thread-messages.ts';
@@ -72,8 +72,9 @@ export class NodeSupervisor {
     phase.checkNotClosed();
     const thread = threads.get(nodes.get(address).threadIndex);
     if (thread !== undefined) return thread;
-    throw new RingletError('RINGLET_NODE_STOPPED', "the node's thread is not running", {
+    throw new RingletError('RINGLET_NODE_STOPPED', "The node's worker thread is not running", {
       definite: true,
+      advice: 'Start the node and its thread with `cluster.node(id).restart()`, then retry.',
     });
   }
 
@@ -189,7 +190,10 @@ export class NodeSupervisor {
   private checkLife(node: HostedNode, life: number): void {
     this.options.phase.checkNotClosed();
     if (node.life === life) return;
-    throw new RingletError('RINGLET_NODE_STOPPED', 'the node was stopped while it started');
+    throw new RingletError('RINGLET_NODE_STOPPED', 'The node was stopped while it was starting', {
+      advice:
+        'Check `cluster.events.recent` for the reason, and restart the node if you still need it.',
+    });
   }
 
   /** Stops a node at once, as a crash would. It stays down. */
@@ -254,10 +258,11 @@ export class NodeSupervisor {
     const node = nodes.get(address);
     // A disk error says nothing against the thread, so it does not count as one of its deaths.
     // Opened again, the store may serve reads.
-    const isOfDisk = isDiskTrouble(decodeError(error));
+    const cause = decodeError(error);
+    const isOfDisk = isDiskTrouble(cause);
     const willRestart = isOfDisk ? config.restartNodes : threads.mayRestart(node.threadIndex);
     if (error.code === 'RINGLET_STORE_FAILED') node.isSuspect = true;
-    const reason = downReason(error.message, willRestart);
+    const reason = downReason(problemOf(cause), willRestart);
     this.setDown(address, 'down', reason, willRestart && !isOfDisk);
     if (willRestart && isOfDisk) this.retryAfterDiskTrouble(address);
     else if (willRestart) this.startInBackground(address);
@@ -325,8 +330,10 @@ export class NodeSupervisor {
     if (node === undefined || node.state === 'killed') return;
     const mayPass = isDiskTrouble(error) || (isStoreLoss(error) && nodes.count > 1);
     const willRetry = (mayPass || !this.mayStart(node)) && config.restartNodes;
-    const outlook = willRetry ? '; tried again until it starts' : '';
-    const reason = `cannot be started: ${problemOf(error)}${outlook}`;
+    const outlook = willRetry ? ' and will keep retrying' : '';
+    // Other advice is about opening a cluster, and does not apply to a node that recovers by itself.
+    const advice = isDiskTrouble(error) ? adviceOf(error) : undefined;
+    const reason = `the node failed to start${outlook}: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
     // Attempts that fail for the same reason are reported once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
@@ -352,7 +359,7 @@ export class NodeSupervisor {
 }
 
 function downReason(reason: string, willRestart: boolean): string {
-  return willRestart ? reason : `${reason}; not started again`;
+  return willRestart ? reason : `${reason}; the node will not be restarted automatically`;
 }
 
 /**

@@ -18,7 +18,7 @@ import {
   resolveConfig,
   resolveReplication,
 } from '../../lib/config.ts';
-import { isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
 import type { OwnItems } from '../../lib/map/item-access.ts';
 import { foundMembership } from '../../lib/ring/membership.ts';
 import type { Ring } from '../../lib/ring/ring.ts';
@@ -243,8 +243,11 @@ function isLink(name: string | null): boolean {
  * rely.
  */
 function linkError(error: RingletError): RingletError {
-  const problem = `it is a link to a folder that is in use: ${problemOf(error)}`;
-  return new RingletError('RINGLET_DATADIR_LINK', problem, { cause: error });
+  const problem = `The \`dataDir\` is a symbolic link to a directory that is in use. ${problemOf(error)}`;
+  return new RingletError('RINGLET_DATADIR_LINK', problem, {
+    cause: error,
+    advice: adviceOf(error),
+  });
 }
 
 /** The options that an existing folder determines: its shape and its present nodes. */

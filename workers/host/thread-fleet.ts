@@ -15,7 +15,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
 import { assert } from '../../lib/base/assert.ts';
 import type { ClusterConfig } from '../../lib/config.ts';
-import { isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
+import { adviceOf, codeOf, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
 import { Control } from '../link/control.ts';
 import { createNearLink, type MessageLink } from '../link/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../link/thread-messages.ts';
@@ -123,10 +123,13 @@ export class ThreadFleet {
     const { index } = thread;
     assert(this.threads.get(index) === thread, 'a thread ends once');
     this.threads.delete(index);
-    const reason = `thread ${index} ended: ${error === null ? 'without a reason' : problemOf(error)}`;
+    const reason = `Worker thread ${index} exited${error === null ? ' unexpectedly' : `: ${problemOf(error)}`}`;
     const cause =
       explainMissingFile(error) ??
-      new RingletError('RINGLET_NODE_STOPPED', reason, { cause: error });
+      new RingletError('RINGLET_NODE_STOPPED', reason, {
+        cause: error,
+        advice: adviceAfterExit(error),
+      });
     // The answer to `stop` may still be unread. The port closes by itself behind it.
     if (error !== null || !this.isStopping) thread.control.close();
     thread.noticePort.close();
@@ -229,7 +232,10 @@ export class ThreadFleet {
     await Promise.race([stopped, over]);
     // The stores are closed, so the thread should end at once.
     const { controlTimeoutMs } = this.options.config;
-    const timer = setTimeout(() => body.end(new Error('did not stop')), controlTimeoutMs);
+    const timer = setTimeout(
+      () => body.end(new Error('the thread did not stop in time')),
+      controlTimeoutMs,
+    );
     await over;
     clearTimeout(timer);
     await stopped;
@@ -238,6 +244,11 @@ export class ThreadFleet {
     await body.end(new Error('stopped'));
     return problem;
   }
+}
+
+function adviceAfterExit(error: unknown): string | undefined {
+  if (codeOf(error) === 'ERR_WORKER_OUT_OF_MEMORY') return 'Raise `limits.threadHeapBytesMax`.';
+  return adviceOf(error);
 }
 
 /** True if a call failed because its thread had ended, or was ended because it did not answer. */

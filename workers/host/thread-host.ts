@@ -508,9 +508,19 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async backUp(name: string, options: BackupOptions): Promise<BackupResult> {
     this.phase.checkNotClosed();
     if (this.options.config.durability === 'memory') {
-      throw new RingletError('RINGLET_OPTION_INVALID', "durability: 'memory' has no files to copy");
+      throw new RingletError(
+        'RINGLET_OPTION_INVALID',
+        "backup(): a cluster with durability 'memory' has no files to copy",
+        { advice: 'Use cluster.export() instead.' },
+      );
     }
-    if (this.backup !== null) throw new RingletError('RINGLET_OVERLOADED', 'a backup is under way');
+    if (this.backup !== null) {
+      throw new RingletError(
+        'RINGLET_OVERLOADED',
+        'backup(): another backup is already in progress',
+        { advice: 'Wait for it to finish, then retry.' },
+      );
+    }
     this.disks.checkMayCopy();
     // Few programs make backups, and with this module come those that read and write stores.
     this.backup = import('./cluster-backup.ts').then(({ backUpCluster }) =>

@@ -61,7 +61,7 @@ export class ThreadWorker implements ThreadBody {
     this.exited = new Promise((resolve) => worker.once('exit', () => resolve()));
     worker.on('error', reject);
     worker.once('exit', (code) =>
-      code === 0 ? resolve() : reject(new Error(`worker exited with code: ${code}`)),
+      code === 0 ? resolve() : reject(new Error(`the exit code was ${code}`)),
     );
   }
 

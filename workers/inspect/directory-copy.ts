@@ -12,7 +12,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { quote, RingletError } from '../../lib/errors.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
-import { directoryError, explainError } from '../folder/directory-error.ts';
+import { directoryError, explainError, noClusterError } from '../folder/directory-error.ts';
 import type { HeldDirectory } from '../folder/directory-lock.ts';
 import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
 import { locateNode, searchCluster } from '../folder/folder-search.ts';
@@ -41,7 +41,7 @@ export async function copyDirectory(
     fs.mkdirSync(target, { mode: 0o700 });
     // `cluster.json` is copied first, because it names a node before the node has files.
     const found = searchCluster([source]);
-    if (found === null) throw directoryError('RINGLET_DATADIR', source, 'no cluster is there');
+    if (found === null) throw noClusterError(source);
     writeCluster(target, asCopy(found.cluster));
     createMarksFolder(target);
     for (const { id } of found.cluster.members) {
@@ -59,9 +59,10 @@ export async function copyDirectory(
 /** The disk with the data may have room. This one has the copy. */
 function noRoomError(source: string, parent: string, cause: unknown): RingletError {
   const isUsual = parent === fs.realpathSync(os.tmpdir());
-  const other = isUsual ? ', and the variable TMPDIR can name another folder' : '';
-  const problem = `${quote(parent)} has no room for a copy of ${quote(source)}${other}`;
-  return new RingletError('RINGLET_DISK_FULL', problem, { cause });
+  const other = isUsual ? ', or set TMPDIR to a directory on another disk' : '';
+  const problem = `There is not enough space in ${quote(parent)} for a temporary copy of ${quote(source)}`;
+  const advice = `Free up space there${other}.`;
+  return new RingletError('RINGLET_DISK_FULL', problem, { cause, advice });
 }
 
 async function copyNode(
@@ -73,7 +74,8 @@ async function copyNode(
   const files = storeFilesIn(source, nodeId);
   const { isWhole } = await copyStore(files, storeFilesIn(target, nodeId), signal);
   if (isWhole) return;
-  const problem =
-    'it changes faster than it can be copied; use `cluster.backup()` in the process that has it open';
-  throw directoryError('RINGLET_DATADIR_LOCKED', files.storePath, problem);
+  const problem = 'the store is changing faster than it can be copied';
+  const advice =
+    'Retry when the write load is lower, or call `cluster.backup()` in the process that has it open.';
+  throw directoryError('RINGLET_DATADIR_LOCKED', files.storePath, problem, advice);
 }

@@ -161,7 +161,7 @@ function readClusterFile(directory: string): { found: FoundCluster | null; probl
     return { found, problems: found === null ? ['cluster.json is missing'] : [] };
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_STORE_CORRUPT')) throw error;
-    return { found: null, problems: ['cluster.json is damaged'] };
+    return { found: null, problems: ['cluster.json is corrupt'] };
   }
 }
 
@@ -311,6 +311,7 @@ function foreignness(
   { id }: SurveyedNode,
 ): Opening | null {
   if (nodeId === id && clusterId === (cluster?.clusterId ?? clusterId)) return null;
+  // `ringlet recover` recognizes such a file by the first words of this detail.
   const detail = `it belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`;
   return { status: 'refused', detail };
 }
@@ -340,7 +341,7 @@ function problemsOf({ opening, content }: StoreReport): string[] {
     if (damagedCount === 0) return [];
     const keys = damaged.map(({ partition, key }) => `${key} in partition ${partition}`);
     if (damaged.length < damagedCount) keys.push('…');
-    return [`damaged ${space}: ${damagedCount} (${keys.join(', ')})`];
+    return [`corrupt ${space}: ${damagedCount} (${keys.join(', ')})`];
   });
   return [...(isLoss ? [opening.detail] : []), ...damaged];
 }
@@ -366,7 +367,7 @@ export function judgeDirectory(
       // Neither its file nor its mark is left to show that the node had data, but the other nodes
       // have commits.
       const isGone = hasCommits && node.opening.status === 'created';
-      const lost = isGone ? ['the file and its high-water mark are gone'] : [];
+      const lost = isGone ? ['the file and its high-water mark are missing'] : [];
       return [...node.problems, ...lost].map((problem) => `${node.id}: ${problem}`);
     }),
   ];

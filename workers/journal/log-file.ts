@@ -257,7 +257,7 @@ export class LogFile {
 
   private write(bytes: Uint8Array, position: number): void {
     try {
-      if (position + bytes.length > this.bytesMax) throw new Error('no space');
+      if (position + bytes.length > this.bytesMax) throw new Error('no space left');
       for (let done = 0; done < bytes.length; ) {
         done += fs.writeSync(
           this.openDescriptor!,
@@ -269,8 +269,11 @@ export class LogFile {
       }
     } catch (error) {
       // Whatever the reason, the commit is not in the file.
-      const problem = `cannot write to ${JSON.stringify(this.path)}: ${messageOf(error)}`;
-      throw new RingletError('RINGLET_DISK_FULL', problem, { cause: error });
+      const problem = `Cannot write to ${JSON.stringify(this.path)}: ${messageOf(error)}`;
+      throw new RingletError('RINGLET_DISK_FULL', problem, {
+        cause: error,
+        advice: 'Check that the disk has free space and no errors, then retry.',
+      });
     }
   }
 

@@ -221,7 +221,7 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
       // Messages are also read in the middle of other work, where no code of an application may run.
       await null;
       if (!Object.hasOwn(this.methods, method))
-        throw new Error(`there is no method ${String(method)}`);
+        throw new Error(`Unknown remote method ${String(method)}`);
       answer = { type: 'answer', id, value: await this.methods[method](request, aborter.signal) };
     } catch (error) {
       answer = { type: 'failure', id, error: encodeError(error) };

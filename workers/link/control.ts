@@ -125,8 +125,22 @@ export class Control<Api extends ControlMethods<Api>> {
   ): Promise<Awaited<ReturnType<Api[Name]>>> {
     const errorOf = (end: CallEnd) =>
       end === 'late'
-        ? new RingletError('RINGLET_TIMEOUT', `${name}: the thread did not answer`)
-        : new RingletError('RINGLET_NODE_STOPPED', `${name}: the thread has ended`);
+        ? new RingletError(
+            'RINGLET_TIMEOUT',
+            `A worker thread did not respond to the control call \`${name}\` within ${this.timeoutMs} ms`,
+            {
+              advice:
+                'Check for an overloaded machine or an unresponsive disk, or raise `controlTimeoutMs`.',
+            },
+          )
+        : new RingletError(
+            'RINGLET_NODE_STOPPED',
+            `A worker thread exited before it responded to the control call \`${name}\``,
+            {
+              advice:
+                'Check `cluster.events.recent` for the reason, and wait until its nodes are up again.',
+            },
+          );
     const usedMs = this.processorMs?.() ?? 0;
     const leftMs = (waitedMs: number) => this.leftMs(waitedMs, usedMs);
     const wait = { timeoutMs: this.timeoutMs, signal: null, errorOf, leftMs };

@@ -5,7 +5,9 @@
  * Invariant: a client that is silent holds up the other changes of a key until its own one's deadline
  * at most, and one that has gone does not hold them up at all.
  */
+
 import { withOwnBuffer } from '../../lib/base/bytes.ts';
+import { callName } from '../../lib/base/check.ts';
 import type { RequestSettings } from '../../lib/client/client.ts';
 import { NOTHING } from '../../lib/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/errors.ts';
@@ -53,8 +55,9 @@ class Deadlines {
     this.leastMs = Math.min(this.leastMs, passedMs);
     const leftMs = timeoutMs - (passedMs - this.leastMs);
     if (leftMs > 0) return { ...request, timeoutMs: leftMs };
-    const problem = `${operation}: it came here after its deadline`;
-    throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+    const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
+    const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
+    throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
   }
 }
 
@@ -160,9 +163,11 @@ function waitOf(
   signal: AbortSignal,
 ): Wait {
   const errorOf = (end: CallEnd) => {
-    if (end !== 'late') return abortError(operation, signal, true);
-    const problem = `${operation}: the decision took too long`;
-    return new RingletError('RINGLET_TIMEOUT', problem, { definite: true });
+    if (end !== 'late') return abortError(callName(operation), signal, true);
+    const problem = `${callName(operation)}: the request timed out while waiting for the client to compute the new value`;
+    const advice =
+      "Retry, raise `timeoutMs`, or avoid slow callbacks and other work that blocks the client's event loop.";
+    return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
   };
   return { timeoutMs, signal, errorOf, isInBackground: true };
 }

@@ -12,6 +12,7 @@ import { Prng } from '../../lib/base/prng.ts';
 import { Bucket, type BucketEnvironment } from '../../lib/bucket/bucket.ts';
 import { type BucketsOptions, listNames } from '../../lib/bucket/names.ts';
 import type { BucketOptions } from '../../lib/bucket/options.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import { Session } from '../../lib/client/session.ts';
 import { WriteQueue } from '../../lib/client/write-queue.ts';
 import { RingletError } from '../../lib/errors.ts';
@@ -66,7 +67,10 @@ export function attachClient(
 /** Ports that a client was already connected with. Each port serves one client. */
 const usedPorts = new WeakSet<MessagePort>();
 
-/** A full client of a cluster that runs in another thread of this process. */
+/**
+ * A client for a cluster that runs in another thread of this process, with its own buckets, maps
+ * and sessions. `connect` returns one.
+ */
 export class RemoteClient extends MapAccess {
   private readonly port: MessagePort;
   private readonly endpoint: ClientEndpoint;
@@ -76,17 +80,18 @@ export class RemoteClient extends MapAccess {
   private isClosed = false;
 
   /**
-   * Connects through a port of `cluster.client()`, which may have been transferred to this thread.
+   * Connects to a cluster through a port from `cluster.client()`. The port may have been
+   * transferred to this thread.
    *
-   * @param timeoutMs How long to wait for the cluster. @default 20000
-   * @throws {RingletError} RINGLET_OPTION_INVALID if it is no port or was used before,
-   * RINGLET_TIMEOUT if it is silent, RINGLET_CLOSED if the cluster is closed
+   * @param timeoutMs How long to wait for the cluster, in milliseconds. Defaults to 20000.
+   * @throws {RingletError} RINGLET_OPTION_INVALID if `port` is not a MessagePort or was already
+   * used, RINGLET_TIMEOUT if the cluster does not respond, RINGLET_CLOSED if the cluster is closed.
    */
   static connect(port: MessagePort, timeoutMs = 20_000): Promise<RemoteClient> {
     return new Promise((resolve, reject) => {
       if (!(port instanceof MessagePort) || usedPorts.has(port)) {
-        const got = port instanceof MessagePort ? 'one that was used before' : show(port);
-        const problem = `port: got ${got}, expected what \`cluster.client()\` gave`;
+        const got = port instanceof MessagePort ? 'a port that was already used' : show(port);
+        const problem = `Invalid port: got ${got}, expected a new port from \`cluster.client()\``;
         reject(new RingletError('RINGLET_OPTION_INVALID', problem));
         return;
       }
@@ -101,8 +106,7 @@ export class RemoteClient extends MapAccess {
         port.close();
         reject(error);
       };
-      const onClose = () =>
-        fail(new RingletError('RINGLET_CLOSED', 'connect: the cluster is closed'));
+      const onClose = () => fail(closedError('connect'));
       const onMessage = (notice: ClientNotice) => {
         port.off('message', onMessage);
         if (notice.type !== 'open') return onClose();
@@ -115,8 +119,10 @@ export class RemoteClient extends MapAccess {
         });
       };
       const onSilence = () => {
-        const problem = 'connect: nothing came through the port';
-        fail(new RingletError('RINGLET_TIMEOUT', problem, { definite: true }));
+        const problem = `connect(): no cluster responded on the port within ${timeoutMs} ms`;
+        const advice =
+          'Pass a port from `cluster.client()`, and check that the thread that opened the cluster is not blocked.';
+        fail(new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
       };
       const timer = setTimeout(onSilence, timeoutMs);
       port.on('close', onClose);
@@ -160,28 +166,31 @@ export class RemoteClient extends MapAccess {
     for (const link of notice.links) letEnd(link.port);
   }
 
-  /** As `cluster.bucket`. */
+  /** Returns a bucket whose requests use this client. It works like `cluster.bucket`. */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     return new Bucket<T>(name, options, this.environment);
   }
 
-  /** As `cluster.maps`. */
+  /** Returns the sorted names of all maps that contain at least one item, like `cluster.maps`. */
   maps(options: BucketsOptions = {}): Promise<string[]> {
     const memberCount = this.endpoint.client.ring.members.length;
     return listNames('maps', { ...this.environment, memberCount }, options);
   }
 
-  /** As `cluster.session`: with its token a session goes on in another thread. */
+  /**
+   * Creates a session for read-your-writes consistency, like `cluster.session`. Pass the `token` of
+   * a session from another thread to resume it here.
+   */
   session(token?: string): Session {
     return Session.from(token, this.environment);
   }
 
-  /** As `cluster.latencies`, of this client's requests. */
+  /** Returns latency percentiles for this client's requests, like `cluster.latencies`. */
   latencies(): LatencyReport {
     return this.endpoint.latencies.report();
   }
 
-  /** Ends requests under way and disconnects. The cluster runs on. */
+  /** Rejects this client's requests in flight and disconnects it. The cluster keeps running. */
   close(): void {
     this.isClosed = true;
     this.endpoint.close();
@@ -189,6 +198,7 @@ export class RemoteClient extends MapAccess {
     this.port.close();
   }
 
+  /** Calls {@link close} at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close();
   }

@@ -5,9 +5,11 @@
  *
  * Invariant: a call that has ended is never carried out later if its error is definite.
  */
+import { callName } from '../../lib/base/check.ts';
 import type { Client, RequestSettings } from '../../lib/client/client.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import type { Limits } from '../../lib/config.ts';
-import { abortError, checkAborted, RingletError, withCaller } from '../../lib/errors.ts';
+import { abortError, RingletError, withCaller } from '../../lib/errors.ts';
 import type { IndexAccess } from '../../lib/map/index/index-access.ts';
 import type { Indexer, ItemEntries } from '../../lib/map/index/item-indexes.ts';
 import type { MapIndex } from '../../lib/map/index/map-index.ts';
@@ -293,9 +295,9 @@ export class RemoteItems implements ItemAccess {
     const { operation } = request;
     const errorOf = (end: CallEnd) => {
       const definite = !mayWrite();
-      if (end === 'aborted') return abortError(operation, signal!, definite);
-      const [code, problem] = failures[end];
-      return new RingletError(code, `${operation}: ${problem}`, { definite });
+      if (end === 'aborted') return abortError(callName(operation), signal!, definite);
+      const [code, problem, advice] = failures[end];
+      return new RingletError(code, `${callName(operation)}: ${problem}`, { definite, advice });
     };
     this.batches.send();
     this.callCount++;
@@ -314,17 +316,20 @@ export class RemoteItems implements ItemAccess {
 
   /** @throws {RingletError} definite */
   private checkMayAsk(operation: string, bytes: number, signal: AbortSignal | null): void {
-    if (this.isClosed) {
-      throw new RingletError('RINGLET_CLOSED', `${operation}: the cluster is closed`);
-    }
-    checkAborted(operation, signal);
+    if (this.isClosed) throw closedError(operation);
+    if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
     const { clientCountMax, clientHeldBytesMax } = this.options.limits;
     const pendingCount = this.calls.pendingCount + this.batches.count;
     // One value may always be sent, whatever its size.
     const isFull = bytes > 0 && this.sentBytes > bytes && this.sentBytes > clientHeldBytesMax;
     if (!isFull && pendingCount < clientCountMax) return;
-    const problem = `${operation}: ${pendingCount} requests are under way`;
-    throw new RingletError('RINGLET_OVERLOADED', problem);
+    const limit = isFull
+      ? `clientHeldBytesMax (${clientHeldBytesMax})`
+      : `clientCountMax (${clientCountMax})`;
+    const problem = `${callName(operation)}: this client has ${pendingCount} requests in flight and has reached the limit ${limit}`;
+    throw new RingletError('RINGLET_OVERLOADED', problem, {
+      advice: 'Send fewer requests at a time, and retry with backoff.',
+    });
   }
 }
 
@@ -353,8 +358,16 @@ type ResultOf<Method extends keyof ItemMethods> = Awaited<
 
 /** The errors of requests that the keeper has not answered. */
 const failures = {
-  late: ['RINGLET_TIMEOUT', "the cluster's thread is busy"],
-  closed: ['RINGLET_INTERRUPTED', 'the cluster closed before the answer came'],
+  late: [
+    'RINGLET_TIMEOUT',
+    'the request timed out because the thread that opened the cluster did not respond',
+    'Raise `timeoutMs`, or avoid blocking the event loop of that thread.',
+  ],
+  closed: [
+    'RINGLET_INTERRUPTED',
+    'the cluster or this client was closed while the request was in flight',
+    'Await pending calls before you call close().',
+  ],
 } as const;
 
 function requestOf(

@@ -8,30 +8,31 @@ import type { ClientOperation } from '../../lib/client/client-link.ts';
 /** The measured kinds of requests. A delete counts as a put. */
 export const measuredOperations = ['get', 'put'] as const;
 
-/** A read or a write. */
+/** The kind of request whose latency is measured: a read (`get`) or a write or delete (`put`). */
 type MeasuredOperation = (typeof measuredOperations)[number];
 
 /**
- * Requests of one kind since the client was opened. Latencies are exact to 0.1 %, and 0 if there
- * were no requests.
+ * Latency statistics for one kind of request since the client was opened. Latencies are accurate to
+ * 0.1%, and are 0 if there were no requests.
  */
 export interface LatencySummary {
-  /** Requests that have ended, including failed ones. */
+  /** The number of completed requests, including failed ones. */
   readonly count: number;
-  /** Requests that failed. */
+  /** The number of requests that failed. */
   readonly failedCount: number;
+  /** The mean latency, in milliseconds. */
   readonly meanMs: number;
-  /** The median: half of the requests took no longer. */
+  /** The median (p50) latency, in milliseconds. */
   readonly p50Ms: number;
-  /** 99 % of the requests took no longer. */
+  /** The 99th percentile (p99) latency, in milliseconds. */
   readonly p99Ms: number;
-  /** 99.9 % of the requests took no longer. */
+  /** The 99.9th percentile (p99.9) latency, in milliseconds. */
   readonly p999Ms: number;
-  /** The latency of the slowest request. */
+  /** The latency of the slowest request, in milliseconds. */
   readonly maxMs: number;
 }
 
-/** The result of `cluster.latencies()`. */
+/** The result of `cluster.latencies()`: latency statistics for reads (`get`) and writes (`put`). */
 export type LatencyReport = Readonly<Record<MeasuredOperation, LatencySummary>>;
 
 /** Upper bounds of a monitor's histogram. A longer request is in its total count only. */

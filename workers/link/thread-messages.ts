@@ -28,11 +28,11 @@ export interface StoreFiles {
   readonly markPath: string;
 }
 
-/** The progress of a backup. */
+/** The progress of `cluster.backup`. */
 export interface BackupProgress {
-  /** Bytes copied so far. */
+  /** The number of bytes copied so far. */
   readonly copiedBytes: number;
-  /** The size of all stores. It grows if they do during the backup. */
+  /** The total size of all stores, in bytes. It increases if the stores grow during the backup. */
   readonly totalBytes: number;
 }
 
@@ -123,54 +123,65 @@ export interface NodeState extends NonNullable<NodeCondition['stats']> {
   readonly hasForgotten: boolean;
 }
 
-/** Gauges and counters of one node. */
+/** The gauges and counters of one node. */
 export interface NodeStats {
   /** The node's id. */
   readonly id: string;
-  /** The node's number in the cluster. */
+  /** The number that identifies the node inside the cluster. */
   readonly address: ActorAddress;
   /**
-   * `paused`: by `node.pause()`. `stopped`: the node has failed, and is about to be started again.
+   * The node's run state. It is `paused` after `node.pause()`, and `stopped` if the node has failed
+   * and is about to be restarted.
    */
   readonly state: 'running' | 'paused' | 'stopped';
-  /** Requests that the node is coordinating now. */
+  /** The number of requests that the node is currently coordinating. */
   readonly queueDepth: number;
-  /** Messages that are waiting in its mailbox now. */
+  /** The number of messages currently waiting in the node's mailbox. */
   readonly mailboxCount: number;
-  /** Messages that the node has taken out of its mailbox. */
+  /** The total number of messages that the node has taken from its mailbox. */
   readonly mailboxTakenCount: number;
-  /** The sum of the times for which those messages had waited, in milliseconds. */
+  /** The total time that messages waited in the mailbox before they were taken, in milliseconds. */
   readonly mailboxWaitedMs: number;
-  /** Messages that were refused because the mailbox was full. */
+  /** The number of messages that were rejected because the mailbox was full. */
   readonly mailboxRefusedCount: number;
-  /** Requests that were dropped because their deadline had passed before the node got to them. */
+  /**
+   * The number of requests that were dropped because they timed out before the node processed them.
+   */
   readonly expiredCount: number;
-  /** How the node sees each other node. */
+  /** This node's view of the health of each other node. */
   readonly peers: readonly NamedPeerStats[];
-  /** How much background work the node may do now. */
+  /** The state of the throttle that limits the node's background work. */
   readonly background: AdmissionStats;
   /**
-   * The node's work since it started, and its present state. `cluster.metrics()` explains
-   * each counter.
+   * The node's counters since it started, and its current gauges. The help texts in
+   * `cluster.metrics()` describe each one.
    */
   readonly counters: NodeCounters;
-  /** Partitions that the node is receiving because it is to own them. */
+  /**
+   * The partitions that the node is receiving because it is becoming one of their replica nodes.
+   */
   readonly transfers: readonly TransferStatus[];
-  /** Counters of the node's store. */
+  /** The counters of the node's store. */
   readonly store: StoreStats;
 }
 
-/** Gauges and counters of one thread, since it started. */
+/** The gauges and counters of one thread since it started. */
 export interface ThreadStats {
-  /** The index of the thread, from 0. */
+  /** The index of the thread, starting at 0. */
   readonly threadIndex: number;
-  /** Turns that the thread has run. In each it handles messages and commits. */
+  /**
+   * The number of turns that the thread has run. A turn handles a batch of messages and commits
+   * their writes.
+   */
   readonly turnCount: number;
-  /** Messages that the thread's nodes have handled. */
+  /** The number of messages that the thread's nodes have handled. */
   readonly messageCount: number;
-  /** Messages that were dropped because they were unreadable or their target was not there. */
+  /**
+   * The number of messages that were dropped because they were malformed or their recipient was not
+   * running.
+   */
   readonly droppedCount: number;
-  /** The nodes that run on the thread. */
+  /** The statistics of each node that runs on the thread. */
   readonly nodes: readonly NodeStats[];
 }
 

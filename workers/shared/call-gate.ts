@@ -124,18 +124,21 @@ export class CallGate {
   /** @throws {MalformedError} if the message of the client is none, or one too many */
   check(message: CallMessage): void {
     const { type, id } = message;
-    if (!Number.isSafeInteger(id)) throw new MalformedError('the id of a call');
+    if (!Number.isSafeInteger(id)) throw new MalformedError('Invalid call id');
     if (type === 'answer') {
       // The others were given up. Nobody looks at their answers.
-      if (this.owed.get(id)?.(message.value) === false) throw new MalformedError('an answer');
+      if (this.owed.get(id)?.(message.value) === false)
+        throw new MalformedError('Invalid response');
     } else if (type === 'call') {
       const { method, request } = message;
       const shape = Object.hasOwn(this.requests, method)
         ? this.requests[method as keyof ItemMethods]
         : null;
-      if (shape?.(request) !== true) throw new MalformedError('a request');
-      if (++this.callCount > CALL_COUNT_MAX) throw new MalformedError('too many requests');
-    } else if (type !== 'failure' && type !== 'abandon') throw new MalformedError('a message');
+      if (shape?.(request) !== true) throw new MalformedError('Invalid request');
+      if (++this.callCount > CALL_COUNT_MAX)
+        throw new MalformedError('Too many requests in flight');
+    } else if (type !== 'failure' && type !== 'abandon')
+      throw new MalformedError('Unknown message type');
     if (type === 'answer' || type === 'failure') this.owed.delete(id);
   }
 }
@@ -212,11 +215,11 @@ export function checkClientFrame(frame: Uint8Array, client: ActorAddress): void 
   new FrameReader(frame).deliver({
     deliver(source, _target, message) {
       if (source !== client || !isRequest(message) || askerOf(source, message) !== client) {
-        throw new MalformedError('no request of this client');
+        throw new MalformedError('The message is not a request from this client');
       }
     },
     malformed() {
-      throw new MalformedError('no message');
+      throw new MalformedError('Malformed message');
     },
   });
 }
@@ -258,7 +261,8 @@ export function checkPassed(
   host: Pick<ThreadHost, 'nodes'>,
 ): void {
   const shape = Object.hasOwn(parameterShapes, method) ? parameterShapes[method] : null;
-  if (shape?.(parameters) !== true) throw new MalformedError(`a call of ${method}`);
+  if (shape?.(parameters) !== true)
+    throw new MalformedError(`Invalid call of the host method ${method}`);
   if (method !== 'applyNetwork') return;
   const addresses = host.nodes.map(({ address }) => address);
   resolveCommand(parameters[0] as Parameters<typeof resolveCommand>[0], 1 + Math.max(...addresses));

@@ -6,14 +6,17 @@
  * 1. Only the process with the folder's lock changes its files.
  * 2. A request that was answered is durable, so whoever takes over finds it.
  */
+
 import fs from 'node:fs';
+import { callName } from '../../lib/base/check.ts';
 import type { RequestSettings } from '../../lib/client/client.ts';
+import { closedError } from '../../lib/client/request-errors.ts';
 import { NOTHING } from '../../lib/clock/version-vector.ts';
 import { type ClusterConfig, type ClusterOptions, resolveConfig } from '../../lib/config.ts';
 import {
   abortError,
+  adviceOf,
   isRingletError,
-  messageOf,
   problemOf,
   quote,
   RingletError,
@@ -25,6 +28,7 @@ import { isWritable, prepareDirectory } from '../folder/directory-names.ts';
 import { findFittingCluster, folderNames, realPathOf } from '../folder/folder-search.ts';
 import { searchQuietly } from '../folder/hold-cluster.ts';
 import { findSocket, findSocketUser } from '../folder/socket-path.ts';
+import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, folderOptions, type OpenedHost } from '../host/open-host.ts';
 import type { ClientEndpoint } from '../link/client-endpoint.ts';
 import { attachClient } from '../link/remote-client.ts';
@@ -80,17 +84,20 @@ const IDLE_MS_MAX = 120_000;
 
 const CONTROL_TIMEOUT_MS = 20_000;
 
+const AWAIT_FAILOVER = 'Retry when another process has taken over as the host.';
+
 /** @throws {RingletError} as `Cluster.open`; RINGLET_OTHER_RELEASE */
 export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   const { dataDir, durability } = resolveConfig(options, { coreCount: 1, randomSeed: 0 });
   if (dataDir === null) {
-    const problem = 'shared: a temporary folder cannot be shared; name one with `dataDir`';
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+    const problem = 'Cluster.open(): `shared: true` cannot be used with a temporary directory';
+    const advice = 'Pass the same `dataDir` in every process.';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
   if (durability === 'memory') {
     const problem =
-      'shared: what is in the memory of one process ends with it; leave `durability` out';
-    throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      "Cluster.open(): `shared: true` cannot be used with durability 'memory', because a failover would lose all data";
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `durability`.' });
   }
   if (options.create === false) findFittingCluster(dataDir, folderOptions(options));
   const home = findHome(folderNames(dataDir, folderOptions(options))) ?? dataDir;
@@ -137,8 +144,10 @@ async function awaitFolder(name: string, options: ClusterOptions): Promise<void>
   const endMs = hostTime.nowMs + Math.max(requestTimeoutMs, lockTimeoutMs);
   while (!fs.existsSync(name)) {
     if (hostTime.nowMs >= endMs) {
-      const problem = `${quote(name)}: there is no such folder, so no process runs the nodes`;
-      throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true });
+      const problem = `The data directory ${quote(name)} does not exist, and \`host: false\` prevents this process from creating it`;
+      const advice =
+        'Check the path, and start a process that opens it with `shared: true` and without `host: false`.';
+      throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
     }
     await hostTime.sleep(PAUSE_MS);
   }
@@ -163,8 +172,8 @@ class SharedFolder implements ItemSource {
   /** Called when there is a base again, or when this is closed. */
   private readonly waiting = new Set<() => void>();
   private readonly newsListeners = new Set<() => void>();
-  /** Why nobody runs the nodes. */
-  private problem = 'no process runs the nodes yet';
+  /** Why there is no host process, and what to do about it. */
+  private outage = { problem: 'no host process has started yet', advice: AWAIT_FAILOVER };
   private keeping: Promise<void> = Promise.resolve();
   private readonly openedMs = hostTime.nowMs;
   /** How long others may take over first. */
@@ -207,7 +216,7 @@ class SharedFolder implements ItemSource {
       if (this.isClosed) return;
       this.base = null;
       base.endpoint.leave();
-      this.problem = 'the process that ran the nodes has ended';
+      this.outage = { problem: 'the host process has exited', advice: AWAIT_FAILOVER };
       this.yieldMs = base.yieldMs();
       this.vacantMs = null;
       const next = await this.findAgain();
@@ -225,7 +234,7 @@ class SharedFolder implements ItemSource {
         if (!this.isClosed) return base;
         await base.close();
       } catch (error) {
-        this.problem = messageOf(error);
+        this.outage = { problem: problemOf(error), advice: adviceOf(error) ?? AWAIT_FAILOVER };
         if (!this.isClosed) await this.wait(pauseMs, { isIdle: true });
       }
     }
@@ -251,7 +260,7 @@ class SharedFolder implements ItemSource {
     const former = this.latest?.endpoint ?? null;
     const timeoutMs = options.controlTimeoutMs ?? CONTROL_TIMEOUT_MS;
     for (;;) {
-      if (this.isClosed) throw new RingletError('RINGLET_CLOSED', 'the cluster is closed');
+      if (this.isClosed) throw hostClosedError();
       this.directory = findHome([this.directory, ...this.others]) ?? this.directory;
       const { directory } = this;
       // Whoever listens is asked first: an attempt to lock a folder that is in use blocks this thread for a while.
@@ -302,11 +311,14 @@ class SharedFolder implements ItemSource {
     if (findOwner(this.directory) !== null) {
       throw new RingletError(
         'RINGLET_DATADIR_LOCKED',
-        `${name}: another process has it open alone`,
+        `Cannot use ${name}: another process has opened the data directory without sharing it`,
+        { advice: 'Open it with `shared: true` in that process too, or stop that process.' },
       );
     }
-    const problem = `${name}: no process runs the nodes, and this one may not`;
-    throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true });
+    const reason = host ? 'it runs as a different user than the last host' : 'it has `host: false`';
+    const problem = `The data directory ${name} has no host process, and this process cannot become the host because ${reason}`;
+    const advice = 'Start the process that runs the nodes, then retry.';
+    throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
   }
 
   /**
@@ -321,8 +333,10 @@ class SharedFolder implements ItemSource {
     const sharing = findSharing(directory);
     if (sharing === 'yes' || (sharing === null && waitedMs < NAME_MS_MAX)) return;
     if (sharing !== 'impossible') throw locked;
-    const problem = `${problemOf(locked)}, and nobody can share it there, because its disk has no sockets`;
-    throw new RingletError('RINGLET_DATADIR_LOCKED', problem, { cause: locked });
+    const problem = `${problemOf(locked)}, which cannot share it because the file system does not support Unix domain sockets`;
+    const advice =
+      'Move the data directory to a local file system, or use it from one process at a time.';
+    throw new RingletError('RINGLET_DATADIR_LOCKED', problem, { cause: locked, advice });
   }
 
   /** @throws {RingletError} RINGLET_DATADIR if a process runs another cluster where the one of this program was */
@@ -355,7 +369,10 @@ class SharedFolder implements ItemSource {
     const handOver = async () => {
       if (left !== null) return;
       this.base = null;
-      this.problem = 'this process is closing the nodes';
+      this.outage = {
+        problem: 'this process is handing over its role as the host',
+        advice: AWAIT_FAILOVER,
+      };
       own.host.clients.release(endpoint);
       // The next process finds what is wrong with the files.
       await leave(null)
@@ -438,7 +455,7 @@ class SharedFolder implements ItemSource {
     items: RemoteItems,
   ): Promise<void> {
     this.base = null;
-    this.problem = 'the process that ran the nodes is closing them';
+    this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };
     endpoint.client.prepareToLeave();
     while (items.askedCount > 0 || endpoint.client.sentCount > 0)
       await hostTime.sleep(LEAVE_PAUSE_MS);
@@ -490,13 +507,13 @@ class SharedFolder implements ItemSource {
       this.urgentMs = Math.min(this.urgentMs, hostTime.nowMs + timeoutMs / 2);
       await this.wait(timeoutMs, { signal });
     }
-    if (this.isClosed) {
-      throw new RingletError('RINGLET_CLOSED', `${operation}: the cluster is closed`);
-    }
-    if (signal?.aborted === true) throw abortError(operation, signal, true);
+    if (this.isClosed) throw closedError(operation);
+    if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
     if (this.base !== null) return this.base;
-    throw new RingletError('RINGLET_UNAVAILABLE', `${operation}: ${this.problem}`, {
+    const problem = `${callName(operation)}: no process is running the nodes of the shared cluster (${this.outage.problem})`;
+    throw new RingletError('RINGLET_UNAVAILABLE', problem, {
       definite: true,
+      advice: this.outage.advice,
     });
   }
 

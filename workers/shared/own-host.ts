@@ -118,7 +118,7 @@ export class OwnHost {
       server = await ProcessServer.listen(() => folder.folders.paths).catch((error: unknown) => {
         // Some disks have no sockets. What one process can do there goes on.
         folder.folders.stopSharing();
-        const text = `Other processes cannot use ${quote(directory)} while this one has it: ${messageOf(error)}`;
+        const text = `Other processes cannot share the data directory ${quote(directory)} while this process has it open, because its socket could not be created: ${messageOf(error)}. To share it, move it to a local file system that supports Unix domain sockets.`;
         process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
         return null;
       });

@@ -94,12 +94,12 @@ function writeObject(writer: ByteWriter, value: NonNullable<unknown>, depth: num
 export function readPacked(bytes: Uint8Array): unknown {
   const reader = new ByteReader(bytes);
   const value = readValue(reader, 0);
-  if (!reader.isAtEnd) throw new MalformedError('bytes after a value');
+  if (!reader.isAtEnd) throw new MalformedError('Unexpected bytes after the value');
   return value;
 }
 
 function readValue(reader: ByteReader, depth: number): unknown {
-  if (depth > DEPTH_MAX) throw new MalformedError('nested too deep');
+  if (depth > DEPTH_MAX) throw new MalformedError('The value is nested too deeply');
   switch (reader.uint8()) {
     case Kind.Undefined:
       return undefined;
@@ -122,7 +122,7 @@ function readValue(reader: ByteReader, depth: number): unknown {
     case Kind.Object:
       return readObject(reader, depth + 1);
     default:
-      throw new MalformedError('the kind of a value');
+      throw new MalformedError('Unknown kind of value');
   }
 }
 
@@ -137,7 +137,8 @@ function readObject(reader: ByteReader, depth: number): object {
   for (let count = reader.varint(); count > 0; count--) {
     const number = reader.uint8();
     const name = number === OTHER_NAME ? reader.binaryString() : names[number - 1];
-    if (name === undefined || name === '__proto__') throw new MalformedError('a name');
+    if (name === undefined || name === '__proto__')
+      throw new MalformedError('Invalid property name');
     object[name] = readValue(reader, depth);
   }
   return object;

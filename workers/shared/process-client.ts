@@ -144,10 +144,22 @@ export class ProcessClient implements PresentHost {
     { timeoutMs, signal }: Pick<Wait, 'timeoutMs' | 'signal'> = this.wait,
   ): Promise<Awaited<ReturnType<HostMethods[Method]>>> {
     const errorOf = (end: CallEnd) => {
-      if (end === 'aborted') return abortError(method, signal!, false);
+      if (end === 'aborted')
+        return abortError(method === 'backUp' ? 'backup()' : 'Cluster.open()', signal!, false);
       return end === 'closed'
-        ? new RingletError('RINGLET_CLOSED', `${method}: the process with the nodes has ended`)
-        : new RingletError('RINGLET_TIMEOUT', `${method}: the process with the nodes is silent`);
+        ? new RingletError(
+            'RINGLET_CLOSED',
+            'The host process of the shared cluster exited before it responded',
+            { advice: 'Retry when another process has taken over as the host.' },
+          )
+        : new RingletError(
+            'RINGLET_TIMEOUT',
+            `The host process of the shared cluster did not respond within ${timeoutMs} ms`,
+            {
+              advice:
+                'Check that the host process is not suspended or overloaded, or raise `controlTimeoutMs`.',
+            },
+          );
     };
     return this.calls.call(method, request, { timeoutMs, signal, errorOf });
   }
@@ -230,13 +242,13 @@ export class ProcessClient implements PresentHost {
   }
 
   freeAddresses(): never {
-    throw refusedHere('plan: the ring is changed');
+    throw refusedHere('plan(): changing the membership');
   }
 
-  readonly addNode = refuse('plan: the ring is changed');
-  readonly discardNode = refuse('plan: the ring is changed');
-  readonly observeNetwork = refuse('observe: messages are seen');
-  readonly openClientPort = refuse('client: ports for other threads are opened');
+  readonly addNode = refuse('plan(): changing the membership');
+  readonly discardNode = refuse('plan(): changing the membership');
+  readonly observeNetwork = refuse('Observing or tracing messages');
+  readonly openClientPort = refuse('client(): opening a port for another thread');
 }
 
 function refuse(what: string): () => Promise<never> {
@@ -244,5 +256,12 @@ function refuse(what: string): () => Promise<never> {
 }
 
 function refusedHere(what: string): RingletError {
-  return new RingletError('RINGLET_ELSEWHERE', `${what} in the process that runs the nodes`);
+  return new RingletError(
+    'RINGLET_ELSEWHERE',
+    `${what} is possible only in the host process of a shared cluster`,
+    {
+      advice:
+        'Make this call in the process that runs the nodes, which is normally the one that opened the data directory first.',
+    },
+  );
 }

@@ -11,6 +11,7 @@ import { bytesOfFrame } from '../../lib/protocol/frame.ts';
 import type { HostEvent } from '../../lib/runtime/host.ts';
 import { CORRUPT } from '../../lib/store/contract.ts';
 import { askName, findSocket, listenIn, removeSocket, SOCKET_FILE } from '../folder/socket-path.ts';
+import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { type CallMessage, CallPort } from '../link/call-port.ts';
 import type { MessageLink } from '../link/message-link.ts';
@@ -134,16 +135,20 @@ export class ProcessServer {
     let joined: ThreadHost | null = null;
     const host = (): ThreadHost => {
       if (joined !== null) return joined;
-      throw new RingletError('RINGLET_CLOSED', 'the process has not joined the cluster');
+      throw new RingletError(
+        'RINGLET_CLOSED',
+        'The client process has not joined the shared cluster',
+        { advice: 'Connect with `Cluster.open()` and `shared: true`.' },
+      );
     };
     const calls = new CallPort<HostMethods, Record<never, never>>(port, {
       join: async ({ version, mayHost = true, ageMs, readsPacked }) => {
         checkVersion(version);
         const openedMs = hostTime.nowMs - (amount(ageMs) ? ageMs! : 0);
         const started = await this.started.promise;
-        if (joined !== null) throw new Error('a process joins once');
+        if (joined !== null) throw new Error('The client process has already joined');
         // It may have ended meanwhile, and nobody would notice the end of its client.
-        if (!this.wires.has(wire)) throw new Error('the process has gone');
+        if (!this.wires.has(wire)) throw new Error('The client process has disconnected');
         joined = started;
         wire.frameBytesMax = FRAME_BYTES_MAX;
         wire.mayPack = readsPacked === true;
@@ -204,7 +209,7 @@ export class ProcessServer {
   /** Lets go of all clients, so that another process can take over. */
   close(): void {
     this.endNews();
-    this.started.reject(new RingletError('RINGLET_CLOSED', 'the cluster is closed'));
+    this.started.reject(hostClosedError());
     for (const listener of this.listeners.values()) listener.close();
     for (const wire of this.wires) wire.close();
   }
@@ -214,8 +219,9 @@ export class ProcessServer {
 function checkVersion(version: string): void {
   const own = readVersion();
   if (version === own) return;
-  const problem = `the folder is open in a process with release ${own}, and this one has ${version}`;
-  throw new RingletError('RINGLET_OTHER_RELEASE', problem);
+  const problem = `The host process of the shared cluster runs Ringlet ${own}, but this process runs ${version}`;
+  const advice = 'Use the same release of Ringlet in all processes that share the data directory.';
+  throw new RingletError('RINGLET_OTHER_RELEASE', problem, { advice });
 }
 
 function viewOf(host: ThreadHost): HostView {

@@ -4,6 +4,7 @@
  *
  * Invariant: a request is sent to a second keeper only if the first one has certainly done nothing for it.
  */
+import { callName } from '../../lib/base/check.ts';
 import type { RequestSettings } from '../../lib/client/client.ts';
 import type { ClusterItems } from '../../lib/cluster/cluster.ts';
 import { isRingletError, RingletError } from '../../lib/errors.ts';
@@ -142,8 +143,10 @@ export class SharedItems implements ClusterItems {
       const { found, changes } = await begun;
       const part = await changes.take();
       if (part !== null || source.isClosed || source.items === found) return part;
-      const problem = 'watch: the process that ran the nodes has ended, and changes may be missing';
-      throw new RingletError('RINGLET_WATCH_BEHIND', problem);
+      const problem =
+        'watch(): the host process of the shared cluster exited, so changes may have been missed';
+      const advice = 'Start a new watch with `initial: true` to get the current state.';
+      throw new RingletError('RINGLET_WATCH_BEHIND', problem, { advice });
     };
     return {
       take: () =>
@@ -170,6 +173,8 @@ function isLoss(error: unknown): error is RingletError {
 
 /** The error of what another process was doing when it ended. */
 export function stoppedError(operation: string): RingletError {
-  const problem = `${operation}: the process that ran the nodes has ended`;
-  return new RingletError('RINGLET_NODE_STOPPED', problem, { definite: false });
+  const problem = `${callName(operation)}: the host process of the shared cluster exited while the request was in flight`;
+  const advice =
+    'Keep using this cluster object, which reconnects when another process takes over.';
+  return new RingletError('RINGLET_NODE_STOPPED', problem, { definite: false, advice });
 }

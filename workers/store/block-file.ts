@@ -16,12 +16,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { assert } from '../../lib/base/assert.ts';
-import { messageOf, quote, RingletError } from '../../lib/errors.ts';
+import { messageOf, quote } from '../../lib/errors.ts';
 import { blocksSuffix } from '../journal/file-names.ts';
 import { drawSalt } from '../journal/log-file.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
-import { DamagedBlockError } from './store-errors.ts';
+import { DamagedBlockError, diskFullError } from './store-errors.ts';
 
 /** The size of a page, and of a block unless one row is longer. */
 export const BLOCK_BYTES = 8192;
@@ -50,7 +50,7 @@ export class BlockFile {
 
   /** Opens the file, or creates it. */
   private get descriptor(): number {
-    if (this.isClosed) throw new Error(`${quote(this.path)} is closed`);
+    if (this.isClosed) throw new Error(`the file ${quote(this.path)} is closed`);
     this.opened ??= { descriptor: openPrivateFile(this.path), name: new OpenFiles([this.path]) };
     return this.opened.descriptor;
   }
@@ -67,7 +67,7 @@ export class BlockFile {
   /** Reads a page to `offset` in `bytes`. @throws {DamagedBlockError} if the file ends before it */
   read(page: number, bytes: Buffer, offset = 0): void {
     const count = fs.readSync(this.descriptor, bytes, offset, BLOCK_BYTES, page * BLOCK_BYTES);
-    if (count < BLOCK_BYTES) throw new DamagedBlockError('is cut off');
+    if (count < BLOCK_BYTES) throw new DamagedBlockError('is truncated');
   }
 
   /** Returns these pages, one after the other. @throws as {@link read} */
@@ -84,7 +84,7 @@ export class BlockFile {
     for (let first = 0, end = 1; first < pages.length; first = end++) {
       while (pages[end] === pages[end - 1]! + 1) end++;
       if (pages[end - 1]! >= this.pageCountMax) {
-        throw new RingletError('RINGLET_DISK_FULL', `cannot write to ${quote(this.path)}`);
+        throw diskFullError(this.path);
       }
       this.writeAt(pages[first]!, bytes.subarray(first * BLOCK_BYTES, end * BLOCK_BYTES));
     }

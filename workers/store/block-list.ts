@@ -45,7 +45,7 @@ export class BlockList {
       Buffer.isBuffer(bytes) &&
       bytes.length > HEAD_COUNT * NUMBER_BYTES &&
       bytes.readUInt32LE() === checksumOf(bytes, runNumber);
-    if (!isWhole) throw new DamagedBlockError('has a damaged list');
+    if (!isWhole) throw new DamagedBlockError('has a corrupt block list');
     const numbers = new Uint32Array(bytes.length / NUMBER_BYTES - 1).map((_, index) =>
       bytes.readUInt32LE((index + 1) * NUMBER_BYTES),
     );

@@ -24,7 +24,7 @@ import fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
 import { assert } from '../../lib/base/assert.ts';
-import { quote, RingletError } from '../../lib/errors.ts';
+import type { RingletError } from '../../lib/errors.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -49,7 +49,7 @@ import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { isDamage, storeError, untilRefused } from './store-errors.ts';
+import { diskFullError, isDamage, storeError, untilRefused } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 import { TableWriter } from './table-writer.ts';
@@ -233,9 +233,9 @@ export class JournaledStore extends PlacedStore implements NodeStore {
 
   renewIncarnation(incarnation: number): void {
     if (this.isReadOnly) {
-      throw new RingletError('RINGLET_DISK_FULL', `cannot write to ${quote(this.options.path)}`);
+      throw diskFullError(this.options.path);
     }
-    this.attempt('renew the incarnation of', () =>
+    this.attempt('record a new incarnation in', () =>
       this.session.renewIncarnation(incarnation, this.durableNumber),
     );
   }

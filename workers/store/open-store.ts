@@ -56,7 +56,8 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     if (fs.existsSync(options.path)) {
       throw new RingletError(
         'RINGLET_OPTION_INVALID',
-        `durability: got 'memory', but ${options.path} holds data, which would be left out`,
+        `Cannot use durability 'memory', because it would ignore the existing data in ${quote(options.path)}`,
+        { advice: 'Omit `durability` to open the existing data, or use another `dataDir`.' },
       );
     }
     const { image } = options;
@@ -76,7 +77,7 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
       // Some damage shows only where the runs and the rows of the journal are read, or written out.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isDamage(cause)) throw error;
-      return openJournaled(options, replaceDamaged(options, mark.stored, messageOf(error)), mark);
+      return openJournaled(options, replaceDamaged(options, mark.stored, messageOf(cause)), mark);
     }
   } catch (error) {
     mark?.close();
@@ -155,7 +156,11 @@ function openOrCreate(
 ): FoundFile {
   if (fs.existsSync(options.path)) {
     if (damagedFile !== 0 && damagedFile === fileStateOf(options.path))
-      return replaceDamaged(options, mark, 'its last session found it damaged');
+      return replaceDamaged(
+        options,
+        mark,
+        'the file was found to be corrupt when it was last open',
+      );
     try {
       return { file: openOwnFile(options, copiedLog), report: null };
     } catch (error) {
@@ -179,7 +184,7 @@ function replaceDamaged(
 ): FoundFile {
   const found: OpenReport = { status: 'quarantined', detail: problem };
   refuseLoss(found, mark, options.hasPeers ?? true, quote(options.path));
-  const detail = `${problem}; kept as ${quote(setAside(options.path))}`;
+  const detail = `${problem}; the file was renamed to ${quote(setAside(options.path))}`;
   return { file: createOwnFile(options), report: { status: 'quarantined', detail } };
 }
 
@@ -204,6 +209,7 @@ function openOwnFile(options: NodeStoreOptions, copied: CopiedLog | null): OpenS
   file.database.close();
   throw new RingletError(
     'RINGLET_DATADIR_FOREIGN',
-    `${quote(options.path)} belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`,
+    `Cannot use ${quote(options.path)}: the file belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`,
+    { advice: "Put this node's own files back, or run `ringlet recover` to set the file aside." },
   );
 }

@@ -93,7 +93,7 @@ export class RunTables {
     const listed = this.hasTable('block_list') ? all('SELECT number, list FROM block_list') : [];
     const lists = new Map(listed as [number: number, list: unknown][]);
     if (lists.size !== rows.filter(([, firstBlock]) => firstBlock === 0).length) {
-      throw new DamagedBlockError('has other lists than runs');
+      throw new DamagedBlockError('has block lists that do not match the sorted runs in the store');
     }
     return rows.map((row) => {
       const [number, firstBlock] = row;
@@ -109,7 +109,7 @@ export class RunTables {
   private checkBlocks(run: Run): void {
     if (run.list === null) return;
     if (run.list.lastPage >= this.space.end) {
-      throw new DamagedBlockError('is missing or cut off');
+      throw new DamagedBlockError('is missing or truncated');
     }
     run.readBlock(run.list.newestBlock);
   }

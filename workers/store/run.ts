@@ -140,7 +140,8 @@ export class Run implements Layer {
 
   private rowsIn(bytes: unknown, index: number): PackedRows {
     const rows = PackedRows.read(bytes, seedOfBlock(this.list?.salt ?? this.number, index));
-    if (rows === null) throw new DamagedBlockError('is damaged, or is of another time');
+    if (rows === null)
+      throw new DamagedBlockError('is corrupt, or is older or newer than the store file');
     return rows;
   }
 

@@ -155,14 +155,22 @@ export class StoreBackup implements RunningBackup {
     await log.copyTo(this.target.storePath, commitNumber, () => {
       this.checkEnded();
       if (log.isHeldForBackup) return;
-      throw new RingletError('RINGLET_OVERLOADED', 'too much was written during the backup');
+      throw new RingletError(
+        'RINGLET_OVERLOADED',
+        'backup(): too much data was written while the backup was running',
+        { advice: 'Retry when the write load is lower.' },
+      );
     });
     log.isHeldForBackup = false;
     await sealCopy(this.target, commitNumber);
   }
 
   private checkEnded(): void {
-    if (this.isEnded) throw new RingletError('RINGLET_ABORTED', 'the backup was ended');
+    if (this.isEnded)
+      throw new RingletError(
+        'RINGLET_ABORTED',
+        'backup(): the backup was stopped before it finished',
+      );
   }
 }
 
@@ -229,6 +237,9 @@ function openCopy(file: string): Database.Database {
 
 function copyError(error: unknown, file: string): RingletError {
   const isDamaged = error instanceof DamagedFileError || isDamage(error);
-  const code = isDamaged ? 'RINGLET_STORE_CORRUPT' : 'RINGLET_DATADIR';
-  return fileError(error, code, `cannot copy to ${quote(file)}: ${messageOf(error)}`);
+  const problem = `Cannot back up a store to ${quote(file)}: ${messageOf(error)}`;
+  if (!isDamaged) return fileError(error, 'RINGLET_DATADIR', problem);
+  const advice =
+    'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
+  return fileError(error, 'RINGLET_STORE_CORRUPT', problem, { advice });
 }

@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import Database from 'better-sqlite3';
 import {
+  adviceOf,
   codeOf,
   type ErrorCode,
   isRingletError,
@@ -24,7 +25,7 @@ export class DisorderError extends Error {
   override readonly name = 'DisorderError';
 
   constructor() {
-    super('rows are out of order');
+    super('the rows of the store are out of order');
   }
 }
 
@@ -33,7 +34,7 @@ export class DamagedBlockError extends Error {
   override readonly name = 'DamagedBlockError';
 
   constructor(problem: string) {
-    super(`its file of blocks ${problem}`);
+    super(`the block file (.db-blocks) ${problem}`);
   }
 }
 
@@ -93,17 +94,31 @@ export function sqliteCodeOf(error: unknown): string {
   return error instanceof Database.SqliteError ? error.code : '';
 }
 
-/** What to do where the system does not open a file, by its code. */
+/** The advice for common file system errors, by their code. */
 const cures: Readonly<Record<string, string>> = {
-  EMFILE: 'this process may open no more files: allow more with `ulimit -n`, or use fewer nodes',
-  ENFILE: 'the machine may open no more files: close programs, or raise its limit',
-  EACCES: 'another user may own it, such as root after a command with `sudo`: see `chown`',
+  EMFILE: "Raise the process's open file limit with `ulimit -n`, or use fewer nodes.",
+  ENFILE: "Close other applications, or raise the system's open file limit.",
+  EACCES:
+    'Check the owner and permissions of the path. If a command run with `sudo` left files owned by root, change their owner with `chown`.',
+  ENOENT: 'Check that the path is correct and that its disk is mounted.',
+  ENOTDIR: 'Check the path, because a part of it is a file instead of a directory.',
+  EROFS: 'Remount the file system with write access, or use a directory on another disk.',
 };
 
-/** The cure for an error of the system, to follow its reason; empty if none is known. */
+export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
+
+/** The advice for an error of SQLite or the file system. */
 export function cureFor(error: unknown): string {
-  const cure = cures[codeOf(error) ?? ''];
-  return cure === undefined ? '' : `; ${cure}`;
+  if (isWriteRefused(error)) return DISK_FULL_ADVICE;
+  return (
+    cures[codeOf(error) ?? ''] ?? 'Check that the disk is mounted, writable and free of errors.'
+  );
+}
+
+/** The error for a store file that cannot grow. */
+export function diskFullError(file: string): RingletError {
+  const problem = `Cannot write to ${quote(file)}: the disk is full`;
+  return new RingletError('RINGLET_DISK_FULL', problem, { advice: DISK_FULL_ADVICE });
 }
 
 /** True if the process or the machine has as many files open as it may. */
@@ -113,30 +128,29 @@ export function isFileLimit(error: unknown): boolean {
 
 /** As {@link isFileLimit}, for an error that has come from another thread without its cause. */
 export function tellsOfFileLimit(error: unknown): boolean {
-  return [cures.EMFILE!, cures.ENFILE!].some((cure) => messageOf(error).includes(cure));
+  return [cures.EMFILE!, cures.ENFILE!].includes(adviceOf(error) ?? '');
 }
 
 /**
  * Converts an error of SQLite or the file system to a RingletError.
  *
  * @param code Unless the disk is full.
- * @param definite Nothing was written. @default as the code says
+ * @param options `definite` defaults to what the code says, and `advice` to {@link cureFor}.
  */
 export function fileError(
   error: unknown,
   code: ErrorCode,
   problem: string,
-  definite?: boolean,
+  options: { readonly definite?: boolean; readonly advice?: string } = {},
 ): RingletError {
   if (error instanceof RingletError) return error;
   const actual = isWriteRefused(error) ? 'RINGLET_DISK_FULL' : code;
-  const certainty = definite === undefined ? {} : { definite };
-  return new RingletError(actual, problem, { cause: error, ...certainty });
+  return new RingletError(actual, problem, { cause: error, advice: cureFor(error), ...options });
 }
 
 /** The error of a store that cannot do something with its file. */
 export function storeError(error: unknown, action: string, file: string): RingletError {
-  const problem = `cannot ${action} ${quote(file)}: ${messageOf(error)}`;
+  const problem = `Cannot ${action} ${quote(file)}: ${messageOf(error)}`;
   return fileError(error, 'RINGLET_STORE_FAILED', problem);
 }
 
@@ -147,8 +161,11 @@ export function openingError(
   file: string,
 ): RingletError {
   const reason = systemReason(error, file);
-  const problem = `cannot ${action} ${quote(file)}: ${messageOf(reason)}${cureFor(reason)}`;
-  return fileError(error, 'RINGLET_STORE_FAILED', problem, true);
+  const problem = `Cannot ${action} ${quote(file)}: ${messageOf(reason)}`;
+  return fileError(error, 'RINGLET_STORE_FAILED', problem, {
+    definite: true,
+    advice: cureFor(reason),
+  });
 }
 
 /** SQLite does not say why it could not open a file. The system does, if it is asked again. */

@@ -79,7 +79,11 @@ export function checkSqliteVersion(version: string): void {
   if (number >= 3_051_003 && number !== 3_052_000) return;
   throw new RingletError(
     'RINGLET_SQLITE_VERSION',
-    `SQLite ${version}: 3.51.3 or newer is needed, and not 3.52.0`,
+    `SQLite ${version} has a bug that can lose commits, so Ringlet requires 3.51.3 or later, except 3.52.0`,
+    {
+      advice:
+        'Install the version of `better-sqlite3` that Ringlet depends on, and remove any override of it from your package.json.',
+    },
   );
 }
 
@@ -178,14 +182,18 @@ export function openStoreFile(
     // After a loss of power the pages may never have been there. SQLite syncs the log before it copies
     // anything.
     if (lacksPages && isSameBoot(meta.bootId, bootId)) {
-      throw new DamagedFileError('its write-ahead log was cut off while it was copied');
+      throw new DamagedFileError('the write-ahead log was truncated during a checkpoint');
     }
     return { database, meta };
   } catch (error) {
     database?.close();
     if (isDamage(error)) throw new DamagedFileError(messageOf(error));
     if (sqliteCodeOf(error) === 'SQLITE_BUSY') {
-      throw new RingletError('RINGLET_DATADIR_LOCKED', `${quote(file)} is open elsewhere`);
+      throw new RingletError(
+        'RINGLET_DATADIR_LOCKED',
+        `Cannot use ${quote(file)}: the file is locked by another SQLite connection`,
+        { advice: 'Close the application or SQLite tool that has the file open, then retry.' },
+      );
     }
     throw error instanceof DamagedFileError ? error : openingError(error, 'open', file);
   }
@@ -209,19 +217,19 @@ export function checkHeader(file: string): void {
   const descriptor = fs.openSync(file, 'r');
   try {
     if (fs.readSync(descriptor, header) < header.length)
-      throw new DamagedFileError('it is cut off');
+      throw new DamagedFileError('the file is truncated');
   } finally {
     fs.closeSync(descriptor);
   }
   if (header.toString('latin1', 0, 16) !== 'SQLite format 3\0') {
-    throw new DamagedFileError('it is no SQLite file');
+    throw new DamagedFileError('the file is not a SQLite database');
   }
   // SQLite would open the file for reading only, or not at all, and call neither damage.
   if (header[18]! > SQLITE_FORMAT_MAX || header.readUInt32BE(44) > SCHEMA_FORMAT_MAX) {
-    throw new DamagedFileError('its header is damaged');
+    throw new DamagedFileError('the file header is corrupt');
   }
   if (header.readUInt32BE(68) !== APPLICATION_ID) {
-    throw new DamagedFileError('it belongs to another application');
+    throw new DamagedFileError('the file belongs to another application');
   }
   refuseNewerFormat(header.readUInt32BE(60), file);
 }
@@ -230,7 +238,8 @@ function refuseNewerFormat(version: number, file: string): void {
   if (version <= STORE_FORMAT_VERSION) return;
   throw new RingletError(
     'RINGLET_FORMAT_NEWER',
-    `${quote(file)} has format ${version}, this Ringlet knows up to ${STORE_FORMAT_VERSION}`,
+    `Cannot use ${quote(file)}: the file has format version ${version}, but this release of Ringlet supports only versions up to ${STORE_FORMAT_VERSION}`,
+    { advice: 'Upgrade to the release of Ringlet that wrote the file, or a later one.' },
   );
 }
 
@@ -270,7 +279,7 @@ interface MetaRow {
 /** Reads the row of meta data. @throws {DamagedFileError} if it is missing or damaged */
 export function readMeta(database: Database.Database): StoreMeta {
   const row = database.prepare<[], MetaRow>('SELECT * FROM meta').get();
-  if (row === undefined) throw new DamagedFileError('its row of meta data is missing');
+  if (row === undefined) throw new DamagedFileError('the metadata row is missing');
   const meta: StoreMeta = {
     clusterId: row.cluster,
     nodeId: row.node,
@@ -281,7 +290,7 @@ export function readMeta(database: Database.Database): StoreMeta {
     writtenNumber: row.written_seq,
   };
   if (row.checksum !== checksumOf(meta)) {
-    throw new DamagedFileError('its row of meta data fails its checksum');
+    throw new DamagedFileError('the metadata row fails its checksum');
   }
   return meta;
 }

@@ -92,12 +92,14 @@ export function formatOf(database: Database.Database): number {
 /** @returns why the tables of a file cannot be used; `null` if they can */
 export function findTableProblem(database: Database.Database): string | null {
   const version = formatOf(database);
-  if (version < 1) return 'it has no format number';
+  if (version < 1) return 'the file has no format version';
   const found = new Set(columnsOf(database));
   const isWhole = neededColumns(version).every((column) => found.has(column));
-  if (!isWhole) return 'its tables are not ours';
+  if (!isWhole) return 'the file does not have the tables of a Ringlet store';
   const foreign = database.prepare<[], string>(SELECT_INTERFERING).pluck().get();
-  return foreign === undefined ? null : `${foreign} changes what is written to it`;
+  return foreign === undefined
+    ? null
+    : `the file has ${foreign} that Ringlet did not create and that interferes with writes`;
 }
 
 /** Finds triggers, and unique indexes that others have added. */

@@ -120,7 +120,9 @@ export class StoreSession {
       // A suspect store that has promised nothing yet has nothing to lose: it tries again.
       const isHarmless = isSuspect && !this.hasWritten;
       if (!isSyncFailure(error) || !isHarmless) throw error;
-      throw new RingletError('RINGLET_DISK_FULL', messageOf(error), { cause: error });
+      const problem = `Cannot fsync the store: ${messageOf(error)}`;
+      const advice = 'Check that the disk has free space and no errors.';
+      throw new RingletError('RINGLET_DISK_FULL', problem, { cause: error, advice });
     }
   }
 

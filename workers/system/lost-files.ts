@@ -29,7 +29,7 @@ export class OpenFiles {
       const status = fs.statSync(path, { throwIfNoEntry: false });
       if (status?.ino === ino && status.dev === dev) continue;
       const what = status === undefined ? 'deleted' : 'replaced';
-      throw new Error(`${JSON.stringify(path)} was ${what} while it was open`);
+      throw new Error(`the file ${JSON.stringify(path)} was ${what} while it was open`);
     }
   }
 }

@@ -22,8 +22,11 @@ export function assertUnbundled(moduleUrl: string | null = import.meta.url ?? nu
 const PACKAGE_ADDRESS = /\/node_modules\/ringlet\/dist\/workers\/thread\/[^/]*$/;
 
 function filesMissingError(): RingletError {
-  const problem = 'ringlet was copied without the files from which its threads start';
-  return new RingletError('RINGLET_FILES_MISSING', problem);
+  const problem =
+    'The installed `ringlet` package is incomplete: the files that its worker threads load are missing';
+  const advice =
+    'Copy the whole `node_modules/ringlet` directory, or install the package where the application runs. With Next.js, add it to `outputFileTracingIncludes`.';
+  return new RingletError('RINGLET_FILES_MISSING', problem, { advice });
 }
 
 /** The error of a thread that does not find its files. */
@@ -48,6 +51,8 @@ export function explainMissingFile(error: unknown): RingletError | null {
 }
 
 function bundledError(cause?: unknown): RingletError {
-  const problem = 'ringlet was bundled, and its threads have no files to start from';
-  return new RingletError('RINGLET_BUNDLED', problem, { cause });
+  const problem = 'Ringlet was included in a bundle, so its worker threads cannot load their files';
+  const advice =
+    "Exclude `ringlet` from the bundle: set `serverExternalPackages: ['ringlet']` in Next.js, or the `external` option in other bundlers.";
+  return new RingletError('RINGLET_BUNDLED', problem, { cause, advice });
 }

@@ -232,7 +232,10 @@ export class NodeThread {
   private cell(address: ActorAddress): NodeCell {
     const cell = this.runner.get(address);
     if (cell !== undefined) return cell;
-    throw new RingletError('RINGLET_NODE_STOPPED', 'the node is down', { definite: true });
+    throw new RingletError('RINGLET_NODE_STOPPED', 'The node is down', {
+      definite: true,
+      advice: 'Start it with `cluster.node(id).restart()`, then retry.',
+    });
   }
 
   // ---------------------------------------------------------------------------------- router
@@ -456,7 +459,10 @@ export class NodeThread {
   private readStore<T>(address: ActorAddress, read: (store: PartitionStore) => T): T {
     const found = this.runner.readStore(this.cell(address), read);
     if (found !== null) return found;
-    throw new RingletError('RINGLET_NODE_STOPPED', "the node's store failed", { definite: true });
+    throw new RingletError('RINGLET_NODE_STOPPED', 'The node stopped because its store failed', {
+      definite: true,
+      advice: 'Check `cluster.events.recent` for the reason, and retry when the node is up again.',
+    });
   }
 
   // ------------------------------------------------------------------------------------------- backup

@@ -11,7 +11,6 @@
 import type { ActorAddress } from '../../base/address.ts';
 import { readOptions, show } from '../../base/check.ts';
 import { inspect } from '../../base/console.ts';
-import { suggestion } from '../../base/suggestion.ts';
 import type { Client } from '../../client/client.ts';
 import {
   type ClusterConfig,
@@ -32,6 +31,7 @@ import {
   type RingChange,
   ringToCome,
 } from '../../ring/ring-change.ts';
+import { unknownNodeError } from '../node-names.ts';
 import {
   askMembers,
   type CommitQueue,
@@ -43,7 +43,7 @@ import { previewOf, type RingPreview } from './ring-preview.ts';
 import { nodeNames } from './ring-status.ts';
 import { RingTransition } from './ring-transition.ts';
 
-/** The parts of a cluster that a plan uses. */
+/** The cluster components that a {@link RingPlan} needs. For internal use. */
 export interface RingPlanScope {
   /** Shared by all plans of the cluster. */
   readonly queue: CommitQueue;
@@ -54,7 +54,7 @@ export interface RingPlanScope {
   readonly stats: () => Promise<readonly { readonly nodes: readonly unknown[] }[]>;
 }
 
-/** Options of a node that joins, as in `NodeOptions`. */
+/** Options for a node that joins the cluster. They are the same as `NodeOptions`, without `id`. */
 export type JoinOptions = Omit<NodeOptions, 'id'>;
 
 /**
@@ -79,7 +79,8 @@ interface ResolvedPlan {
 }
 
 /**
- * A plan to change the ring. `cluster.plan()` begins one; nothing happens before {@link commit}.
+ * A set of membership changes, such as adding or removing nodes, that are applied together. Create
+ * one with `cluster.plan()`. Nothing changes until you call {@link commit}.
  *
  * @example
  * const change = await cluster.plan().join('f').leave('b').commit();
@@ -91,18 +92,20 @@ export class RingPlan {
   private readonly joining: NodeConfig[] = [];
   private isCommitted = false;
 
+  /** For internal use. Get a plan from `cluster.plan()`. */
   constructor(scope: RingPlanScope) {
     this.scope = scope;
   }
 
   /**
-   * Adds a node. It starts on an empty store and gets its share of the partitions.
+   * Adds a node to the cluster. The node starts with an empty store and receives its share of the
+   * partitions.
    *
-   * A node that an earlier plan has started, but that no member has heard of because nobody
-   * answered, can be added again.
+   * If an earlier commit started the node but failed before any member learned of it, you can add
+   * the same node again.
    *
-   * @throws {RingletError} RINGLET_NODE_ID also if a node has that id, RINGLET_OPTION_INVALID,
-   * RINGLET_OPTION_UNKNOWN
+   * @throws {RingletError} RINGLET_NODE_ID if the id is invalid or already in use,
+   * RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    * @example cluster.plan().join('f', { weight: 2 });
    */
   join(id: string, options: JoinOptions = {}): this {
@@ -110,17 +113,25 @@ export class RingPlan {
     const node = resolveNode({ ...given, id });
     const isJoining = this.joining.some((other) => other.id === id);
     if (this.ids.includes(id) && (isJoining || !this.isUnknownToMembers(id))) {
-      throw new RingletError('RINGLET_NODE_ID', `node id ${show(id)} is taken`);
+      throw new RingletError(
+        'RINGLET_NODE_ID',
+        `join(): the node id ${show(id)} is already in use`,
+        { advice: 'Choose a different id for the new node.' },
+      );
     }
     if (node.folder !== undefined && this.scope.host.disksWith === undefined) {
-      throw new RingletError('RINGLET_OPTION_INVALID', 'folder: simulated nodes have no files');
+      throw new RingletError(
+        'RINGLET_OPTION_INVALID',
+        'join(): `folder` cannot be used here, because simulated nodes have no files',
+        { advice: 'Omit `folder`.' },
+      );
     }
     this.joining.push(node);
     return this.add((members, free, disks) => {
       const known = this.scope.host.nodes.find((other) => other.id === id);
       if (known !== undefined && !this.isUnknownToMembers(id)) {
         const isMember = members.some((member) => member.id === id);
-        return isMember ? `${id} is a member already` : `${id} has not left yet`;
+        return isMember ? `node ${id} is already a member` : `node ${id} has not finished leaving`;
       }
       const address = known?.address ?? free.shift()!;
       const rack = disks?.get(id) ?? node.rack;
@@ -144,7 +155,8 @@ export class RingPlan {
   }
 
   /**
-   * Lets a node leave: it gives all that it has to the others, and then its files are deleted.
+   * Decommissions a node gracefully. The node hands all of its data to the other nodes, and then
+   * its files are deleted.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    * @example cluster.plan().leave('b');
@@ -154,10 +166,11 @@ export class RingPlan {
   }
 
   /**
-   * Does {@link leave} and {@link join} at once. The new node gets the weight and rack of the old
-   * one, and so its disk, unless `options` say otherwise.
+   * Replaces a node with a new one, by combining {@link leave} and {@link join}. Unless `options`
+   * override them, the new node inherits the weight and rack of the old one, and therefore its
+   * disk.
    *
-   * @throws {RingletError} RINGLET_NODE_UNKNOWN; as {@link join}
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN, and the same errors as {@link join}.
    * @example cluster.plan().replace('b', 'f');
    */
   replace(old: string, id: string, options: JoinOptions = {}): this {
@@ -169,8 +182,8 @@ export class RingPlan {
   }
 
   /**
-   * Removes a node for good, without copying anything from it. The others restore the copies that
-   * it had from their own. Its files are renamed, not deleted. For a node that still works
+   * Removes a node permanently, without copying any data from it. The other nodes rebuild its
+   * replicas from their own. Its files are renamed, not deleted. If the node still works,
    * {@link leave} is safer.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
@@ -181,9 +194,9 @@ export class RingPlan {
   }
 
   /**
-   * Changes a node's share of the partitions.
+   * Changes a node's weight, which determines its share of the partitions.
    *
-   * @param weight As in `NodeOptions`.
+   * @param weight The new weight. See `weight` in `NodeOptions`.
    * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_OPTION_INVALID
    */
   setWeight(id: string, weight: number): this {
@@ -192,16 +205,20 @@ export class RingPlan {
   }
 
   /**
-   * Changes the rack of a node.
+   * Moves a node to another rack. This is not allowed in a cluster with several data directories,
+   * where a node's rack is its disk.
    *
-   * @param rack As in `NodeOptions`.
+   * @param rack The new rack. See `rack` in `NodeOptions`.
    * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_OPTION_INVALID
    */
   setRack(id: string, rack: string | null): this {
     checkRack(rack);
     if (this.scope.host.disksWith?.(this.joining)) {
-      const problem = 'rack: with several folders it is the disk of a node; `replace` moves one';
-      throw new RingletError('RINGLET_OPTION_INVALID', problem);
+      const problem =
+        "setRack(): the cluster has several data directories, so a node's rack is its disk and cannot be changed";
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+        advice: 'To move a node to another disk, use replace() with the `folder` option.',
+      });
     }
     return this.addFor(id, ({ address, weight }) => ({ type: 'adjust', address, weight, rack }));
   }
@@ -211,16 +228,14 @@ export class RingPlan {
   }
 
   private checkKnown(id: string): void {
-    if (this.ids.includes(id)) return;
-    const hint = suggestion(id, this.ids);
-    throw new RingletError('RINGLET_NODE_UNKNOWN', `there is no node ${show(id)}${hint}`);
+    if (!this.ids.includes(id)) throw unknownNodeError('RINGLET_NODE_UNKNOWN', id, this.ids);
   }
 
   private addFor(id: string, create: (member: RingMember) => PlannedChange): this {
     this.checkKnown(id);
     return this.add((members) => {
       const member = members.find((candidate) => candidate.id === id);
-      return member === undefined ? `${id} is not a member` : create(member);
+      return member === undefined ? `node ${id} is not a member` : create(member);
     });
   }
 
@@ -236,9 +251,10 @@ export class RingPlan {
   }
 
   /**
-   * Tells what the plan would do now, and changes nothing.
+   * Returns what the plan would do if it were committed now, without changing anything.
    *
-   * @throws {RingletError} RINGLET_RING_CHANGE if there can be no more nodes, RINGLET_CLOSED
+   * @throws {RingletError} RINGLET_RING_CHANGE if the cluster cannot have more nodes,
+   * RINGLET_CLOSED
    * @example const { moves, problems } = await plan.preview();
    */
   async preview(): Promise<RingPreview> {
@@ -290,7 +306,7 @@ export class RingPlan {
     const requests: PlannedChange[] = [];
     const problems: string[] = [];
     if (steps.length > CHANGE_COUNT_MAX) {
-      problems.push(`${steps.length} changes are too many at once, at most ${CHANGE_COUNT_MAX}`);
+      problems.push(`the plan has ${steps.length} changes, but the limit is ${CHANGE_COUNT_MAX}`);
     }
     let { members } = before;
     for (const step of steps) {
@@ -305,7 +321,7 @@ export class RingPlan {
           ? request.member.id
           : (members.find((member) => member.address === address)?.id ?? `#${address}`);
       const problem = changeProblem(members, request);
-      if (problem !== null) problems.push(`${id} ${problem}`);
+      if (problem !== null) problems.push(`node ${id} ${problem}`);
       else members = changeMembers(members, request);
       requests.push(request);
     }
@@ -321,17 +337,19 @@ export class RingPlan {
   }
 
   /**
-   * Asks the members for the changes. When this resolves the changes are certain to be made, even
-   * if the process dies right then. `done` of the result resolves when they are in force and all
-   * data has moved.
+   * Commits the plan and starts rebalancing. Once this resolves, the changes are durable and will
+   * be completed even if the process crashes. The `done` promise of the result resolves when they
+   * have taken effect and all data has moved.
    *
-   * Requests go on meanwhile. Plans that are committed at the same time follow each other.
+   * The cluster keeps serving requests during the change. Plans that are committed concurrently are
+   * applied one after another.
    *
-   * @throws {RingletError} RINGLET_RING_CHANGE if {@link preview} has problems, or the plan was
-   * committed before; what the start of a new node throws; RINGLET_OVERLOADED, RINGLET_UNAVAILABLE,
-   * RINGLET_CLOSED: nothing changes, and the plan can be extended and committed again.
-   * RINGLET_TIMEOUT, RINGLET_NODE_STOPPED: the changes may have been asked for, `cluster.ring()`
-   * tells. If they were not, another plan can add the same nodes.
+   * @throws {RingletError} RINGLET_RING_CHANGE if {@link preview} reports problems or the plan was
+   * already committed, and any error from starting a new node.
+   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_UNAVAILABLE or RINGLET_CLOSED if nothing was
+   * changed. You can extend the plan and commit it again.
+   * @throws {RingletError} RINGLET_TIMEOUT or RINGLET_NODE_STOPPED if the outcome is unknown. Check
+   * `cluster.ring()`. If the changes were not accepted, a new plan can add the same nodes.
    * @example await (await plan.commit()).done;
    */
   commit(): Promise<RingTransition> {
@@ -339,10 +357,15 @@ export class RingPlan {
   }
 
   private async commitNow(): Promise<RingTransition> {
-    if (this.isCommitted) throw refused('the plan was committed already');
+    if (this.isCommitted) {
+      throw refused('the plan has already been committed', 'Start a new plan with cluster.plan().');
+    }
     const resolved = this.resolve();
     const { problems, moves } = await this.previewOf(resolved);
-    if (problems.length > 0) throw refused(problems.join('; '));
+    if (problems.length > 0) {
+      const advice = 'Change the plan, and check it with preview() before you commit it.';
+      throw refused(`the plan is invalid: ${problems.join('; ')}`, advice);
+    }
     const { host, client, config } = this.scope;
     const undo = await prepareNodes(host, resolved.requests, this.joining);
     const transition = new RingTransition({ host, client, config, moves, ...resolved });
@@ -375,8 +398,8 @@ function movesToDisks(
   });
 }
 
-function refused(problem: string): RingletError {
-  return new RingletError('RINGLET_RING_CHANGE', `plan: ${problem}`);
+function refused(problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_RING_CHANGE', `commit(): ${problem}`, { advice });
 }
 
 /** The records that a node holds, by its statistics; an empty list if these are of another kind. */

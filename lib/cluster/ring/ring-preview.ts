@@ -7,45 +7,54 @@ import type { ActorAddress, PartitionId } from '../../base/address.ts';
 import type { Replication } from '../../config.ts';
 import { PreferenceLists, type Ring, ringBalance } from '../../ring/ring.ts';
 
-/** A copy of a partition that moves to another node. */
+/** Describes one replica of a partition that moves to another node. */
 export interface RingMove {
-  /** The partition's number, from 0. */
+  /** The partition's number, starting at 0. */
   readonly partition: number;
-  /** The node that gives the copy up; `null` if the partition gets one more copy. */
+  /** The id of the node that gives up the replica, or `null` if the partition gains a replica. */
   readonly from: string | null;
-  /** The node that gets the copy. */
+  /** The id of the node that receives the replica. */
   readonly to: string;
 }
 
-/** A figure for the ring before and after a plan. */
+/** A measurement of the ring before and after a plan is applied. */
 export interface BeforeAfter {
-  /** When the changes that are already under way are done. */
+  /** The value without the plan, once any changes already in progress have finished. */
   readonly before: number;
-  /** When the plan is done as well. */
+  /** The value after the plan has also been applied. */
   readonly after: number;
 }
 
-/** The result of `plan.preview()`. */
+/** The result of `plan.preview()`: what a plan would change, and whether it can be committed. */
 export interface RingPreview {
-  /** For each node, the partitions of which it keeps a copy. */
+  /** The number of partitions that each node replicates, before and after the plan. */
   readonly members: readonly ({
     readonly id: string;
   } & BeforeAfter)[];
-  /** Copies of partitions that move. */
+  /** The partition replicas that would move. */
   readonly moves: readonly RingMove[];
-  /** The fewest moves that could give each node as many copies as it will have. */
+  /** The minimum number of moves that could give each node its new number of replicas. */
   readonly moveCountMin: number;
-  /** Records that move, estimated from what the nodes hold now. */
+  /** The estimated number of records that would move, based on what the nodes store now. */
   readonly recordCount: number;
-  /** Bytes of these records, estimated in the same way. */
+  /** The estimated size of the records that would move, in bytes. */
   readonly recordBytes: number;
-  /** The greatest ratio of what a node owns to its share by weight. 1 is perfect. */
+  /**
+   * How evenly partitions are spread: the highest ratio of a node's partitions to its fair share by
+   * weight. 1 is perfectly balanced.
+   */
   readonly balance: BeforeAfter;
-  /** Share of the partitions whose copies are in as many racks as possible, from 0 to 1. */
+  /**
+   * The fraction of partitions whose replicas are spread over as many racks as possible, from 0 to
+   * 1.
+   */
   readonly rackSpread: BeforeAfter;
-  /** Members that are down. Nothing comes into force before they have returned or are removed. */
+  /**
+   * The ids of members that are down. The change cannot take effect until they are up again or have
+   * been removed.
+   */
   readonly waitsFor: readonly string[];
-  /** Why the plan cannot be committed. Empty if it can. */
+  /** The reasons why the plan cannot be committed. Empty if it can be. */
   readonly problems: readonly string[];
 }
 
@@ -165,9 +174,9 @@ function shortages({ before, after, replication: { n, r, w } }: PreviewScope): s
     ({ members }) => members.filter(({ weight }) => weight > 0).length,
   ) as [number, number];
   if (count >= old) return [];
-  const left = count === 1 ? '1 node would be left' : `${count} nodes would be left`;
+  const left = count === 1 ? 'only 1 node would remain' : `only ${count} nodes would remain`;
   const needs = Object.entries({ N: n, R: r, W: w }).filter(([, needed]) => needed > count);
-  return needs.map(([name, needed]) => `${left}, too few for ${name}=${needed}`);
+  return needs.map(([name, needed]) => `${left}, which is too few for ${name}=${needed}`);
 }
 
 /**
@@ -185,7 +194,9 @@ function losses({ settled, gone, removed, nameOf, replication }: PreviewScope): 
   const [who, earlier] = [lost, gone].map((nodes) => nodes.map(nameOf).join(', '));
   const advice =
     gone.length === 0
-      ? 'let one leave instead'
-      : `wait until the others have made up for ${earlier}`;
-  return [`all copies of ${count} partitions are at ${who}: ${advice}`];
+      ? 'use leave() instead of remove() for at least one of them'
+      : `wait until the other nodes have rebuilt the replicas of ${earlier}`;
+  return [
+    `${count} partitions would be lost, because all of their replicas are on ${who} (${advice})`,
+  ];
 }

@@ -7,68 +7,72 @@ import type { NodeRingReport } from '../../runtime/host.ts';
 import type { TransferStatus } from '../../runtime/transfer.ts';
 import type { RingMove } from './ring-preview.ts';
 
-/** How far a change of the ring has got. */
+/** The progress of a membership change. `transition.progress()` returns it. */
 export interface RingProgress {
   /**
-   * The stages follow each other:
-   * 1. `agreeing`: the members hear of the change.
-   * 2. `copying`: new owners get the records that they lack.
-   * 3. `switching`: reads move to the new owners.
-   * 4. `clearing`: the change is in force, and old owners give up their copies.
-   * 5. `done`.
+   * The current stage of the change. The stages occur in this order:
+   *
+   * 1. `agreeing`: the change is spreading to all members.
+   * 2. `copying`: new replica nodes are receiving their records.
+   * 3. `switching`: reads are moving to the new replica nodes.
+   * 4. `clearing`: the change has taken effect, and former replica nodes are deleting their data.
+   * 5. `done`: the change is complete.
    */
   readonly stage: 'agreeing' | 'copying' | 'switching' | 'clearing' | 'done';
   /**
-   * Nothing moves until `resume` is called: {@link RingTransition.pause} was called for this change
-   * or for an earlier one.
+   * True if {@link RingTransition.pause} was called for this change or an earlier one. No data
+   * moves until `resume` is called.
    */
   readonly isPaused: boolean;
-  /** Members that the next step waits for. */
+  /** The ids of the members that the next stage is waiting for. */
   readonly waitingFor: readonly string[];
   /**
-   * By new owner, the number of partitions of which it may still lack something. Owners that lack
-   * nothing are left out.
+   * Maps the id of each new replica node to the number of partitions for which it may still be
+   * missing data. Nodes that have all of their data are omitted.
    */
   readonly lacking: Readonly<Record<string, number>>;
-  /** Records that nodes have sent each other since the change was asked for. */
+  /** The number of records that nodes have sent to each other since the change was committed. */
   readonly movedCount: number;
 }
 
 /**
- * A copy of a partition that moves, as it was when {@link RingTransition.transfers} was called. Its
- * methods act on the transfer itself.
+ * The transfer of one partition replica to another node. The properties are a snapshot from when
+ * {@link RingTransition.transfers} was called, and the methods control the live transfer.
  *
- * They resolve to `false` if there is nothing more to copy, or nothing yet. They reject with
+ * The methods resolve to `false` if copying has finished or has not started yet. They reject with
  * RINGLET_NODE_STOPPED, RINGLET_NODE_UNKNOWN or RINGLET_CLOSED.
  */
 export interface RingTransfer extends RingMove {
   /**
-   * - `waiting`: for earlier transfers, or for an owner that is up.
-   * - `copying`: the new owner reads records from another owner.
+   * The state of the transfer.
+   *
+   * - `waiting`: it is waiting for earlier transfers, or for a source node to be up.
+   * - `copying`: the new replica node is reading records from another replica.
    * - `paused`: {@link pause} was called.
-   * - `comparing`: the new owner compares itself with the others and gets what it still lacks.
-   * - `copied`: the new owner has everything, and the old one still has its copy.
-   * - `done`: the old owner has given its copy up.
+   * - `comparing`: the new replica node is running anti-entropy to get any missing records.
+   * - `copied`: the new replica node has all records, and the former one still has them too.
+   * - `done`: the former replica node has deleted its data.
    */
   readonly state: 'waiting' | 'copying' | 'paused' | 'comparing' | 'copied' | 'done';
   /**
-   * The node that the new owner last read from; `null` if there is none, or the transfer is over.
+   * The id of the node that the records were last read from. It is `null` if there is none or the
+   * transfer has finished.
    */
   readonly source: string | null;
-  /** Records that were received; 0 when the transfer is over. */
+  /** The number of records received so far. It is 0 once the transfer has finished. */
   readonly recordCount: number;
-  /** Bytes of these records; 0 when the transfer is over. */
+  /** The size of the records received so far, in bytes. It is 0 once the transfer has finished. */
   readonly bytes: number;
   /**
-   * Stops copying, which also holds up the change, until {@link resume} is called or the new owner
-   * starts again.
+   * Pauses this transfer until {@link resume} is called or the receiving node restarts. The
+   * membership change cannot finish while a transfer is paused.
    */
   pause(): Promise<boolean>;
-  /** Ends {@link pause}. */
+  /** Resumes this transfer after {@link pause}. */
   resume(): Promise<boolean>;
   /**
-   * Stops copying for good. The new owner gets the rest by comparing itself with the other owners,
-   * which is slower.
+   * Stops the bulk copy permanently. The receiving node gets the remaining records through
+   * anti-entropy instead, which is slower.
    */
   cancel(): Promise<boolean>;
 }

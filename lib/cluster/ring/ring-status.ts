@@ -11,50 +11,61 @@ import {
 } from '../../ring/ring-change.ts';
 import type { RingHost } from '../../runtime/host.ts';
 
-/** A node, as the ring has it. */
+/** Describes one node's membership in the ring. */
 export interface ClusterRingMember {
+  /** The node's id. */
   readonly id: string;
-  /** The node's share of the partitions, relative to the others'; 0 if it is leaving. */
+  /**
+   * The node's share of the partitions, relative to other nodes. It is 0 if the node is leaving.
+   */
   readonly weight: number;
-  /** `null` if the node counts as a rack of its own. */
+  /** The node's rack, or `null` if the node counts as a rack of its own. */
   readonly rack: string | null;
   /**
-   * `joining` and `leaving` until all members have agreed and all data has moved; `removed` until
-   * they have agreed.
+   * The node's membership status. It is `joining` or `leaving` until all members have agreed on the
+   * change and all data has moved, and `removed` until they have agreed on the removal.
    */
   readonly status: 'joining' | 'member' | 'leaving' | 'removed';
-  /** Partitions of which it is the first owner. */
+  /** The number of partitions for which this node is first in the preference list. */
   readonly partitionCount: number;
 }
 
-/** A change of the ring that was asked for. */
+/** Describes a membership change that was requested. */
 export interface ClusterRingChange {
-  /** `adjust`: of a weight or a rack. `exchange`: of the owners of two partitions; only earlier versions asked for these. */
+  /**
+   * The kind of change. `adjust` changes a node's weight or rack. `exchange` swaps the nodes of two
+   * partitions, and was requested only by earlier releases.
+   */
   readonly type: ChangeRequest['type'];
-  /** The node that changes; `null` for an exchange of partitions. */
+  /** The id of the affected node, or `null` for an `exchange`. */
   readonly node: string | null;
   /**
-   * When the change was asked for: milliseconds since 1970, by the clock of the node that took it.
+   * When the change was requested, as Unix time in milliseconds on the clock of the node that
+   * accepted it.
    */
   readonly issuedMs: number;
 }
 
-/** The result of `cluster.ring()`. */
+/**
+ * The result of `cluster.ring()`: the members of the ring and how partitions are assigned to them.
+ */
 export interface ClusterRing {
-  /** Counts the cluster's rings, from 1. */
+  /** The version number of the ring. It starts at 1 and increases when the ring changes. */
   readonly epoch: number;
-  /** Equal parts of the ring. */
+  /** The number of equal-sized partitions (hash ranges) in the ring. */
   readonly partitionCount: number;
   /**
-   * The nodes that keep each partition, the first owner first. Buckets with another N than the
-   * cluster's have more or fewer of them.
+   * The ids of each partition's replica nodes, in preference list order. A bucket with its own
+   * replication factor uses more or fewer nodes.
    */
   readonly owners: readonly (readonly string[])[];
-  /** The nodes that share the ring, and those that are about to. */
+  /** The nodes of the ring, including those that are joining. */
   readonly members: readonly ClusterRingMember[];
-  /** Changes that not all members act by yet, in the order in which they will be made. */
+  /**
+   * The changes that have not yet taken effect on all members, in the order they will be applied.
+   */
   readonly pending: readonly ClusterRingChange[];
-  /** The last 256 changes that are in force. */
+  /** The last 256 changes that have taken effect. */
   readonly history: readonly ClusterRingChange[];
 }
 

@@ -28,6 +28,7 @@ import {
 } from './ring-progress.ts';
 import { nodeNames } from './ring-status.ts';
 
+/** The cluster components that a {@link RingTransition} needs. For internal use. */
 interface RingTransitionScope {
   readonly host: RingHost;
   readonly client: Pick<Client, 'changeRing'>;
@@ -38,7 +39,8 @@ interface RingTransitionScope {
 }
 
 /**
- * A change of the ring that is under way. `plan.commit()` and `cluster.transition()` return one.
+ * A membership change in progress, which you can monitor, pause or cancel. `plan.commit()` and
+ * `cluster.transition()` return one.
  *
  * @example
  * const change = await cluster.plan().join('f').commit();
@@ -47,12 +49,12 @@ interface RingTransitionScope {
  */
 export class RingTransition {
   /**
-   * Resolves when the change is in force, all data has moved and nodes that leave are gone. Waits
-   * for members that are down.
+   * Resolves when the change has taken effect, all data has moved and leaving nodes are gone. It
+   * stays pending while a member is down.
    *
-   * Rejects with RINGLET_INTERRUPTED if the cluster closes before; the change continues when it is
-   * opened again. Rejects with RINGLET_RING_CHANGE if a node that was to stay after {@link cancel}
-   * had already left.
+   * It rejects with RINGLET_INTERRUPTED if the cluster is closed first; the change resumes when the
+   * cluster is reopened. It rejects with RINGLET_RING_CHANGE if {@link cancel} came too late to
+   * keep a node from leaving.
    */
   readonly done: Promise<void>;
   private readonly scope: RingTransitionScope;
@@ -63,6 +65,7 @@ export class RingTransition {
   private readonly outcome = Promise.withResolvers<void>();
   private stopFollowing: () => void = () => {};
 
+  /** For internal use. Get an instance from `plan.commit()` or `cluster.transition()`. */
   constructor(scope: RingTransitionScope) {
     this.scope = scope;
     this.done = this.outcome.promise;
@@ -71,10 +74,10 @@ export class RingTransition {
   }
 
   /**
-   * All that is changing now, whoever asked for it; `null` if nothing is. Called by the cluster.
+   * Returns a transition for all changes in progress, or `null` if there are none. For internal
+   * use; call `cluster.transition()` instead.
    *
-   * @param last The result of the call before. It is returned again if nothing was added or has
-   * ended since.
+   * @param last The previous result. It is returned again if the set of changes is the same.
    */
   static underWay(
     scope: Pick<RingTransitionScope, 'host' | 'client'> & {
@@ -100,7 +103,7 @@ export class RingTransition {
     return ids.size === changes.length && changes.every(({ id }) => ids.has(id));
   }
 
-  /** Asks a member for changes. Called by the plan. */
+  /** Submits changes to a member of the ring. For internal use; call `plan.commit()` instead. */
   async ask(changes: readonly ProposedChange[]): Promise<void> {
     const { host, client, config } = this.scope;
     const isFirst = this.changes.length === 0;
@@ -120,9 +123,10 @@ export class RingTransition {
   private settleIfOver(): void {
     const { host } = this.scope;
     if (host.isClosed) {
-      const problem =
-        'the cluster closed while its ring changed; it goes on when it is opened again';
-      this.outcome.reject(new RingletError('RINGLET_INTERRUPTED', problem));
+      const problem = 'The cluster was closed before the membership change finished';
+      const advice =
+        'Open the cluster again to resume the change, and follow it with cluster.transition().';
+      this.outcome.reject(new RingletError('RINGLET_INTERRUPTED', problem, { advice }));
     } else if (this.isDone) {
       this.isOver = true;
       const problem = this.lateProblem();
@@ -169,11 +173,11 @@ export class RingTransition {
     const late = this.scope.before.members.find(
       ({ address, weight }) => weight > 0 && adjusted.has(address) && this.hasLeft(address),
     );
-    return late === undefined ? null : refused(`${late.id} has left already`);
+    return late === undefined ? null : refused(`node ${late.id} has already left`, JOIN_AGAIN);
   }
 
   /**
-   * Tells how far the change has got, by what the nodes say now.
+   * Returns the current progress of the change, as reported by the nodes.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example const { stage, waitingFor } = await change.progress();
@@ -192,7 +196,7 @@ export class RingTransition {
   }
 
   /**
-   * Lists every copy that moves, and how far it is.
+   * Returns every partition replica that this change moves, with the state of its transfer.
    *
    * @throws {RingletError} RINGLET_CLOSED
    * @example
@@ -223,8 +227,8 @@ export class RingTransition {
   }
 
   /**
-   * Keeps all nodes from beginning to copy or to give up anything, until {@link resume} or until
-   * the cluster is opened again. This holds up later changes too.
+   * Pauses rebalancing, so that no node starts to copy or delete a partition. The pause also
+   * applies to later changes, and lasts until you call {@link resume} or reopen the cluster.
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
@@ -232,25 +236,37 @@ export class RingTransition {
     return this.scope.host.pauseTransfers(true);
   }
 
-  /** Ends {@link pause}. @throws {RingletError} RINGLET_CLOSED */
+  /**
+   * Resumes rebalancing after {@link pause}.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   */
   resume(): Promise<void> {
     return this.scope.host.pauseTransfers(false);
   }
 
   /**
-   * Takes the change back: nodes that joined leave, nodes that were to leave stay, weights and
-   * racks are as before. `done` then waits for that too. Ends {@link pause}.
+   * Rolls the change back: joining nodes leave, leaving nodes stay, and weights and racks are
+   * restored. It also ends a {@link pause}. `done` then waits for the rollback to finish.
    *
-   * Nothing is taken back if a node is known to have left. A node that has given everything away
-   * may still leave before it hears that it is to stay. The rest is then taken back all the same,
-   * but `done` rejects, and so does this call if the node is known to have left by then.
+   * Nothing is rolled back if a node is known to have left already. A node that has handed over all
+   * of its data may still leave before it learns of the cancellation. In that case the rest of the
+   * change is rolled back but `done` rejects, and so does this call if the departure is known by
+   * then.
    *
-   * @throws {RingletError} RINGLET_RING_CHANGE if a node was removed or has left already, the
-   * change was cancelled before, or it is done; as `plan.commit()`
+   * @throws {RingletError} RINGLET_RING_CHANGE if a node was removed or has already left, or if the
+   * change was already canceled or has finished. Also the same errors as `plan.commit()`.
    */
   async cancel(): Promise<void> {
-    if (this.isCancelled) throw refused('it was cancelled already');
-    if (this.isOver) throw refused('it is done already, undo it with another plan');
+    if (this.isCancelled) {
+      throw refused(
+        'the change has already been canceled',
+        'Await `done` to wait for the rollback.',
+      );
+    }
+    if (this.isOver) {
+      throw refused('the change has already finished', 'Commit a new plan to reverse it.');
+    }
     const { host } = this.scope;
     const requests = this.changes.toReversed().map(({ request }) => this.reverse(request));
     this.isCancelled = true;
@@ -272,7 +288,7 @@ export class RingTransition {
       const address = addressIn(request);
       return address === null ? request.type : `${request.type} ${nameOf(address)}`;
     });
-    return `RingTransition(${changes.join(', ')}; ${this.isOver ? 'done' : 'under way'})`;
+    return `RingTransition(${changes.join(', ')}; ${this.isOver ? 'done' : 'in progress'})`;
   }
 
   private reverse(request: ChangeRequest): ChangeRequest {
@@ -281,11 +297,12 @@ export class RingTransition {
     if (request.type === 'exchange') return request;
     const { address } = request;
     const name = nodeNames(host)(address);
-    if (request.type === 'remove') throw refused(`${name} was removed for good`);
+    if (request.type === 'remove')
+      throw refused(`node ${name} was removed permanently`, JOIN_AGAIN);
     const member = before.members.find((known) => known.address === address);
     const isGivenUp = member?.weight === 0 && request.type !== 'adjust';
     if (member === undefined || isGivenUp || this.hasLeft(address)) {
-      throw refused(`${name} has left already`);
+      throw refused(`node ${name} has already left`, JOIN_AGAIN);
     }
     const { weight, rack } = member;
     if (weight === 0) return { type: 'leave', address };
@@ -293,8 +310,10 @@ export class RingTransition {
   }
 }
 
-function refused(problem: string): RingletError {
-  return new RingletError('RINGLET_RING_CHANGE', `cancel: ${problem}`);
+const JOIN_AGAIN = 'To replace it, add a node with cluster.plan().join().';
+
+function refused(problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_RING_CHANGE', `cancel(): ${problem}`, { advice });
 }
 
 /**
