@@ -1,4 +1,4 @@
-/** The entry `ringlet/jobs`: a job queue in the maps of a cluster. */
+/** The `ringlet/jobs` entry point: a durable job queue that is stored in the maps of a cluster. */
 export type { JobAttempt, JobHandler, RunningJob } from '../jobs/attempt.ts';
 export type { DoneJob, Job, JobState } from '../jobs/job.ts';
 export {

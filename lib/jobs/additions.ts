@@ -4,7 +4,7 @@
  * Invariant: jobs that are added in one run of the caller's code are stored in their order, and many of them in one
  * transaction. So no worker in any process hears of the second one before the first.
  */
-import { checkNumber, invalidOption, readOptions } from '../base/check.ts';
+import { checkNumber } from '../base/check.ts';
 import { json } from '../base/json.ts';
 import { queueMicrotask } from '../base/time.ts';
 import { RingletError } from '../errors.ts';
@@ -17,6 +17,7 @@ import {
   checkId,
   checkJobOptions,
   type RepeatOptions,
+  readMethodOptions,
   repeatOptionNames,
 } from './options.ts';
 import { checkRepetition, DELAY_MS_MAX, isSameRepetition, nextTime } from './repetition.ts';
@@ -51,12 +52,14 @@ export class Additions<Task> {
 
   /** @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN */
   draft(options: AddOptions): Draft {
-    const given = readOptions('job option', options, addOptionNames);
+    const given = readMethodOptions('job option', options, addOptionNames);
     const { id, delayMs = 0, dueMs: fixedMs } = given;
     const { priority, ...others } = checkJobOptions(given);
     const sinceMs = this.store.wallMs;
     if (fixedMs !== undefined && given.delayMs !== undefined) {
-      throw invalidOption('delayMs', delayMs, 'none beside `dueMs`');
+      const problem = 'The job options `delayMs` and `dueMs` cannot be combined';
+      const advice = 'Pass `delayMs` for a relative delay, or `dueMs` for an absolute time.';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
     }
     const times =
       fixedMs === undefined
@@ -84,8 +87,9 @@ export class Additions<Task> {
     const bytes = encodeItem(this.store.jobs, id, { task, ...fields });
     const bytesMax = this.store.surroundings.limits.valueBytesMax - GROWTH_BYTES;
     if (bytes.length > bytesMax) {
-      const problem = `task: its job has ${bytes.length} bytes, expected at most ${bytesMax}`;
-      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem);
+      const problem = `The job is too large: with its task it takes ${bytes.length} bytes, and the limit is ${bytesMax}`;
+      const advice = 'Store the data in a map, and put only its key in the task.';
+      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
     }
     return { job: codec.decode(bytes) as Job<Task>, byteCount: bytes.length };
   }
@@ -138,7 +142,7 @@ export class Additions<Task> {
   /** Adds a job that comes again, or gives one its task and options. Its next time stays if its times do. */
   async repeat(id: string, task: Task, options: RepeatOptions): Promise<void> {
     const { store } = this;
-    const given = readOptions('repeat option', options, repeatOptionNames);
+    const given = readMethodOptions('repeat option', options, repeatOptionNames);
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;

@@ -7,29 +7,40 @@ import { failureOf } from './failure.ts';
 import { type Job, MADE_PREFIX } from './job.ts';
 import type { Outcome } from './job-store.ts';
 
-/** An attempt to do a job, as its handler sees it. */
+/** Describes the current attempt at a job. It is the second argument of a job handler. */
 export interface JobAttempt {
+  /** The job's id. */
   readonly id: string;
-  /** 1 for the first one. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * Aborts when the job is cancelled, takes too long, or goes to another worker. A handler that has read this, also by destructuring, may
-   * have stopped halfway then, so it no longer counts as a success if it returns.
+   * An AbortSignal that is aborted when the job is canceled, times out or is reassigned to another
+   * worker.
+   *
+   * If the handler has accessed this property (destructuring counts), it may have stopped early. So
+   * if it returns after the abort, the attempt does not count as a success.
    */
   readonly signal: AbortSignal;
 }
 
-/** {@link JobAttempt}, with all that a worker gives its handler. */
+/**
+ * The second argument that a worker passes to its handler: a {@link JobAttempt} that can also
+ * report progress.
+ */
 export interface RunningJob extends JobAttempt {
   /**
-   * Stores a small value as the job's `progress`, in the background, and lets its `timeoutMs` begin anew.
+   * Reports the job's progress, and restarts its `timeoutMs`. The value is stored in the background
+   * as the job's `progress`, and can be up to 4096 bytes of JSON.
    *
-   * @throws {RingletError} what is wrong with the value
+   * @throws {RingletError} if the value is too large or cannot be encoded as JSON
    */
   readonly progress: (value: unknown) => void;
 }
 
-/** Does a job. If it throws, the job is tried again later. A handler that reports progress takes a {@link RunningJob}. */
+/**
+ * A function that processes one job. If it throws, the job is retried later. To report progress,
+ * declare the second parameter as a {@link RunningJob}.
+ */
 export type JobHandler<Task> = (task: Task, job: JobAttempt) => unknown;
 
 export interface AttemptOptions<Task> {
@@ -112,14 +123,14 @@ export class Attempt<Task> {
   /** @param outcome What becomes of the job unless its handler succeeds all the same. */
   abort(why: string, outcome: Outcome): void {
     if (this.aborted !== null || this.hasEnded) return;
-    const reason = new RingletError('RINGLET_ABORTED', `job: ${why}`, { definite: true });
+    const reason = new RingletError('RINGLET_ABORTED', `Job aborted. ${why}`, { definite: true });
     this.aborted = { outcome, reason };
     this.deadlineMs = this.options.awakeMs() + ABORT_MS;
     this.controller?.abort(reason);
   }
 
   onDeadline(): void {
-    const problem = `it took too long: no end and no progress for ${this.options.timeoutMs} ms (timeoutMs)`;
+    const problem = `The attempt timed out: it did not finish or report progress within ${this.options.timeoutMs} ms (timeoutMs)`;
     if (this.aborted === null) this.abort(problem, { type: 'failed', problem });
     else this.end(this.aborted.outcome);
   }

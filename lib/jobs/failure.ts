@@ -23,7 +23,7 @@ export function failureOf(error: unknown): Failure {
     const text = typeof error === 'string' ? error : JSON.stringify(error)?.replace(/^\{\}$/, '');
     return { problem: (text || messageOf(error)).slice(0, PROBLEM_LENGTH_MAX) };
   } catch {
-    return { problem: 'something was thrown that cannot be shown' };
+    return { problem: 'The handler threw a value that cannot be converted to a string' };
   }
 }
 

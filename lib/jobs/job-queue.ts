@@ -24,6 +24,7 @@ import {
   checkQueueOptions,
   type JobQueueOptions,
   type RepeatOptions,
+  readMethodOptions,
   type WaitOptions,
   type WorkOptions,
   workOptionNames,
@@ -40,28 +41,31 @@ import {
 import { resultOf, untilEmpty } from './waits.ts';
 import { Worker } from './worker.ts';
 
-/** A job that a transaction is to add: see {@link JobQueue.prepare}. */
+/** A job that is ready to be added inside a transaction. {@link JobQueue.prepare} returns one. */
 export interface PreparedJob<Task> {
+  /** The job's id. */
   readonly id: string;
-  /** Goes into the transaction's list of items. */
+  /** The map and key of the job. Include it in the transaction's array of items. */
   readonly item: ItemOf<Job<Task>>;
   /**
-   * Returns the new value of {@link item}.
+   * Returns the value that the transaction's callback must return for {@link item} to add the job.
    *
-   * @param present The value that the transaction has found for it. If there is one, that job stays.
-   * @throws {RingletError} what is wrong with the task
+   * @param present The value that the transaction read for {@link item}. If a job already exists
+   * there, it is returned unchanged.
+   * @throws {RingletError} RINGLET_VALUE_TYPE or RINGLET_VALUE_TOO_LARGE if the task cannot be
+   * stored
    */
   add(task: Task, present?: Job<Task>): Job<Task>;
 }
 
-/** One job by its id, several, or all in a state. */
+/** Selects jobs: one id, an array of ids, or `{ state }` for all jobs in that state. */
 export type JobSelection = string | readonly string[] | { readonly state: JobState };
 
-/** Options of {@link JobQueue.list}. */
+/** Options for {@link JobQueue.list}. */
 export interface JobListOptions {
-  /** @default all */
+  /** Lists only the jobs in this state. @default all states */
   readonly state?: JobState | undefined;
-  /** @default Infinity */
+  /** The maximum number of jobs to list. @default Infinity */
   readonly limit?: number | undefined;
 }
 
@@ -71,7 +75,8 @@ const PARALLEL_COUNT = 64;
 const processSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 
 /**
- * Jobs that are done later, by any thread or process of the cluster. Each is done at least once.
+ * A durable job queue that any thread or process of the cluster can add jobs to and process.
+ * Delivery is at least once, so make handlers idempotent.
  *
  * @example
  * const mails = new JobQueue<string>(cluster, 'mails');
@@ -79,20 +84,28 @@ const processSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
  * await mails.work((address) => send(address), { concurrency: 4 });
  */
 export class JobQueue<Task> {
+  /** The name of the queue. */
   readonly name: string;
-  /** The jobs that are not done yet, by their ids. */
+  /**
+   * The map of unfinished jobs (waiting, delayed, running or awaiting a retry), keyed by job id.
+   */
   readonly jobs: ClusterMap<Job<Task>>;
-  /** The jobs that have failed too often, or were cancelled. */
+  /** The dead-letter queue: the map of jobs that used up their attempts or were canceled. */
   readonly dead: ClusterMap<Job<Task>>;
-  /** The jobs with `keepMs` that have succeeded. */
+  /** The map of completed jobs. It holds only jobs that were added with `keepMs`. */
   readonly done: ClusterMap<DoneJob<Task>>;
+  /** The queue's options, with defaults filled in. */
   readonly options: Readonly<Record<keyof JobQueueOptions, number>>;
   private readonly store: JobStore<Task>;
   private readonly additions: Additions<Task>;
   private readonly controls: Controls<Task>;
 
   /**
-   * @param name Of its map, at most 58 bytes. It also has the maps `NAME: dead`, `NAME: done` and `NAME: held`.
+   * Opens the queue with this name. Queues need no setup, and instances with the same name share
+   * the same jobs.
+   *
+   * @param name The name of the queue and of its main map, at most 58 bytes. The queue also uses
+   * the maps `NAME: dead`, `NAME: done` and `NAME: held`.
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    */
   constructor(source: JobSource, name: string, options: JobQueueOptions = noOptions) {
@@ -105,10 +118,11 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Adds a job. Jobs that are added without an `await` between them keep their order, and up to 256 share a write, in a table 50.
+   * Adds a job to the queue. Jobs that are added without an `await` between them keep their order
+   * and are written in batches of up to 256 (50 in a DynamoDB table).
    *
-   * @returns `false` if there is a job of this id, which stays as it is
-   * @throws {RingletError} as `map.add`
+   * @returns `false` if an unfinished job with this id already exists. That job is left unchanged.
+   * @throws {RingletError} the same errors as `map.add`
    * @example await mails.add('ann@example.org', { id: 'welcome ann', delayMs: 60_000 });
    */
   async add(task: Task, options: AddOptions = noOptions): Promise<boolean> {
@@ -120,12 +134,16 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Prepares one job that a transaction adds together with the application's own items: all are stored, or none.
+   * Prepares a job to be added in a transaction, so that the job and your own items are stored
+   * atomically.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    * @example
    * const mail = mails.prepare();
-   * await cluster.transaction([[orders, '7'], mail.item], ([, job]) => [order, mail.add('ann@example.org', job)]);
+   * await cluster.transaction([[orders, '7'], mail.item], ([, job]) => [
+   *   order,
+   *   mail.add('ann@example.org', job),
+   * ]);
    */
   prepare(options: AddOptions = noOptions): PreparedJob<Task> {
     const draft = this.additions.draft(options);
@@ -136,22 +154,28 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Adds a job that comes again and again, first after an interval or at the line's next time, until it is removed. Each process may call this when it starts: a job of
-   * this id gets the task and the options, and stays due when it was. It never runs beside itself, and only once after
-   * a pause however long.
+   * Schedules a recurring job, at a fixed interval or by a cron expression. The job first runs
+   * after one interval or at the next cron time, and recurs until you remove it.
    *
-   * @throws {RingletError} as {@link add}; RINGLET_OPTION_INVALID for a cron line that is wrong or never comes
-   * @example await reports.repeat('nightly', 'sales', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' });
+   * Every process can call this at startup: an existing job with this id gets the new task and
+   * options, and keeps its next due time unless the schedule changed. Runs never overlap. After
+   * downtime, the job runs once, however many runs were missed.
+   *
+   * @throws {RingletError} the same errors as {@link add}; RINGLET_OPTION_INVALID if the cron
+   * expression is invalid or never matches
+   * @example
+   * await reports.repeat('nightly', 'sales', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' });
    */
   repeat(id: string, task: Task, options: RepeatOptions): Promise<void> {
     return this.additions.repeat(id, task, options);
   }
 
   /**
-   * Works off jobs, also those that are added later. It goes on through outages of nodes.
+   * Starts a worker that processes current and future jobs. It keeps running through node outages.
    *
-   * @param handle Does a job. If it throws, the job is tried again later.
-   * @returns once the signal aborts or the cluster closes, and the jobs that it had begun have ended or were given back
+   * @param handle Processes one job. If it throws, the job is retried with exponential backoff.
+   * @returns a promise that resolves after the worker is stopped or the cluster closes, once its
+   * running jobs have finished or were returned to the queue
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
    * @example await mails.work(send, { concurrency: 4, endOn: ['SIGTERM', 'SIGINT'] });
    */
@@ -159,7 +183,7 @@ export class JobQueue<Task> {
     handle: (task: Task, job: RunningJob) => unknown,
     options: WorkOptions = noOptions,
   ): Promise<void> {
-    const given = readOptions('work option', options, workOptionNames);
+    const given = readMethodOptions('work option', options, workOptionNames);
     const concurrency = checkWhole('concurrency', given.concurrency ?? 1, 1, COUNT_MAX);
     const graceMs = checkNumber(
       'graceMs',
@@ -168,7 +192,7 @@ export class JobQueue<Task> {
       Number.POSITIVE_INFINITY,
     );
     const { endOn = [] } = given;
-    if (!Array.isArray(endOn)) throw invalidOption('endOn', endOn, "a list such as ['SIGTERM']");
+    if (!Array.isArray(endOn)) throw invalidOption('endOn', endOn, "an array such as ['SIGTERM']");
     const names = endOn.map((name) => checkOneOf('endOn', name, processSignals));
     // Otherwise each attempt would fail, until all jobs are dead.
     checkFunction('handle', handle);
@@ -186,8 +210,8 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Waits until no job is left, also none that is delayed or waits for another attempt. Dead jobs and those of
-   * {@link repeat} do not count.
+   * Waits until the queue is empty, including jobs that are delayed or awaiting a retry. It does
+   * not wait for dead jobs or for recurring jobs from {@link repeat}, and it deletes nothing.
    *
    * @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED
    * @example await mails.drain({ signal: AbortSignal.timeout(60_000) });
@@ -197,7 +221,8 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Waits until a job with `keepMs` has succeeded, and returns what its handler has returned.
+   * Waits for a job to complete, and returns its handler's return value. The job must have been
+   * added with `keepMs`.
    *
    * @throws {RingletError} RINGLET_JOB_FAILED, RINGLET_JOB_UNKNOWN, RINGLET_ABORTED, RINGLET_CLOSED
    * @example
@@ -209,9 +234,10 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Returns a job with its state, progress, error or result; `undefined` if the queue has none of this id.
+   * Returns a job with its state, progress, error or result, or `undefined` if the queue has no job
+   * with this id.
    *
-   * @throws {RingletError} as `cluster.transaction`
+   * @throws {RingletError} the same errors as `cluster.transaction`
    */
   async get(id: string): Promise<ListedJob<Task> | undefined> {
     const { source, jobs, dead, done, wallMs } = this.store;
@@ -228,10 +254,11 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Lists jobs in the order of their ids.
+   * Lists jobs: first unfinished, then dead, then completed ones, each group in order of id.
    *
-   * @throws {RingletError} as `map.entries`
-   * @example for await (const { id, problem } of mails.list({ state: 'dead' })) console.log(id, problem);
+   * @throws {RingletError} the same errors as `map.entries`
+   * @example
+   * for await (const { id, problem } of mails.list({ state: 'dead' })) console.log(id, problem);
    */
   async *list(options: JobListOptions = noOptions): AsyncGenerator<ListedJob<Task>, void, void> {
     const { state, limit } = readOptions('list option', options, { state: true, limit: true });
@@ -249,32 +276,41 @@ export class JobQueue<Task> {
     }
   }
 
-  /** Counts the jobs. Delayed and failed ones count as waiting. One that changes meanwhile may count twice, or not. */
+  /**
+   * Counts the waiting, running and dead jobs. Jobs that are delayed or awaiting a retry count as
+   * waiting. The counts are not a snapshot: a job that changes state during the call may be counted
+   * twice or not at all.
+   */
   async counts(): Promise<{ waiting: number; running: number; dead: number }> {
     const { waiting, delayed, failed, running, dead } = await this.stats();
     return { waiting: waiting + delayed + failed, running, dead };
   }
 
-  /** As {@link counts}, with all states, the workers, and the ages of the oldest jobs. It reads every job. */
+  /**
+   * Returns the number of jobs in each state, the number of workers, and the ages of the oldest
+   * jobs. Like {@link counts}, it reads every job and is not a snapshot.
+   */
   stats(): Promise<JobStats> {
     return statsOf(this.store);
   }
 
   /**
-   * Gives a dead job all its attempts again. If it comes again anyway, its next time is now.
+   * Moves a job from the dead-letter queue back to the queue, and resets its attempts. For a
+   * recurring job, it makes the next run due now instead.
    *
-   * @returns `false` if there is none of this id, or if another job of this id waits already
-   * @throws {RingletError} as `cluster.transaction`
+   * @returns `false` if there is no dead job with this id, or if another job already uses the id
+   * @throws {RingletError} the same errors as `cluster.transaction`
    */
   revive(id: string): Promise<boolean> {
     return this.controls.revive(id);
   }
 
   /**
-   * Makes jobs due now that are delayed or have failed, and revives dead ones.
+   * Makes the selected jobs due now: delayed jobs and jobs awaiting a retry skip their wait, and
+   * dead jobs are requeued as by {@link revive}.
    *
-   * @returns how many
-   * @throws {RingletError} as `cluster.transaction`
+   * @returns the number of jobs affected
+   * @throws {RingletError} the same errors as `cluster.transaction`
    * @example await mails.retry({ state: 'dead' });
    */
   retry(selection: JobSelection): Promise<number> {
@@ -287,20 +323,22 @@ export class JobQueue<Task> {
   }
 
   /**
-   * Makes jobs dead that wait or are running. The signals of their handlers abort.
+   * Cancels the selected unfinished jobs and moves them to the dead-letter queue. If a job is
+   * running, its handler's `signal` is aborted.
    *
-   * @returns how many
-   * @throws {RingletError} as `cluster.transaction`
+   * @returns the number of jobs canceled
+   * @throws {RingletError} the same errors as `cluster.transaction`
    */
   cancel(selection: JobSelection): Promise<number> {
     return this.each(selection, (id, state) => this.controls.cancel(id, state));
   }
 
   /**
-   * Deletes jobs in any state. The signals of running ones abort.
+   * Deletes the selected jobs, whatever their state. If a job is running, its handler's `signal` is
+   * aborted.
    *
-   * @returns how many
-   * @throws {RingletError} as `map.delete`
+   * @returns the number of jobs deleted
+   * @throws {RingletError} the same errors as `map.delete`
    * @example await mails.remove({ state: 'dead' });
    */
   remove(selection: JobSelection): Promise<number> {
@@ -336,14 +374,14 @@ export class JobQueue<Task> {
 }
 
 /**
- * Returns the {@link JobQueue.stats} of queues in the text format of Prometheus.
+ * Returns the {@link JobQueue.stats} of the given queues in the Prometheus text format.
  *
  * @example response.end((await cluster.metrics()) + (await jobMetrics([mails, reports])));
  */
 export async function jobMetrics(
   queues: readonly Pick<JobQueue<never>, 'name' | 'stats'>[],
 ): Promise<string> {
-  if (!Array.isArray(queues)) throw invalidOption('queues', queues, 'a list of job queues');
+  if (!Array.isArray(queues)) throw invalidOption('queues', queues, 'an array of job queues');
   return formatStats(
     await Promise.all(queues.map(async (queue) => [queue.name, await queue.stats()] as const)),
   );

@@ -7,7 +7,7 @@
  * 2. A running job is taken from its worker only in a step that finds the worker's record gone.
  */
 import { invalidOption } from '../base/check.ts';
-import { isRingletError, messageOf } from '../errors.ts';
+import { isRingletError, problemOf } from '../errors.ts';
 import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
 import { encodeItem, type Surroundings, surroundingsOf } from '../map/instruments.ts';
 import type { Failure } from './failure.ts';
@@ -24,7 +24,10 @@ import { type DoneJob, isSameJob, type Job, movedPlace, newPlace, placeOf } from
 import { type QueueSettings, YEAR_MS } from './options.ts';
 import { nextTime } from './repetition.ts';
 
-/** A cluster, a client of one in another thread, or a table of `ringlet/dynamodb`. */
+/**
+ * The store that holds a queue: a `Cluster`, a cluster client in another thread, or a table from
+ * `ringlet/dynamodb`.
+ */
 export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
 
 /** A job as a worker has seen it. */
@@ -68,7 +71,9 @@ export const GROWTH_BYTES = 400;
 /** Characters that are kept of an error if the job would be too large with more. */
 const SHORT_PROBLEM_LENGTH = 40;
 
+/** Stored in jobs and compared when they are read, also by other releases. Do not reword it. */
 export const CANCELLED = 'it was cancelled';
+/** Stored and compared like {@link CANCELLED}. Do not reword it. */
 export const WORKER_LOST = 'its worker died, or was silent for longer than leaseMs';
 
 export class JobStore<Task> {
@@ -82,10 +87,14 @@ export class JobStore<Task> {
 
   constructor(source: JobSource, name: string, settings: QueueSettings) {
     if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
-      throw invalidOption('source', source, 'the result of `await Cluster.open(…)`, or a client');
+      throw invalidOption(
+        'source',
+        source,
+        'the result of `await Cluster.open(…)`, a cluster client or a table store',
+      );
     }
     if (typeof name !== 'string' || Buffer.byteLength(name) > NAME_BYTES_MAX || name === '') {
-      throw invalidOption('name', name, `a text of 1 to ${NAME_BYTES_MAX} bytes`);
+      throw invalidOption('name', name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
     }
     this.source = source;
     this.settings = settings;
@@ -200,7 +209,7 @@ export class JobStore<Task> {
       encodeItem(this.done, id, { ...done, result });
       return { ...done, result };
     } catch (error) {
-      return { ...done, problem: messageOf(error).slice(0, 4 * SHORT_PROBLEM_LENGTH) };
+      return { ...done, problem: problemOf(error).slice(0, 4 * SHORT_PROBLEM_LENGTH) };
     }
   }
 

@@ -34,8 +34,8 @@ export const changesOf: Readonly<Record<JobState, readonly JobChange[]>> = {
 };
 
 export const pastOf: Readonly<Record<JobChange, string>> = {
-  retry: 'made due',
-  cancel: 'cancelled',
+  retry: 'scheduled to run now',
+  cancel: 'canceled',
   remove: 'removed',
 };
 
@@ -56,9 +56,9 @@ export function formatSpan(ms: number): string {
 export function describeTime({ state, timeMs }: JobSummary, wallMs: number): string {
   const span = formatSpan(Math.abs(wallMs - timeMs));
   if (state === 'running') return `running for ${span}`;
-  if (state === 'dead') return `died ${span} ago`;
-  if (state === 'done') return `done ${span} ago`;
-  return timeMs > wallMs ? `due in ${span}` : `due for ${span}`;
+  if (state === 'dead') return `dead for ${span}`;
+  if (state === 'done') return `completed ${span} ago`;
+  return timeMs > wallMs ? `due in ${span}` : `waiting for ${span}`;
 }
 
 /** The facts that only some jobs have, such as `priority 5`. */

@@ -9,45 +9,57 @@ import type { Prng } from '../base/prng.ts';
 import type { Clocks } from '../base/time.ts';
 import { nextTime, type Repetition, SET_BACK_MS_MAX } from './repetition.ts';
 
-/** A job as it is stored. Moments are in milliseconds since 1970. */
+/** A job as it is stored in the queue's maps. Timestamps are Unix time in milliseconds. */
 export interface Job<Task> {
+  /** The job's payload, which is passed to the handler. */
   readonly task: Task;
+  /** The stored state. Delayed jobs and jobs awaiting a retry are stored as `waiting`. */
   readonly state: 'waiting' | 'running' | 'dead';
-  /** When it is due, or was; of a dead one, when it died. */
+  /** The time at which the job is or was due. For a dead job, the time at which it became dead. */
   readonly dueMs: number;
-  /** How often it was begun. */
+  /** The number of attempts that have been started. */
   readonly attempts: number;
-  /** Why the last attempt failed. */
+  /** The error message of the last failed attempt. */
   readonly problem?: string;
-  /** The stack of that error, with those of its causes. */
+  /** The stack trace of the last failed attempt's error, including its causes. */
   readonly stack?: string;
-  /** Since when it waits or runs. A job that waits for a fixed moment has none. */
+  /**
+   * The time at which the job started waiting or running. It is absent while the job waits for a
+   * fixed `dueMs`.
+   */
   readonly sinceMs?: number;
+  /** The job's priority, from -100 to 100. Higher priorities run first. Absent means 0. */
   readonly priority?: number;
-  /** Orders it among the jobs of its priority. */
+  /** An opaque sort key that orders the job among jobs of the same priority. */
   readonly place?: string;
+  /** The concurrency key that the job was added with. See {@link JobOptions.key}. */
   readonly key?: string;
+  /** How long the job and its result are kept after it completes, in milliseconds. */
   readonly keepMs?: number;
-  /** The worker that has it. */
+  /** The id of the worker that is running the job. */
   readonly worker?: string;
-  /** The last value that its handler has reported. */
+  /** The last value that the job's handler passed to `progress()`. */
   readonly progress?: unknown;
-  /** When it comes again. */
+  /** The schedule of a recurring job. */
   readonly repeat?: Repetition;
-  /** The job that its handler has added under the same id. */
+  /** The follow-up job that this job's handler added under the same id. */
   readonly next?: Job<Task>;
 }
 
-/** A job that has succeeded, and is kept for its `keepMs`. */
+/** A completed job. It is kept with its result for the `keepMs` that it was added with. */
 export interface DoneJob<Task> extends Pick<Job<Task>, 'task' | 'attempts' | 'place'> {
+  /** The time at which the job completed, as Unix time in milliseconds. */
   readonly doneMs: number;
-  /** The value that its handler has returned. */
+  /** The value that the job's handler returned. */
   readonly result?: unknown;
-  /** Why the result could not be stored. */
+  /** The reason why the result could not be stored, if that failed. */
   readonly problem?: string;
 }
 
-/** `waiting` jobs are due, `delayed` ones not yet, and `failed` ones wait for another attempt. */
+/**
+ * The state of a job: `waiting` (due now), `delayed` (due later), `running`, `failed` (awaiting a
+ * retry), `dead` (out of attempts, or canceled) or `done` (completed, and kept for its `keepMs`).
+ */
 export type JobState = 'waiting' | 'delayed' | 'running' | 'failed' | 'dead' | 'done';
 
 export const jobStates: readonly JobState[] = [

@@ -1,29 +1,59 @@
 /** The options of job queues, and their checks. */
 import { checkNumber, checkWhole, invalidOption, isWhole, readOptions } from '../base/check.ts';
+import { equivalentName } from '../base/suggestion.ts';
+import { isRingletError, problemOf, RingletError } from '../errors.ts';
 import { DELAY_MS_MAX, type Repetition } from './repetition.ts';
 
-/** Options of a {@link JobQueue}. Workers act on them, so give all workers of a queue the same. */
+/**
+ * Options for a {@link JobQueue}. Workers enforce them, so give all workers of a queue the same
+ * values.
+ */
 export interface JobQueueOptions {
   /**
-   * A worker that is silent for so many milliseconds loses its jobs: its thread is blocked, or its process
-   * suspended. Otherwise it holds them however long they take.
+   * How long a worker may be unresponsive before other workers take over its jobs, in milliseconds.
+   * This happens if its event loop is blocked or its process is suspended. A responsive worker
+   * keeps its jobs however long they run.
    *
    * @default 60000
    */
   readonly leaseMs?: number | undefined;
-  /** An attempt fails if it neither ends nor reports progress for so long. May be `Infinity`. @default 3600000 */
+  /**
+   * How long an attempt may run without finishing or reporting progress before it fails, in
+   * milliseconds. Pass `Infinity` for no timeout.
+   *
+   * @default 3600000
+   */
   readonly timeoutMs?: number | undefined;
-  /** A job that has failed so many times is dead. @default 5 */
+  /**
+   * The maximum number of attempts per job, from 1 to 1000. After that, the job moves to the
+   * dead-letter queue.
+   *
+   * @default 5
+   */
   readonly attemptsMax?: number | undefined;
-  /** Milliseconds until the second attempt. Each further pause is twice as long. @default 1000 */
+  /**
+   * The delay before the first retry, in milliseconds. It doubles with each further retry
+   * (exponential backoff).
+   *
+   * @default 1000
+   */
   readonly retryMs?: number | undefined;
-  /** Jobs that run at the same time, in all workers together. @default Infinity */
+  /** The maximum number of jobs that run concurrently across all workers. @default Infinity */
   readonly runningMax?: number | undefined;
-  /** The same for jobs with the same `key`. @default 1 */
+  /**
+   * The maximum number of jobs with the same `key` that run concurrently across all workers.
+   *
+   * @default 1
+   */
   readonly keyRunningMax?: number | undefined;
-  /** Attempts that all workers together begin within any `rateMs`. @default Infinity */
+  /**
+   * The rate limit: the maximum number of attempts that all workers together start within any
+   * window of `rateMs`.
+   *
+   * @default Infinity
+   */
   readonly rateMax?: number | undefined;
-  /** @default 60000 */
+  /** The length of the window for `rateMax`, in milliseconds. @default 60000 */
   readonly rateMs?: number | undefined;
 }
 
@@ -31,51 +61,68 @@ export type QueueSettings = Readonly<Record<keyof JobQueueOptions, number>>;
 
 /** Options that `add`, `prepare` and `repeat` have in common. */
 export interface JobOptions {
-  /** Due jobs with a higher priority come first. From -100 to 100. @default 0 */
+  /**
+   * The job's priority, from -100 to 100. Among due jobs, higher priorities run first.
+   *
+   * @default 0
+   */
   readonly priority?: number | undefined;
-  /** Jobs with the same key, such as a customer's id, run one at a time: see `keyRunningMax`. */
+  /**
+   * A concurrency key, such as a customer id. Jobs with the same key run one at a time, unless the
+   * queue sets `keyRunningMax`.
+   */
   readonly key?: string | undefined;
-  /** Milliseconds for which it is kept after it has succeeded, with its result. @default 0 */
+  /** How long to keep the job and its result after it completes, in milliseconds. @default 0 */
   readonly keepMs?: number | undefined;
 }
 
-/** Options of {@link JobQueue.add}. */
+/** Options for {@link JobQueue.add} and {@link JobQueue.prepare}. */
 export interface AddOptions extends JobOptions {
   /**
-   * While a job of this id waits or is running, no other is added. Only its own handler may add the next one.
+   * The job's id, which deduplicates jobs: while a job with this id is unfinished, no other job
+   * with the id is added. Only the job's own handler can add a follow-up job under the same id.
    *
-   * @default a new id
+   * @default a generated id
    */
   readonly id?: string | undefined;
-  /** Milliseconds until it is due. @default 0 */
+  /** The delay until the job is due, in milliseconds. @default 0 */
   readonly delayMs?: number | undefined;
-  /** When it is due, in milliseconds since 1970, instead of `delayMs`. */
+  /**
+   * The time at which the job is due, as Unix time in milliseconds. Use it instead of `delayMs`.
+   */
   readonly dueMs?: number | undefined;
 }
 
-/** Options of {@link JobQueue.repeat}. */
+/** Options for {@link JobQueue.repeat}. */
 export interface RepeatOptions extends JobOptions, Repetition {}
 
-/** Options of {@link JobQueue.work}. */
+/** Options for {@link JobQueue.work}. */
 export interface WorkOptions {
-  /** Jobs that are worked on at the same time. @default 1 */
+  /** The maximum number of jobs that this worker runs concurrently. @default 1 */
   readonly concurrency?: number | undefined;
-  /** No further job is begun once it aborts. */
+  /**
+   * Stops the worker gracefully when aborted: it starts no new jobs, and running jobs get `graceMs`
+   * to finish.
+   */
   readonly signal?: AbortSignal | undefined;
-  /** Signals of the process that do the same, such as `['SIGTERM', 'SIGINT']`. The second one ends the process. */
+  /**
+   * The process signals that stop the worker gracefully, such as `['SIGTERM', 'SIGINT']`. A second
+   * signal terminates the process.
+   */
   readonly endOn?: readonly ('SIGTERM' | 'SIGINT' | 'SIGHUP')[] | undefined;
   /**
-   * Milliseconds that running jobs have after that. Then their signals abort, and they wait for another worker,
-   * without having used an attempt.
+   * How long running jobs may continue after the worker is asked to stop, in milliseconds. Then
+   * their signals are aborted and they return to the queue. The interrupted attempt does not count
+   * toward `attemptsMax`.
    *
    * @default the queue's `leaseMs`
    */
   readonly graceMs?: number | undefined;
 }
 
-/** Options of calls that wait. */
+/** Options for {@link JobQueue.drain} and {@link JobQueue.result}. */
 export interface WaitOptions {
-  /** Ends the wait with RINGLET_ABORTED. */
+  /** Cancels the wait when aborted. The call then rejects with RINGLET_ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -129,9 +176,31 @@ export function checkQueueOptions(options: JobQueueOptions): QueueSettings {
   };
 }
 
+/**
+ * Like `readOptions`, for the methods of a queue. Other libraries set retries and limits per job or
+ * per worker, so the error says when an unknown option belongs to the queue.
+ */
+export function readMethodOptions<T extends object>(
+  what: string,
+  options: T,
+  known: Readonly<Record<keyof T, true>>,
+): T {
+  try {
+    return readOptions(what, options, known);
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_OPTION_UNKNOWN')) throw error;
+    const name = Object.keys(options).find((one) => !Object.hasOwn(known, one)) ?? '';
+    const queueName = equivalentName(name, Object.keys(queueOptionNames));
+    if (queueName === null || equivalentName(name, Object.keys(known)) !== null) throw error;
+    throw new RingletError(error.code, problemOf(error), {
+      advice: `Pass \`${queueName}\` to \`new JobQueue()\` instead: it is an option of the queue, and applies to all of its jobs.`,
+    });
+  }
+}
+
 function checkLimit(name: string, value: unknown, max: number): number {
   if (value === NO_LIMIT || isWhole(value, 1, max)) return value;
-  throw invalidOption(name, value, `a whole number from 1 to ${max}, or Infinity`);
+  throw invalidOption(name, value, `an integer from 1 to ${max}, or Infinity`);
 }
 
 /** Leaves out what a job need not store. @throws {RingletError} RINGLET_OPTION_INVALID */
@@ -141,7 +210,7 @@ export function checkJobOptions({ priority = 0, key, keepMs = 0 }: JobOptions): 
   readonly keepMs?: number;
 } {
   if (key !== undefined && !isKey(key)) {
-    throw invalidOption('key', key, `a text of 1 to ${KEY_LENGTH_MAX} characters`);
+    throw invalidOption('key', key, `a string of 1 to ${KEY_LENGTH_MAX} characters`);
   }
   return {
     priority: checkWhole('priority', priority, -PRIORITY_MAX, PRIORITY_MAX) + 0,
@@ -159,5 +228,5 @@ function isKey(key: unknown): boolean {
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkId(id: unknown): string {
   if (typeof id === 'string') return id;
-  throw invalidOption('id', id, 'a text');
+  throw invalidOption('id', id, 'a string');
 }

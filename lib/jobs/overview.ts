@@ -4,18 +4,21 @@ import { HOLD_GROUP, WORKER_PREFIX } from './holds.ts';
 import { type DoneJob, dueOf, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
 import type { JobStore } from './job-store.ts';
 
-/** A job with its id. Its state is more exact than the one that is stored. */
+/** A job as returned by `get()` and `list()`: the stored job with its id and detailed state. */
 export interface ListedJob<Task> extends Omit<Job<Task>, 'state'>, Pick<DoneJob<Task>, 'result'> {
+  /** The job's id. */
   readonly id: string;
+  /** The job's state. Unlike the stored state, it distinguishes `delayed`, `failed` and `done`. */
   readonly state: JobState;
 }
 
-/** The jobs in each state, and how long they have been in it. */
+/** Statistics of a queue: the number of jobs in each state, its workers and its oldest jobs. */
 export interface JobStats extends Readonly<Record<JobState, number>> {
+  /** The number of workers that are registered with the queue. */
   readonly workers: number;
-  /** For how long the oldest job has been due that no worker has. */
+  /** How long the oldest due job has been waiting for a worker, in milliseconds. */
   readonly waitingMsMax: number;
-  /** For how long the oldest attempt has been running. */
+  /** How long the oldest running attempt has been running, in milliseconds. */
   readonly runningMsMax: number;
 }
 
@@ -86,16 +89,16 @@ export function formatStats(queues: readonly (readonly [name: string, stats: Job
     jobStates.map((state) => ({ labels: { queue, state }, value: stats[state] })),
   );
   return formatMetrics([
-    { type: 'gauge', name: 'jobs', help: 'Jobs of a queue, by their state.', samples },
-    gauge('job_workers', 'Workers of a queue.', ({ workers }) => workers),
+    { type: 'gauge', name: 'jobs', help: 'Number of jobs in the queue, by state.', samples },
+    gauge('job_workers', 'Number of workers registered with the queue.', ({ workers }) => workers),
     gauge(
       'job_waiting_seconds',
-      'For how long the oldest job has been due.',
+      'Time that the oldest due job has been waiting for a worker.',
       (stats) => stats.waitingMsMax / 1000,
     ),
     gauge(
       'job_running_seconds',
-      'For how long the oldest attempt has been running.',
+      'Time that the oldest running attempt has been running.',
       (stats) => stats.runningMsMax / 1000,
     ),
   ]);

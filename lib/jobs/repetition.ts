@@ -3,13 +3,20 @@ import { Cron } from 'croner';
 import { checkNumber, invalidOption, show } from '../base/check.ts';
 import { messageOf, RingletError } from '../errors.ts';
 
-/** Has either `everyMs` or `cron`. */
+/** The schedule of a recurring job. Set exactly one of `everyMs` and `cron`. */
 export interface Repetition {
-  /** Milliseconds from one time to the next. */
+  /** The interval between runs, in milliseconds. */
   readonly everyMs?: number | undefined;
-  /** Minute, hour, day, month and weekday, such as `30 2 * * MON-FRI`. A sixth field before them is the second. */
+  /**
+   * A cron expression with the fields minute, hour, day, month and weekday, such as
+   * `30 2 * * MON-FRI`. An optional sixth field at the start gives the second.
+   */
   readonly cron?: string | undefined;
-  /** The time zone of the cron line, such as `Europe/Berlin`. @default that of the process which adds the job */
+  /**
+   * The time zone of the cron expression, such as `Europe/Berlin`.
+   *
+   * @default the time zone of the process that adds the job
+   */
   readonly timeZone?: string | undefined;
 }
 
@@ -29,27 +36,36 @@ export function checkRepetition(
   wallMs: number,
 ): Repetition {
   if ((everyMs === undefined) === (cron === undefined)) {
-    throw new RingletError('RINGLET_OPTION_INVALID', 'repeat: expected either `everyMs` or `cron`');
+    const problem = 'repeat(): exactly one of the options `everyMs` and `cron` is required';
+    const advice = 'Pass `everyMs` for a fixed interval, or `cron` for a cron expression.';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
   if (cron === undefined) {
-    if (timeZone !== undefined) throw invalidOption('timeZone', timeZone, 'none beside `everyMs`');
+    if (timeZone !== undefined) {
+      const problem = 'repeat(): `timeZone` applies only to `cron`, not to `everyMs`';
+      const advice = 'Remove `timeZone`, or use a cron expression.';
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+    }
     return { everyMs: checkNumber('everyMs', everyMs, 1, DELAY_MS_MAX) };
   }
   // With a colon it would be taken for a date.
   if (typeof cron !== 'string' || cron.includes(':') || cron.length > LINE_LENGTH_MAX) {
-    throw invalidOption('cron', cron, "a line such as '30 2 * * *'");
+    throw invalidOption('cron', cron, "a cron expression such as '30 2 * * *'");
   }
   const repetition = { cron, timeZone: checkZone(timeZone) };
   let firstMs: number | null;
   try {
     firstMs = nextTime(repetition, wallMs, wallMs);
   } catch (error) {
-    const problem = messageOf(error)
+    const reason = messageOf(error)
       .replace(/^Cron\w*: /, '')
       .replace(/\.$/, '');
-    throw new RingletError('RINGLET_OPTION_INVALID', `cron: ${show(cron)}: ${problem}`);
+    const problem = `repeat(): the cron expression ${show(cron)} is invalid: ${reason}`;
+    const advice = "Use the fields minute, hour, day, month and weekday, as in '30 2 * * *'.";
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
-  if (firstMs === null) throw invalidOption('cron', cron, 'a line whose time comes some day');
+  if (firstMs === null)
+    throw invalidOption('cron', cron, 'a cron expression that matches a future time');
   return repetition;
 }
 
@@ -57,7 +73,7 @@ function checkZone(timeZone: string | undefined): string {
   try {
     return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone ?? 'UTC';
   } catch {
-    throw invalidOption('timeZone', timeZone, "a name such as 'Europe/Berlin' or 'UTC'");
+    throw invalidOption('timeZone', timeZone, "an IANA time zone such as 'Europe/Berlin' or 'UTC'");
   }
 }
 

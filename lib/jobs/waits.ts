@@ -61,7 +61,9 @@ async function waitFor<Task>(
       }
     }
     await following;
-    throw new RingletError('RINGLET_CLOSED', `${wait.name}: the cluster is closed`);
+    throw new RingletError('RINGLET_CLOSED', `${wait.name}(): the cluster is closed`, {
+      advice: `Await ${wait.name}() before you call close(), or open the cluster again.`,
+    });
   } finally {
     over.abort();
   }
@@ -115,8 +117,8 @@ export async function resultOf<Task>(
   /** The job that had the id at first. */
   let first: Job<Task> | undefined;
   let result: unknown;
-  const failure = (problem = '') =>
-    new RingletError('RINGLET_JOB_FAILED', `job ${show(id)}: ${problem}`);
+  const failure = (problem: string, advice: string) =>
+    new RingletError('RINGLET_JOB_FAILED', `result(): job ${show(id)} ${problem}`, { advice });
   const look = async () => {
     const [job, letter, record] = await source.transaction([
       [jobs, id],
@@ -129,13 +131,24 @@ export async function resultOf<Task>(
     const isOwn = (other: Pick<Job<Task>, 'place'>) =>
       first === undefined || isSameJob(id, first, other);
     const own = record !== undefined && isOwn(record) ? record : undefined;
-    if (letter !== undefined && isOwn(letter) && letter.dueMs > (own?.doneMs ?? 0))
-      throw failure(letter.problem);
-    if (own === undefined) {
-      const problem = `job ${show(id)}: there is none, or it has gone without a result`;
-      throw new RingletError('RINGLET_JOB_UNKNOWN', problem);
+    if (letter !== undefined && isOwn(letter) && letter.dueMs > (own?.doneMs ?? 0)) {
+      throw failure(
+        `is in the dead-letter queue: ${letter.problem ?? 'no error was recorded'}`,
+        'To run it again, fix the cause and call retry() with its id.',
+      );
     }
-    if (own.problem !== undefined) throw failure(`its result could not be stored: ${own.problem}`);
+    if (own === undefined) {
+      const problem = `result(): job ${show(id)} does not exist, or its result was not kept`;
+      const advice =
+        'Check the id, and add the job with a `keepMs` that lasts until you read the result.';
+      throw new RingletError('RINGLET_JOB_UNKNOWN', problem, { advice });
+    }
+    if (own.problem !== undefined) {
+      throw failure(
+        `completed, but its result could not be stored: ${own.problem}`,
+        'Return a small value that can be encoded as JSON from the handler.',
+      );
+    }
     ({ result } = own);
     return true;
   };

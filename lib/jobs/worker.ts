@@ -368,7 +368,7 @@ export class Worker<Task> {
   }
 
   private warn({ message }: Error): void {
-    const text = `A job of the queue ${show(this.store.jobs.name)} is stuck: ${message}`;
+    const text = `A job in the queue ${show(this.store.jobs.name)} is stuck because it cannot be read or updated. ${message}`;
     process.emitWarning(text, { code: 'RINGLET_JOB_STUCK' });
   }
 
@@ -433,7 +433,7 @@ class Attempts<Task> {
   revoke(id: string): void {
     const attempt = this.running.get(id);
     if (attempt === undefined) return;
-    attempt.abort('it was cancelled or removed, or has gone to another worker', GIVEN_BACK);
+    attempt.abort('It was canceled, removed or reassigned to another worker', GIVEN_BACK);
     this.watch(attempt);
   }
 
@@ -455,7 +455,8 @@ class Attempts<Task> {
       if (endMs !== null && (isIdle() || awakeMs > endMs + 2 * ABORT_MS)) return;
       this.deadlineMs = Number.POSITIVE_INFINITY;
       for (const attempt of this.running.values()) {
-        if (endMs !== null && endMs <= awakeMs) attempt.abort('its worker ends', GIVEN_BACK);
+        if (endMs !== null && endMs <= awakeMs)
+          attempt.abort('Its worker is shutting down', GIVEN_BACK);
         if (attempt.deadlineMs <= awakeMs) attempt.onDeadline();
         this.deadlineMs = Math.min(this.deadlineMs, attempt.deadlineMs);
       }

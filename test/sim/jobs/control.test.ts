@@ -59,7 +59,7 @@ test('jobs are tried again, cancelled and removed: one, several, or all of a sta
   await jobs.run(6000);
   t.deepEqual(jobs.begun, ['done', 'failed', 'running', 'failed']);
   for (const wrong of [{}, { state: 'gone' }, 5, undefined, [5]]) {
-    await t.throwsAsync(queue.remove(wrong as never), { message: /^(state|id): got/ });
+    await t.throwsAsync(queue.remove(wrong as never), { message: /^Invalid (state|id): got/ });
   }
 });
 
@@ -102,7 +102,10 @@ test('a result is waited for, and kept for its time', async (t) => {
   await jobs.add('unkept', { id: 'unkept', keepMs: 0.5 });
   t.is(await result('a'), 'A');
   t.is(await result('a'), 'A');
-  await t.throwsAsync(result('bad'), { code: 'RINGLET_JOB_FAILED', message: /^job "bad": no/ });
+  await t.throwsAsync(result('bad'), {
+    code: 'RINGLET_JOB_FAILED',
+    message: /^result\(\): job "bad" is in the dead-letter queue: no\. .*retry\(\)/,
+  });
   await t.throwsAsync(result('odd'), {
     code: 'RINGLET_JOB_FAILED',
     message: /could not be stored/,
@@ -140,15 +143,62 @@ test('drain waits for jobs that jobs have added', async (t) => {
   t.deepEqual(jobs.begun, range(61));
 });
 
+test("unknown options suggest Ringlet's name for another library's option", async (t) => {
+  const { cluster, queue } = new SimulatedJobs<string>();
+  const code = 'RINGLET_OPTION_UNKNOWN';
+  for (const [name, ours] of Object.entries({ maxAttempts: 'attemptsMax', backoff: 'retryMs' })) {
+    t.throws(() => new JobQueue(cluster, 'jobs', { [name]: 1 }), {
+      code,
+      message: `Unknown job queue option "${name}". Did you mean \`${ours}\`?`,
+    });
+  }
+  for (const [name, ours] of Object.entries({ runAt: 'dueMs', delay: 'delayMs', jobId: 'id' })) {
+    await t.throwsAsync(queue.add('x', { [name]: 1 }), {
+      code,
+      message: `Unknown job option "${name}". Did you mean \`${ours}\`?`,
+    });
+  }
+});
+
+test('a queue option that is passed to a method is reported as an option of the queue', async (t) => {
+  const { queue } = new SimulatedJobs<string>();
+  const methods: Record<string, (options: object) => Promise<unknown>> = {
+    add: (options) => queue.add('x', { priority: 1, ...options }),
+    prepare: async (options) => queue.prepare(options),
+    repeat: (options) => queue.repeat('a', 'x', { everyMs: 5, ...options }),
+    work: (options) => queue.work(() => {}, options),
+  };
+  const names = {
+    attempts: 'attemptsMax',
+    maxAttempts: 'attemptsMax',
+    attemptsMax: 'attemptsMax',
+    backoff: 'retryMs',
+    limiter: 'rateMax',
+  };
+  for (const [method, call] of Object.entries(methods)) {
+    for (const [name, ours] of Object.entries(names)) {
+      const message = new RegExp(
+        `^Unknown \\w+ option "${name}"\\. Pass \`${ours}\` to \`new JobQueue\\(\\)\` instead: it is an option of the queue`,
+      );
+      await t.throwsAsync(call({ [name]: 3 }), { code: 'RINGLET_OPTION_UNKNOWN', message }, method);
+    }
+    await t.throwsAsync(call({ flavor: 3 }), { message: /"flavor"\. Valid names are: / }, method);
+  }
+});
+
 test('options of job queues are checked', async (t) => {
   const { cluster, queue } = new SimulatedJobs<string>();
   const open = (given: object) => () => new JobQueue(cluster, 'jobs', given);
-  t.throws(open({ attemptsMax: 0 }), { message: /^attemptsMax: got 0, expected a whole/ });
-  t.throws(open({ leaseMs: '1' }), { message: /^leaseMs: got "1"/ });
-  t.throws(open({ runningMax: 0 }), { message: /^runningMax: got 0, .* or Infinity/ });
-  t.throws(() => new JobQueue('jobs' as never, {} as never), { message: /^source: got "jobs"/ });
+  t.throws(open({ attemptsMax: 0 }), {
+    message: /^Invalid attemptsMax: got 0, expected an integer/,
+  });
+  t.throws(open({ leaseMs: '1' }), { message: /^Invalid leaseMs: got "1"/ });
+  t.throws(open({ runningMax: 0 }), { message: /^Invalid runningMax: got 0, .* or Infinity/ });
+  t.throws(() => new JobQueue('jobs' as never, {} as never), {
+    message: /^Invalid source: got "jobs"/,
+  });
   t.throws(() => new JobQueue(cluster, 'x'.repeat(59)), { message: /1 to 58 bytes/ });
-  t.throws(open({ retries: 1 }), { message: /unknown job queue option "retries"/ });
+  t.throws(open({ retries: 1 }), { message: /Unknown job queue option "retries"/ });
   for (const given of [
     { delayMs: -1 },
     { priority: 101 },
@@ -157,7 +207,7 @@ test('options of job queues are checked', async (t) => {
     { id: 5 },
   ]) {
     await t.throwsAsync(queue.add('x', given as never), {
-      message: new RegExp(`^${Object.keys(given)}: got`),
+      message: new RegExp(`^Invalid ${Object.keys(given)}: got`),
     });
   }
   for (const given of [
@@ -168,10 +218,12 @@ test('options of job queues are checked', async (t) => {
   ]) {
     await t.throwsAsync(
       queue.work(() => {}, given as never),
-      { message: new RegExp(`^${Object.keys(given)}: got`) },
+      { message: new RegExp(`^Invalid ${Object.keys(given)}: got`) },
     );
   }
-  await t.throwsAsync(queue.work(undefined as never), { message: /^handle: got undefined/ });
+  await t.throwsAsync(queue.work(undefined as never), {
+    message: /^Invalid handle: got undefined/,
+  });
 });
 
 test('a job that has left a state is not changed with those in it', async (t) => {

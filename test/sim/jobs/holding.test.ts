@@ -95,7 +95,7 @@ test('a job that succeeds after it was given up is done', async (t) => {
     await jobs.run(8000);
     const job = await jobs.get('a');
     t.is(job?.state, attemptsMax === 1 ? 'dead' : 'failed');
-    t.regex(job!.problem!, /took too long.* 1000 ms \(timeoutMs\)/);
+    t.regex(job!.problem!, /timed out.* 1000 ms \(timeoutMs\)/);
     await jobs.run(2000);
     t.like(await jobs.get('a'), { state: 'done', result: 'late' });
     t.deepEqual(await jobs.settle(jobs.queue.counts()), { waiting: 0, running: 0, dead: 0 });
@@ -193,8 +193,8 @@ test('whatever a handler throws becomes a short text', async (t) => {
       'x'.repeat(10_000),
       'text',
       '{"status":503}',
-      'something was thrown: undefined',
-      'something was thrown that cannot be shown',
+      'A value of type undefined was thrown',
+      'The handler threw a value that cannot be converted to a string',
       '5',
     ],
   );

@@ -171,22 +171,27 @@ test('a handler adds the next job under its own id, and nobody else does', async
 test('wrong times are refused with their reasons', async (t) => {
   const { queue, cluster } = new SimulatedJobs<string>();
   const refusals: readonly (readonly [object, RegExp])[] = [
-    [{}, /either `everyMs` or `cron`/],
-    [{ everyMs: 5, cron: '* * * * *' }, /either/],
-    [{ everyMs: 0 }, /^everyMs: got 0/],
-    [{ everyMs: 5, timeZone: 'UTC' }, /^timeZone/],
-    [{ cron: '61 * * * *' }, /^cron: "61 \* \* \* \*": Invalid value for minute: 61/],
+    [{}, /exactly one of the options `everyMs` and `cron`/],
+    [{ everyMs: 5, cron: '* * * * *' }, /exactly one/],
+    [{ everyMs: 0 }, /^Invalid everyMs: got 0/],
+    [{ everyMs: 5, timeZone: 'UTC' }, /`timeZone` applies only to `cron`/],
+    [
+      { cron: '61 * * * *' },
+      /cron expression "61 \* \* \* \*" is invalid: Invalid value for minute: 61/,
+    ],
     [{ cron: '* *' }, /five, six/],
-    [{ cron: '0 0 30 2 *' }, /whose time comes some day/],
-    [{ cron: '2030-01-01T00:00:00' }, /expected a line/],
-    [{ cron: '* * * * *', timeZone: 'Mars/Olympus' }, /^timeZone: got "Mars/],
-    [{ everyMs: 5, delayMs: 1 }, /unknown repeat option/],
+    [{ cron: '0 0 30 2 *' }, /that matches a future time/],
+    [{ cron: '2030-01-01T00:00:00' }, /expected a cron expression/],
+    [{ cron: '* * * * *', timeZone: 'Mars/Olympus' }, /^Invalid timeZone: got "Mars/],
+    [{ everyMs: 5, delayMs: 1 }, /Unknown repeat option/],
   ];
   for (const [options, message] of refusals)
     await t.throwsAsync(queue.repeat('a', 'x', options), { message });
-  await t.throwsAsync(queue.add('x', { delayMs: 1, dueMs: 5 }), { message: /none beside `dueMs`/ });
-  await t.throwsAsync(queue.add('x', { dueMs: Number.NaN }), { message: /^dueMs/ });
-  t.throws(() => new JobQueue(cluster, 'jobs', { rateMs: 0 }), { message: /^rateMs/ });
+  await t.throwsAsync(queue.add('x', { delayMs: 1, dueMs: 5 }), {
+    message: /`delayMs` and `dueMs` cannot be combined/,
+  });
+  await t.throwsAsync(queue.add('x', { dueMs: Number.NaN }), { message: /^Invalid dueMs/ });
+  t.throws(() => new JobQueue(cluster, 'jobs', { rateMs: 0 }), { message: /^Invalid rateMs/ });
 });
 
 test('a handler that is late still adds the next job, and one that is cancelled does not', async (t) => {
