@@ -72,8 +72,10 @@ export class IndexEntries {
     const entries = await indexer(value, indexes);
     if (entries === null) {
       // A cluster would fill the indexes again. Here others would take them for whole meanwhile.
-      const problem = `value: the indexes of ${show(splitRecordKey(recordKey).name)} are for the codec ${indexes[0]!.codec}`;
-      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem);
+      const problem = `The value cannot be indexed: the indexes of the map ${show(splitRecordKey(recordKey).name)} were built with the codec ${indexes[0]!.codec}`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+        advice: 'Open the map with that codec to write to it.',
+      });
     }
     return entryPlaces(this.ring, recordKey, indexes, entries);
   }
@@ -141,10 +143,15 @@ export class IndexEntries {
     } catch (error) {
       // A cluster would find the item, so this index must not count as whole without it.
       const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
-      const advice = 'shorten or delete that item, and ask the index again';
-      throw new RingletError('RINGLET_KEY_TOO_LARGE', `item ${key}: ${problemOf(error)}`, {
-        advice,
-      });
+      const advice =
+        "Shorten that item's key or indexed values, or delete the item, then query the index again.";
+      throw new RingletError(
+        'RINGLET_KEY_TOO_LARGE',
+        `Item ${key} cannot be indexed. ${problemOf(error)}`,
+        {
+          advice,
+        },
+      );
     }
     await this.addApart({ added, removed: [] }, call);
   }

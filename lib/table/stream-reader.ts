@@ -11,7 +11,7 @@ import type { RecordKey } from '../base/address.ts';
 import { inParallel } from '../base/parallel.ts';
 import { RingletError } from '../errors.ts';
 import type { ItemLocation } from '../map/item-requests.ts';
-import { refusalOf } from './table-errors.ts';
+import { refusalOf, rewatchAdvice } from './table-errors.ts';
 import {
   type Attributes,
   isRecord,
@@ -72,8 +72,9 @@ export class StreamReader {
     const { StreamEnabled, StreamViewType } = Table?.StreamSpecification ?? {};
     const arn = Table?.LatestStreamArn;
     if (!StreamEnabled || StreamViewType !== 'NEW_AND_OLD_IMAGES' || arn === undefined) {
-      const problem = `watch: the table ${requests.table} has no stream of the type NEW_AND_OLD_IMAGES`;
-      const advice = 'switch one on, if the server has streams';
+      const problem = `watch(): the table ${requests.table} has no stream with the view type NEW_AND_OLD_IMAGES`;
+      const advice =
+        'Enable such a stream on the table. This requires a server that supports DynamoDB Streams.';
       throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
     }
     const reader = new StreamReader(requests, await load(), arn);
@@ -156,7 +157,9 @@ export class StreamReader {
     this.ended = new Set(shards.filter(isOver).map(({ ShardId: id }) => id!));
     const left = shards.filter((shard) => !isOver(shard));
     if (left.length === 0 && type !== 'LATEST' && startMs >= this.endedMs + LIST_MS) {
-      throw new RingletError('RINGLET_WATCH_BEHIND', 'watch: the stream of the table has ended');
+      const problem = "watch(): the table's stream was closed";
+      const advice = `Check that the stream is enabled. ${rewatchAdvice}`;
+      throw new RingletError('RINGLET_WATCH_BEHIND', problem, { advice });
     }
     const ids = new Set(left.map(({ ShardId: id }) => id));
     const next = left.filter(
@@ -190,8 +193,9 @@ export class StreamReader {
     } catch (error) {
       const cause = refusalOf(error, 'ExpiredIteratorException', 'TrimmedDataAccessException');
       if (cause === null) throw error;
-      const problem = 'watch: the stream of the table was not read for too long';
-      throw new RingletError('RINGLET_WATCH_BEHIND', problem, { cause });
+      const problem =
+        "watch(): changes may have been missed because the table's stream was not read for too long";
+      throw new RingletError('RINGLET_WATCH_BEHIND', problem, { cause, advice: rewatchAdvice });
     }
   }
 }

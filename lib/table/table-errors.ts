@@ -28,8 +28,11 @@ const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', '
 
 type Verdict = readonly [code: ErrorCode, problem: string, advice: string];
 
-const rightsAdvice = "check the client's credentials, and allow what docs/tables.md lists";
-export const clockAdvice = "set this machine's clock: it decides when items end";
+const rightsAdvice =
+  "Check the client's credentials, and grant the IAM permissions listed in docs/migrate-to-dynamodb.md.";
+export const clockAdvice =
+  "Synchronize this machine's clock, because it determines when items expire.";
+export const rewatchAdvice = 'Start a new watch with `initial: true` to get the current items.';
 
 /** The name of the error, or the reasons for which a transaction was cancelled. */
 export function reasonsOf({ name, CancellationReasons: reasons }: ServiceError): readonly string[] {
@@ -75,7 +78,7 @@ export function tableError(
 ): RingletError {
   const [code, problem, advice] = verdictOn(cause);
   const detail = cause === null ? '' : `: ${cause.message || codeOf(cause) || messageOf(cause)}`;
-  return new RingletError(code, `${operation}: the table ${table} ${problem}${detail}`, {
+  return new RingletError(code, `${operation}(): the table ${table} ${problem}${detail}`, {
     definite,
     cause: cause ?? undefined,
     advice,
@@ -84,34 +87,55 @@ export function tableError(
 
 function verdictOn(error: ServiceError | null): Verdict {
   if (error === null) {
-    return ['RINGLET_TIMEOUT', 'has not answered in time', 'check the network, or allow more time'];
+    return [
+      'RINGLET_TIMEOUT',
+      'did not respond in time',
+      'Check the network, or increase the timeout.',
+    ];
   }
   const reasons = reasonsOf(error);
   const text = `${reasons.join(' ')} ${error.message}`;
   if (mayPass(error)) {
     if (reasons.some((reason) => throttlings.has(reason))) {
-      return ['RINGLET_OVERLOADED', 'throttles requests', 'slow down, or raise its capacity'];
+      return [
+        'RINGLET_OVERLOADED',
+        'is throttling requests',
+        "Reduce the request rate, or increase the table's capacity.",
+      ];
     }
     if (reasons.some((reason) => conflicts.has(reason))) {
-      return ['RINGLET_TIMEOUT', 'is busy with other changes of the item', 'allow more time'];
+      return [
+        'RINGLET_TIMEOUT',
+        'kept rejecting the request because of concurrent writes to the same item',
+        'Retry, or increase the timeout.',
+      ];
     }
-    const advice = "check the client's endpoint and the network, and try again";
-    return ['RINGLET_UNAVAILABLE', 'cannot be reached', advice];
+    const advice = "Check the client's endpoint and the network, then retry.";
+    return ['RINGLET_UNAVAILABLE', 'is unreachable', advice];
   }
   if (/ResourceNotFound/.test(text)) {
-    const advice = "check its name and the client's region, or open it with `create: true`";
+    const advice =
+      "Check the table name and the client's region, or pass `create: true` to openTable().";
     return ['RINGLET_TABLE', 'does not exist', advice];
   }
   if (/UnknownOperation/.test(text)) {
-    return ['RINGLET_UNSUPPORTED', 'is on a server that lacks an operation', 'use DynamoDB'];
+    return [
+      'RINGLET_UNSUPPORTED',
+      'is on a server that does not support a required operation',
+      'Use DynamoDB, or a compatible server that supports the operation.',
+    ];
   }
   if (/TooSkewed|RequestExpired|Signature (?:expired|not yet current)/.test(text)) {
-    return ['RINGLET_TABLE', 'refuses the time of the request', clockAdvice];
+    return ['RINGLET_TABLE', "rejected the request's timestamp", clockAdvice];
   }
   if (/AccessDenied|Credentials|Signature|Token|Unrecognized/.test(text)) {
-    return ['RINGLET_TABLE', 'may not be used', rightsAdvice];
+    return ['RINGLET_TABLE', 'denied access', rightsAdvice];
   }
-  return ['RINGLET_TABLE', 'refuses the request', "check the table and the client's settings"];
+  return [
+    'RINGLET_TABLE',
+    'rejected the request',
+    'Check the configuration of the table and of the client.',
+  ];
 }
 
 /** True for an error of {@link tableError} after which a later call may succeed. */

@@ -101,9 +101,10 @@ export function fits(location: ItemLocation): boolean {
 export function checkFits(location: ItemLocation): void {
   if (fits(location)) return;
   const isEntry = splitRecordKey(location.recordKey).kind === 'index';
-  const others = isEntry ? 'the values of an index' : 'its group';
-  const problem = `key: with ${others} it has ${sortBytesOf(location)} bytes, max ${SORT_BYTES_MAX} in a table`;
-  throw new RingletError('RINGLET_KEY_TOO_LARGE', problem);
+  const others = isEntry ? 'the indexed values' : 'its group';
+  const problem = `The key is too long: together with ${others} it takes ${sortBytesOf(location)} bytes, and the limit in a DynamoDB table is ${SORT_BYTES_MAX}`;
+  const advice = `Shorten the key or ${others}.`;
+  throw new RingletError('RINGLET_KEY_TOO_LARGE', problem, { advice });
 }
 
 /** @throws {RingletError} RINGLET_KEY_TOO_LARGE */
@@ -151,8 +152,8 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
   if (attributes === undefined) return NO_RECORD;
   const { p, t, v, x, w, o, c } = attributes;
   if (!isRecord(attributes)) {
-    const problem = `the table has an item under the partition key ${JSON.stringify(p?.S)} that is none of a map`;
-    const advice = 'delete it, and give other programs a table of their own';
+    const problem = `The table contains an item that Ringlet did not write, under the partition key ${JSON.stringify(p?.S)}`;
+    const advice = 'Delete that item, and use a separate table for other applications.';
     throw new RingletError('RINGLET_TABLE', problem, { advice });
   }
   const expiresMs = x === undefined ? NO_EXPIRY : Number(x.N);

@@ -125,8 +125,8 @@ export class TableItems {
   ): Promise<readonly number[]> {
     const { requests, awaitWatches } = this.options;
     if (locations.length > RECORD_COUNT_MAX) {
-      const problem = `items: got ${locations.length}, max ${RECORD_COUNT_MAX} in a table`;
-      const advice = 'change fewer items in one step';
+      const problem = `The transaction has ${locations.length} items, but the limit in a DynamoDB table is ${RECORD_COUNT_MAX}`;
+      const advice = 'Split it into smaller transactions.';
       throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
     }
     for (const location of locations) checkFits(location);
@@ -152,8 +152,8 @@ export class TableItems {
         await this.options.requests.pause(count, call);
       }
       if (hostTime.nowMs < call.endMs) continue;
-      const problem = `${call.operation}: others have changed the item each of ${count + 1} times`;
-      const advice = 'allow more time, or spread the changes over several keys';
+      const problem = `${call.operation}(): timed out after ${count + 1} attempts, each of which conflicted with a concurrent write`;
+      const advice = 'Increase the timeout, or spread the writes over several keys.';
       throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
     }
   }
@@ -215,8 +215,9 @@ export class TableItems {
     const { call } = change;
     const isSingle = writes.length + checks.length === 1;
     if (!isSingle && !records.hasTransactions) {
-      const problem = `${call.operation}: the server cannot change several items in one step`;
-      const advice = 'use a server with transactions, such as DynamoDB, or keep them in one item';
+      const problem = `${call.operation}(): the server does not support transactions, so it cannot write several items atomically`;
+      const advice =
+        'Use a server that supports transactions, such as DynamoDB, or keep the data in one item.';
       throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice });
     }
     const maps = await Promise.all(writes.map((write) => this.mapOf(write, call)));

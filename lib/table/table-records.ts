@@ -243,8 +243,8 @@ export class TableRecords {
     const { writes, checks, added, removed } = transaction;
     const bytes = bytesOf(transaction);
     if (bytes > TRANSACTION_BYTES_MAX) {
-      const problem = `${call.operation}: its items have ${bytes} bytes together, max ${TRANSACTION_BYTES_MAX} in a table`;
-      const advice = 'change fewer items in one step';
+      const problem = `${call.operation}(): the items total ${bytes} bytes, but the limit for a DynamoDB transaction is ${TRANSACTION_BYTES_MAX}`;
+      const advice = 'Write fewer or smaller items in each transaction.';
       throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, { advice });
     }
     const { table: TableName } = this.requests;

@@ -107,7 +107,7 @@ export class TableRequests {
     const output = await this.send<Output>(client, command, call, attempts, null);
     if (Math.abs(attempts.aheadMs) <= CLOCK_ERROR_MS_MAX) return output;
     const seconds = Math.round(Math.abs(attempts.aheadMs) / 1000);
-    const problem = `${call.operation}: the clock is ${seconds} s ${attempts.aheadMs > 0 ? 'ahead of' : 'behind'} that of the table`;
+    const problem = `${call.operation}(): this machine's clock is ${seconds} s ${attempts.aheadMs > 0 ? 'ahead of' : 'behind'} the clock of the table's server`;
     throw new RingletError('RINGLET_TABLE', problem, { advice: clockAdvice });
   }
 
@@ -275,8 +275,8 @@ export class TableRequests {
     if (signal?.aborted === true) return abortError(operation, signal, definite);
     if (!this.isClosed) return null;
     const code = definite ? 'RINGLET_CLOSED' : 'RINGLET_INTERRUPTED';
-    const advice = 'await requests before you call `close`';
-    return new RingletError(code, `${operation}: the store is closed`, { definite, advice });
+    const advice = 'Await all requests before you call close(), or open the table again.';
+    return new RingletError(code, `${operation}(): the store is closed`, { definite, advice });
   }
 
   close(): void {

@@ -1,4 +1,7 @@
-/** The entry `ringlet/dynamodb`: maps whose items are in a table of DynamoDB, for any number of machines. */
+/**
+ * The `ringlet/dynamodb` entry point: maps that are stored in a DynamoDB table, which any number of
+ * machines can share.
+ */
 import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
@@ -44,40 +47,47 @@ import { TableWatches } from './table-watches.ts';
 // Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
 import '../index.ts';
 
-/** Options of `openTable`. */
+/** Options for {@link openTable}. */
 export interface TableOptions {
-  /** The application's client. Closing the store leaves it open. */
+  /** Your application's `DynamoDBClient`. Closing the store does not close the client. */
   readonly client: Pick<DynamoDBClient, 'send' | 'config'>;
-  /** The name of the table. It holds all maps, and nothing else. */
+  /** The name of the DynamoDB table. It holds all maps, and must not hold any other data. */
   readonly table: string;
   /**
-   * Makes the table if there is none, paid by request and with a stream, and switches its time to live on.
+   * Creates the table if it does not exist, with on-demand billing and a stream, and enables TTL on
+   * it.
    *
    * @default false
    */
   readonly create?: boolean | undefined;
   /**
-   * Partition keys over which the items of each map are spread: a power of two from 2 to 256. AWS promises 1,000 writes
-   * a second for each. A list of a whole map asks them all. A table keeps the number with which it was first opened.
+   * The number of partition keys that each map's items are spread over: a power of two from 2 to
+   * 256. DynamoDB supports 1,000 writes/s per partition key, and a scan of a whole map queries all
+   * of them. The value is fixed when the table is first opened.
    *
    * @default 4
    */
   readonly partitions?: number | undefined;
   /**
-   * Milliseconds that an index of a map with items takes to reach all processes, before it is filled. Each reads the
-   * indexes of the maps that it writes twice in this time. A table keeps the time with which it was first opened.
+   * How long a new index on a non-empty map waits before it is backfilled, in milliseconds. The
+   * delay lets all processes discover the index: each one reloads the index definitions of the maps
+   * that it writes twice in this period. The value is fixed when the table is first opened.
    *
    * @default 10000
    */
   readonly indexDelayMs?: number | undefined;
-  /** Milliseconds until a request fails. @default 5000 */
+  /** The timeout of each request, in milliseconds. @default 5000 */
   readonly requestTimeoutMs?: number | undefined;
-  /** Milliseconds between two looks at the table's stream, while there is a watch. @default 250 */
+  /**
+   * The interval at which the table's stream is polled while a watch is active, in milliseconds.
+   *
+   * @default 250
+   */
   readonly pollMs?: number | undefined;
   /**
-   * A `DynamoDBStreamsClient`, for watches.
+   * The `DynamoDBStreamsClient` that watches use to read the table's stream.
    *
-   * @default one with the server, region and credentials of `client`
+   * @default a client with the endpoint, region and credentials of `client`
    */
   readonly streams?: { send(command: never): Promise<unknown> } | undefined;
 }
@@ -113,7 +123,11 @@ function readTableOptions(options: TableOptions) {
     throw invalidOption('streams', streams, 'a DynamoDBStreamsClient');
   }
   if (typeof table !== 'string' || !/^[\w.-]{3,255}$/.test(table)) {
-    throw invalidOption('table', table, 'a name of 3 to 255 letters, digits, dots, `_` and `-`');
+    throw invalidOption(
+      'table',
+      table,
+      'a table name of 3 to 255 letters, digits, dots, underscores and hyphens',
+    );
   }
   if (!partitionCounts.includes(partitions)) {
     throw invalidOption('partitions', partitions, 'a power of two from 2 to 256');
@@ -135,15 +149,18 @@ type TableConfig = ReturnType<typeof readTableOptions>;
 function checkFit(options: TableOptions, settings: TableSettings): void {
   for (const name of ['partitions', 'indexDelayMs'] as const) {
     if (options[name] === undefined || options[name] === settings[name]) continue;
-    throw invalidOption(name, options[name], `${settings[name]}, which the table has, or nothing`);
+    const problem = `openTable(): \`${name}\` is ${options[name]}, but it was fixed at ${settings[name]} when the table was first opened`;
+    const advice = `Omit \`${name}\`, or pass ${settings[name]}.`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
 }
 
 /**
- * Opens the maps in a table of DynamoDB's API. They are those of a cluster, and keep the same promises for all processes
- * of all machines.
+ * Opens a DynamoDB table, or a table on a compatible server, as a store of maps. The maps have the
+ * same API and guarantees as those of a cluster, across all processes on all machines.
  *
- * @throws {RingletError} RINGLET_TABLE, RINGLET_UNAVAILABLE, RINGLET_OPTION_INVALID, RINGLET_FORMAT_NEWER
+ * @throws {RingletError} RINGLET_TABLE, RINGLET_UNAVAILABLE, RINGLET_OPTION_INVALID,
+ * RINGLET_FORMAT_NEWER
  * @example
  * await using store = await openTable({ client: new DynamoDBClient({}), table: 'shop' });
  * await store.map<number>('cups').update('green', (count = 0) => count + 1);
@@ -161,16 +178,16 @@ export async function openTable(options: TableOptions): Promise<TableStore> {
   return new TableStore(config, settings, requests, random);
 }
 
-/** The maps in a table. `openTable` returns one. */
+/** A store of maps that is backed by a DynamoDB table. {@link openTable} returns one. */
 export class TableStore extends MapAccess implements MapStore {
-  /** The name of the table. */
+  /** The name of the DynamoDB table. */
   readonly table: string;
   protected readonly mapEnvironment: StoreEnvironment;
   private readonly requests: TableRequests;
   private readonly reads: ItemReads;
   private readonly watches: TableWatches;
 
-  /** Use `openTable(options)`. */
+  /** Do not call this constructor. Use {@link openTable} instead. */
   constructor(config: TableConfig, kept: TableSettings, requests: TableRequests, random: Prng) {
     super();
     const settings = settingsOf(config);
@@ -225,9 +242,9 @@ export class TableStore extends MapAccess implements MapStore {
   }
 
   /**
-   * Lists the names of the maps that have an item, in the order of their characters.
+   * Returns the names of all maps that have at least one item, in lexicographic order.
    *
-   * @throws {RingletError} as `map.keys`
+   * @throws {RingletError} the same errors as `map.keys`
    * @example for (const name of await store.maps()) console.log(name);
    */
   async maps(options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions): Promise<string[]> {
@@ -246,16 +263,21 @@ export class TableStore extends MapAccess implements MapStore {
     return names.sort();
   }
 
-  /** Ends watches and the requests that are under way. The client stays open. */
+  /**
+   * Closes the store, which ends its watches and aborts requests in flight. The DynamoDB client
+   * stays open.
+   */
   async close(): Promise<void> {
     this.watches.close(null);
     this.requests.close();
   }
 
+  /** Calls {@link close}, so that the store can be declared with `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
+  /** Returns the short description that `console.log` prints for the store. */
   [inspect](): string {
     return `TableStore(${this.table}, ${this.requests.isClosed ? 'closed' : 'open'})`;
   }
@@ -286,14 +308,17 @@ async function loadStreams(
 ): Promise<StreamAccess> {
   const commands = await import('@aws-sdk/client-dynamodb-streams').catch((cause: unknown) => {
     if (codeOf(cause) !== 'ERR_MODULE_NOT_FOUND') throw cause;
-    const advice = 'npm install @aws-sdk/client-dynamodb-streams';
-    const problem = "watch: the SDK's package for streams is missing";
+    const advice = 'Run `npm install @aws-sdk/client-dynamodb-streams`.';
+    const problem = 'watch(): the AWS SDK package for DynamoDB Streams is not installed';
     throw new RingletError('RINGLET_UNSUPPORTED', problem, { cause, advice });
   });
   if (streams !== undefined) return { commands, client: streams };
   if (lastRequest === null || client.config === undefined) {
-    const problem = 'watch: `client` does not tell where the table is';
-    throw new RingletError('RINGLET_UNSUPPORTED', problem, { advice: 'pass `streams`' });
+    const problem =
+      "watch(): the endpoint of the table's stream cannot be determined from `client`";
+    throw new RingletError('RINGLET_UNSUPPORTED', problem, {
+      advice: 'Pass a DynamoDBStreamsClient to openTable() as the option `streams`.',
+    });
   }
   const { protocol, hostname, port, path } = lastRequest;
   const endpoint = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`;

@@ -17,7 +17,7 @@ import type { ChangeSource, WatchRequest } from '../map/watch/change-source.ts';
 import { ItemEnds } from '../map/watch/item-ends.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
-import { isPassing } from './table-errors.ts';
+import { isPassing, rewatchAdvice } from './table-errors.ts';
 import type { TableRecord } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import { type Call, callOf, type TableRequests } from './table-requests.ts';
@@ -85,7 +85,8 @@ export class TableWatches {
     const beginning = Promise.withResolvers<void>();
     this.opening.set(watch, beginning);
     if (requests.isClosed) {
-      queue.close(new RingletError('RINGLET_CLOSED', 'watch: the store is closed'));
+      const advice = 'Open the table again with openTable().';
+      queue.close(new RingletError('RINGLET_CLOSED', 'watch(): the store is closed', { advice }));
     }
     void beginning.promise.then(() =>
       request.isInitial ? this.list(watch, settings) : this.findEnds(watch),
@@ -167,8 +168,11 @@ export class TableWatches {
     } catch (error) {
       if (!isPassing(error)) throw error;
       if (++this.failedCount >= FAILED_COUNT_MAX) {
-        const problem = `watch: the stream could not be read ${this.failedCount} times: ${problemOf(error)}`;
-        throw new RingletError('RINGLET_WATCH_BEHIND', problem, { cause: error });
+        const problem = `watch(): reading the table's stream failed ${this.failedCount} times in a row. ${problemOf(error)}`;
+        throw new RingletError('RINGLET_WATCH_BEHIND', problem, {
+          cause: error,
+          advice: rewatchAdvice,
+        });
       }
       // The others miss nothing. These would hold up the requests for their items.
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
@@ -355,8 +359,9 @@ class TableWatch {
     this.heldBytes += WRITE_BYTES + location.recordKey.length;
     this.heldBytes += (before.value?.length ?? 0) + (record.value?.length ?? 0);
     if (this.heldBytes <= this.bytesMax) return;
-    const problem = `watch: ${this.held!.length} changes wait for the list of the items`;
-    this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem));
+    const problem = `watch(): the buffer overflowed, because ${this.held!.length} changes arrived while the initial items were being listed`;
+    const advice = 'Start a new watch, and consume its initial items faster or watch fewer items.';
+    this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
   }
 
   private tell({ location: { recordKey }, before: old, record }: StreamedWrite): void {

@@ -69,17 +69,23 @@ test('a table is made only on request, once, and keeps its settings', async (t) 
   await stores[0]!.map('m').setMany(keys.map((key) => [key, 1]));
   await using later = await openTable({ client, table: 'made' });
   t.deepEqual(await listOf(later.map('m').keys()), keys);
-  const other = { code: 'RINGLET_OPTION_INVALID', message: /16, which the table has/ };
+  const other = {
+    code: 'RINGLET_OPTION_INVALID',
+    message: /fixed at 16 when the table was first opened/,
+  };
   await t.throwsAsync(openTable({ client, table: 'made', partitions: 4 }), other);
 });
 
 test('tables and items of other programs and later releases are left alone', async (t) => {
   const code = 'RINGLET_TABLE';
   await createTable('keyed', 'S');
-  await t.throwsAsync(storeOn(server, 'keyed'), { code, message: /the key p \(S\) and s \(S\)/ });
+  await t.throwsAsync(storeOn(server, 'keyed'), {
+    code,
+    message: /the key schema p \(S\) and s \(S\)/,
+  });
   await createTable('filled', 'B');
   await putItem('filled', 'user', 'ann');
-  await t.throwsAsync(storeOn(server, 'filled'), { code, message: /items of another program/ });
+  await t.throwsAsync(storeOn(server, 'filled'), { code, message: /items of another application/ });
   await putItem('filled', 'ringlet', '\0', { format: { N: '2' } });
   await t.throwsAsync(storeOn(server, 'filled'), { code: 'RINGLET_FORMAT_NEWER' });
 
@@ -87,7 +93,7 @@ test('tables and items of other programs and later releases are left alone', asy
   for (const partition of [0, 1, 2, 3]) await putItem('mixed', `m/${partition}`, 'k');
   await t.throwsAsync(store.map('m').set('k', 1), {
     code,
-    message: /"m\/\d" that is none of a map/,
+    message: /that Ringlet did not write, under the partition key "m\/\d"/,
   });
   await t.throwsAsync(store.map('m').count(), { code });
 });
@@ -96,7 +102,7 @@ test('a table without a time to live is warned of, and one without a stream refu
   await createTable('bare', 'B');
   const warned = once(process, 'warning');
   await using store = await openTable({ client, table: 'bare' });
-  t.regex((await warned)[0].message, /bare may keep deleted items for ever/);
+  t.regex((await warned)[0].message, /bare, so deleted items may never be removed/);
   const code = 'RINGLET_UNSUPPORTED';
   await t.throwsAsync(store.map('m').watch().next(), { code, message: /no stream/ });
   const queue = new JobQueue(store, 'mails');
@@ -113,11 +119,16 @@ test('refusals of the service end a call at once, or at its deadline if they may
   await using store = await storeOn(server, 'refusing', { client: own.client });
   const map = store.map('m');
   const cases = [
-    ['AccessDeniedException', 'not authorized', 'RINGLET_TABLE', /may not be used.*credentials/],
+    ['AccessDeniedException', 'not authorized', 'RINGLET_TABLE', /denied access.*credentials/],
     ['ResourceNotFoundException', 'not found', 'RINGLET_TABLE', /does not exist/],
     ['InvalidSignatureException', 'Signature expired', 'RINGLET_TABLE', /this machine's clock/],
-    ['ThrottlingException', 'Rate exceeded', 'RINGLET_OVERLOADED', /raise its capacity/],
-    ['TransactionConflictException', 'ongoing', 'RINGLET_TIMEOUT', /busy with other changes/],
+    ['ThrottlingException', 'Rate exceeded', 'RINGLET_OVERLOADED', /increase the table's capacity/],
+    [
+      'TransactionConflictException',
+      'ongoing',
+      'RINGLET_TIMEOUT',
+      /concurrent writes to the same item/,
+    ],
   ] as const;
   await map.set('k', 0);
   for (const [type, text, code, message] of cases) {
@@ -138,7 +149,7 @@ test('a server that is gone, or silent, ends a call at its deadline', async (t) 
   t.like(error, { code: 'RINGLET_UNAVAILABLE', definite: true });
   t.regex(
     error.message,
-    /cannot be reached.*\(check the client's endpoint and the network, and try again\)$/,
+    /is unreachable.*\. Check the client's endpoint and the network, then retry\.$/,
   );
 
   const own = new InterceptedClient(server.url);
@@ -174,7 +185,9 @@ test('a clock that is wrong by minutes is refused', async (t) => {
   };
   t.is(await getAt(30_000), undefined);
   await t.throwsAsync(getAt(-120_000), { code: 'RINGLET_TABLE', message: /1\d\d s ahead of/ });
-  await t.throwsAsync(getAt(120_000), { message: /1\d\d s behind.*set this machine's clock/ });
+  await t.throwsAsync(getAt(120_000), {
+    message: /1\d\d s behind.*Synchronize this machine's clock/,
+  });
 });
 
 test('what is beyond the limits of the service is refused with limit and size', async (t) => {
@@ -183,21 +196,23 @@ test('what is beyond the limits of the service is refused with limit and size', 
   const largest = new Uint8Array(398 * 1024);
   await map.set('k'.repeat(1024), largest, { ttlMs: 60_000 });
   await t.throwsAsync(map.set('k', new Uint8Array(407_553)), {
-    message: /407553 bytes, max 407552/,
+    message: /407553 bytes, but the limit is 407552 bytes/,
   });
   const long = {
     code: 'RINGLET_KEY_TOO_LARGE',
-    message: /with its group it has 1202 bytes, max 1024/,
+    message: /with its group it takes 1202 bytes, and the limit .* is 1024/,
   };
   await t.throwsAsync(map.set(['g'.repeat(600), 'k'.repeat(600)], largest), long);
   const indexed = store.map('indexed', { indexes: { name: 'name' } });
   await t.throwsAsync(indexed.set('k'.repeat(600), { name: 'n'.repeat(600) }), {
-    message: /values of an index/,
+    message: /the indexed values/,
   });
   const items = (length: number) => Array.from({ length }, (_, at): ItemOf => [map, `k${at}`]);
-  await t.throwsAsync(store.transaction(items(101)), { message: /got 101, max 100/ });
+  await t.throwsAsync(store.transaction(items(101)), {
+    message: /has 101 items, but the limit .* is 100/,
+  });
   const heavy = store.transaction(items(11), (values) => values.map(() => largest));
-  await t.throwsAsync(heavy, { code: 'RINGLET_VALUE_TOO_LARGE', message: /max 4194304/ });
+  await t.throwsAsync(heavy, { code: 'RINGLET_VALUE_TOO_LARGE', message: /limit .* is 4194304/ });
   t.is(await map.count(), 1);
 });
 
@@ -206,7 +221,7 @@ test('a new index is refused as long as an older item is too long for it', async
   const key = 'k'.repeat(600);
   await store.map('m').set(key, { name: 'n'.repeat(500) });
   const map = store.map('m', { indexes: { name: 'name' } });
-  await t.throwsAsync(map.count({ index: 'name' }), { message: /^item "kkk.*max 1024/ });
+  await t.throwsAsync(map.count({ index: 'name' }), { message: /^Item "kkk.*limit .* is 1024/ });
   await map.set(key, { name: 'n' });
   t.is(await map.count({ index: 'name' }), 1);
 });

@@ -174,5 +174,5 @@ test('items that end together are deleted a few at a time, or the watch says why
   own.intercept = async (operation, _body, send) =>
     operation === 'PutItem' ? refusal('AccessDeniedException', 'not authorized') : send();
   await other.map('m').set('last', 1, { ttlMs: 1 });
-  await t.throwsAsync(listOf(changes), { code: 'RINGLET_TABLE', message: /may not be used/ });
+  await t.throwsAsync(listOf(changes), { code: 'RINGLET_TABLE', message: /denied access/ });
 });
