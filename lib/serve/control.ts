@@ -30,6 +30,12 @@ const JSON_TYPE = /^application\/json *(?:;|$)/i;
 /** Codes of errors that the sender can correct. */
 const INPUT_CODE = /^RINGLET_(?:OPTION|FAULT|NODE_UNKNOWN)/;
 
+const bodyProblems = {
+  'too large': 'The request body is too large. Send only a JSON object of fault options.',
+  'too many': 'The server is receiving too much request data at once. Retry the request.',
+  'cut off': 'The connection closed before the request body was complete.',
+} as const;
+
 class Refusal extends Error {
   readonly status: number;
 
@@ -62,7 +68,11 @@ async function answerTo(
   bodies: RequestBodies,
 ): Promise<object> {
   const { method, url, headers } = request;
-  if (headers.origin !== undefined) throw new Refusal(403, 'web pages may not control the server');
+  if (headers.origin !== undefined)
+    throw new Refusal(
+      403,
+      'Requests from web pages (with an Origin header) cannot control the server. Send the request from a test or a command-line client.',
+    );
   switch (`${method} ${url}`) {
     case 'GET /ringlet/faults':
       return controlled.faults;
@@ -70,10 +80,10 @@ async function answerTo(
       return controlled.faultsMet();
     case 'PUT /ringlet/faults': {
       if (!JSON_TYPE.test(headers['content-type'] ?? '')) {
-        throw new Refusal(415, 'the content type must be application/json');
+        throw new Refusal(415, 'The Content-Type header must be application/json.');
       }
       const body = await bodies.read(request, response);
-      if (typeof body === 'string') throw new Refusal(413, `the request is ${body}`);
+      if (typeof body === 'string') throw new Refusal(413, bodyProblems[body]);
       await controlled.setFaults(parseJson(body));
       return controlled.faults;
     }
@@ -82,7 +92,7 @@ async function answerTo(
       return {};
     default: {
       const known = 'GET or PUT /ringlet/faults, GET /ringlet/faults/met, DELETE /ringlet/items';
-      throw new Refusal(404, `unknown request, expected ${known}`);
+      throw new Refusal(404, `Unknown control request. The valid requests are: ${known}.`);
     }
   }
 }
@@ -91,7 +101,7 @@ function parseJson(body: Buffer): FaultOptions {
   try {
     return JSON.parse(body.toString());
   } catch (error) {
-    throw new Refusal(400, `the body is not JSON: ${messageOf(error)}`);
+    throw new Refusal(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }
 }
 

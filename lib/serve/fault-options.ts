@@ -1,48 +1,63 @@
-/** The faults that one can ask of a served cluster. */
+/** The faults that can be injected into a served cluster. */
 
-/** Each share is a number from 0 to 1, and 0 if it is left out. */
+/** The faults to inject into a server. Each rate is a fraction from 0 to 1, and defaults to 0. */
 export interface FaultOptions {
-  /** The share of reads that find an old value, if they do not ask for the last one. */
+  /**
+   * The fraction of eventually consistent reads that return a stale value. Strongly consistent
+   * reads are not affected.
+   */
   readonly staleReads?: number | undefined;
-  /** The share of requests that are refused as too many. */
+  /** The fraction of requests that are rejected with a throttling error. */
   readonly throttled?: number | undefined;
   /**
-   * Limits tables to their `ProvisionedThroughput` or `OnDemandThroughput`, and lets them save up that of this many
-   * seconds; the service has 300. Without it there is no limit.
+   * Enforces each table's `ProvisionedThroughput` or `OnDemandThroughput`, with this many seconds
+   * of burst capacity, from 0 to 300. DynamoDB itself allows 300. By default, throughput is not
+   * limited.
    */
   readonly burstSeconds?: number | undefined;
-  /** The share of writes that take place and are answered with an error. */
+  /**
+   * The fraction of writes that are applied but return an error, as if the response had been lost.
+   */
   readonly lostAnswers?: number | undefined;
-  /** The share of the items of a batch that are left for the program to send again. */
+  /**
+   * The fraction of the items in a batch request that are returned as unprocessed, for the
+   * application to retry.
+   */
   readonly partialBatches?: number | undefined;
   /**
-   * The share of pages that end after their first item, although there are more: those of a `Query` or `Scan` without
-   * `Limit`.
+   * The fraction of `Query` and `Scan` pages that end after their first item although more items
+   * follow. It applies only to requests without a `Limit`.
    */
   readonly smallPages?: number | undefined;
   /**
-   * The share of transactions that find another one in their way. So do single writes to tables that transactions
-   * write.
+   * The fraction of transactions that fail with a transaction conflict. It also applies to
+   * single-item writes to tables that transactions write to.
    */
   readonly conflicts?: number | undefined;
   /**
-   * A request that met a fault and is sent again goes through. So each program that tries again comes to an end,
-   * however large the shares are. Stale reads are not concerned.
+   * Lets a request succeed when it is retried after an injected fault. An application that retries
+   * then always finishes, however high the fault rates are. This does not apply to stale reads.
    *
    * @default false
    */
   readonly retriesSucceed?: boolean | undefined;
-  /** Milliseconds that each message between nodes takes. @default 0 */
+  /** The latency of every message between nodes, in milliseconds. @default 0 */
   readonly latencyMs?: number | undefined;
-  /** Milliseconds until a global index has a change of its table. @default 0 */
+  /** The delay until a write appears in global secondary indexes, in milliseconds. @default 0 */
   readonly indexLagMs?: number | undefined;
-  /** Milliseconds until a new table can be used. @default 0 */
+  /** The delay until a new table becomes usable, in milliseconds. @default 0 */
   readonly tableLagMs?: number | undefined;
-  /** Milliseconds that items stay after they have expired. @default about 1000 */
+  /** The delay until expired items are deleted, in milliseconds. @default about 1000 */
   readonly expiryLagMs?: number | undefined;
-  /** Nodes that are dead. With `durability: 'memory'` items may be lost if all nodes die. */
+  /**
+   * The ids of the nodes to kill. With `durability: 'memory'`, items may be lost if all nodes are
+   * killed.
+   */
   readonly killed?: readonly string[] | undefined;
-  /** Nodes whose links to the others are cut. Clients still reach them. */
+  /**
+   * The ids of the nodes to isolate from all other nodes by a network partition. Clients can still
+   * reach them.
+   */
   readonly cutOff?: readonly string[] | undefined;
 }
 
@@ -57,7 +72,7 @@ export const drawnFaults = [
 ] as const;
 export type DrawnFault = (typeof drawnFaults)[number];
 
-/** A fault that requests can meet. */
+/** The name of a fault that can be injected. */
 export type FaultName = Exclude<keyof FaultOptions, 'retriesSucceed'>;
 
 export const faultNames = {
@@ -77,25 +92,34 @@ export const faultNames = {
   cutOff: true,
 } as const;
 
-/** A fault that a request met. */
+/** One fault that was injected into a request. */
 export interface MetFault {
+  /** The name of the fault. */
   readonly fault: FaultName;
-  /** Such as `GetItem` or `INCR`. */
+  /** The request's operation or command, such as `GetItem` or `INCR`. */
   readonly operation: string;
-  /** Such as `carts {"user":{"S":"ann"}}`. Long ones are cut off. */
+  /**
+   * The target of the request, such as `carts {"user":{"S":"ann"}}`. It is truncated after 300
+   * characters.
+   */
   readonly about: string;
+  /** The time at which the fault was injected, as Unix time in milliseconds. */
   readonly timeMs: number;
 }
 
-/** The faults that requests have met since faults were set. */
+/** A report of the faults that were injected since faults were last set. */
 export interface FaultsMet {
-  /** All requests, whether they met a fault or not. */
+  /** The total number of requests, with or without an injected fault. */
   readonly requestCount: number;
   /**
-   * How many requests met each fault. A stale read counts if it found something else than the last value, and all
-   * requests meet dead nodes, slow links and late expiry.
+   * The number of requests that each fault affected. A stale read counts only if it returned
+   * something other than the latest value. `killed`, `cutOff`, `latencyMs` and `expiryLagMs` count
+   * every request.
    */
   readonly counts: Readonly<Partial<Record<FaultName, number>>>;
-  /** The last of them, the oldest first. What all requests meet is not among them. */
+  /**
+   * The most recent injected faults, oldest first, up to 1000. Faults that affect every request are
+   * not listed.
+   */
   readonly last: readonly MetFault[];
 }

@@ -147,7 +147,7 @@ export class Faults implements FaultDraws {
     checkBoolean('retriesSucceed', given.retriesSucceed ?? false);
     for (const name of ['killed', 'cutOff'] as const) {
       const nodes = given[name] ?? [];
-      if (!Array.isArray(nodes)) throw invalidOption(name, nodes, 'a list of nodes');
+      if (!Array.isArray(nodes)) throw invalidOption(name, nodes, 'an array of node ids');
     }
     const changed = this.changing.then(() => this.apply(given));
     this.changing = changed.catch(() => {});

@@ -1,6 +1,6 @@
 /**
- * The entry `ringlet/serve`: a cluster for programs that speak DynamoDB's API or Redis's protocol.
- * `ringlet serve` is the same on the command line.
+ * The `ringlet/serve` entry point: serves a cluster through the DynamoDB API and the Redis
+ * protocol. The `ringlet serve` command does the same from the command line.
  */
 import type { Cluster } from '../index.ts';
 import { openServed, type ServedCluster, type ServeOptions } from './served-cluster.ts';
@@ -9,11 +9,13 @@ export type { FaultName, FaultOptions, FaultsMet, MetFault } from './fault-optio
 export { ServedCluster, type ServeOptions } from './served-cluster.ts';
 
 /**
- * Serves a cluster on the loopback interface, with any credentials and in any region.
- * Open the cluster with `limits: { keyBytesMax: 8192 }`, since DynamoDB's keys may have 3 KB.
+ * Starts DynamoDB-compatible and Redis-compatible servers for a cluster. By default they listen on
+ * the loopback interface. They accept any credentials and any region.
  *
- * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID; what `listen` of Node.js
- * reports, such as EADDRINUSE
+ * Open the cluster with `limits: { keyBytesMax: 8192 }`, because DynamoDB keys can be up to 3 KB.
+ *
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID
+ * @throws a Node.js error such as EADDRINUSE if a server cannot listen
  * @example
  * const server = await serve(cluster, { port: 0 });
  * const client = new DynamoDBClient({ endpoint: server.url, region: 'local', credentials });

@@ -10,34 +10,40 @@ import { DYNAMO_PORT, REDIS_PORT } from './ports.ts';
 import { RedisServer } from './redis/server.ts';
 import type { Trial } from './tried/trial.ts';
 
-/** How a cluster is served. */
+/** Options for {@link serve}. */
 export interface ServeOptions {
-  /** For DynamoDB's API. 0 takes a free one. @default 8000 */
+  /** The port of the DynamoDB API. Pass 0 to use a free port. @default 8000 */
   readonly port?: number | undefined;
-  /** For Redis's protocol. 0 takes a free one. @default 6379, or a free one if that is in use or `port` is 0 */
+  /**
+   * The port of the Redis protocol. Pass 0 to use a free port.
+   *
+   * @default 6379, or a free port if 6379 is in use or `port` is 0
+   */
   readonly redisPort?: number | undefined;
   /**
-   * The address to listen on. Anybody who can reach it can read and change everything: no credentials
-   * are checked.
+   * The address to listen on. There is no authentication, so anyone who can reach this address can
+   * read and modify all data.
    *
-   * @default the loopback interface, which only programs on the same machine reach
+   * @default the loopback interface, which is reachable only from the same machine
    */
   readonly host?: string | undefined;
   /**
-   * The values that Redis's clients find when they only read: the `last` value, or what `any` copy has, as from a
-   * replica of Redis. Only then do they meet `staleReads`.
+   * The consistency of read-only Redis commands. `'last'` always returns the latest value. `'any'`
+   * reads from any one replica, as when reading from a Redis replica, so values can be stale. The
+   * `staleReads` fault affects Redis only with `'any'`.
    *
    * @default 'last'
    */
   readonly redisReads?: 'last' | 'any' | undefined;
-  /** The faults from the start on: see {@link ServedCluster.setFaults}. */
+  /** The faults to inject from the start. See {@link ServedCluster.setFaults}. */
   readonly faults?: FaultOptions | undefined;
-  /** Decides which requests meet faults. @default 1 */
+  /** The random seed that determines which requests get a fault. @default 1 */
   readonly seed?: number | undefined;
   /**
-   * Refuses what another server of DynamoDB's API lacks: `alternator` is that of ScyllaDB.
+   * The DynamoDB implementation to imitate. With `'alternator'`, the server rejects requests that
+   * ScyllaDB Alternator does not support.
    *
-   * @default `dynamodb`, the service itself
+   * @default 'dynamodb'
    */
   readonly like?: 'dynamodb' | 'alternator' | undefined;
 }
@@ -65,7 +71,7 @@ export async function openServed(
   const { port = DYNAMO_PORT, host, seed = 1 } = given;
   const { redisPort = port === 0 ? 0 : REDIS_PORT } = given;
   // Node.js takes an empty address for all that the machine has.
-  if (host === '') throw invalidOption('host', host, 'an address');
+  if (host === '') throw invalidOption('host', host, 'a host name or an IP address');
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? refuseAsAlternator : undefined;
@@ -93,17 +99,17 @@ export async function openServed(
   }
 }
 
-/** A cluster that is being served. {@link serve} returns one. */
+/** The running DynamoDB and Redis servers of a cluster. {@link serve} returns one. */
 export class ServedCluster {
-  /** The address of DynamoDB's API, such as `http://127.0.0.1:8000`. */
+  /** The endpoint of the DynamoDB API, such as `http://127.0.0.1:8000`. */
   readonly url: string;
-  /** Such as `redis://127.0.0.1:6379`. */
+  /** The URL for Redis clients, such as `redis://127.0.0.1:6379`. */
   readonly redisUrl: string;
   private readonly dynamo: DynamoServer;
   private readonly redis: RedisServer;
   private readonly present: Faults;
 
-  /** Use {@link serve}. */
+  /** Do not call this constructor. Use {@link serve} instead. */
   constructor(dynamo: DynamoServer, redis: RedisServer, faults: Faults) {
     this.dynamo = dynamo;
     this.redis = redis;
@@ -113,7 +119,8 @@ export class ServedCluster {
   }
 
   /**
-   * Lets requests, nodes and links fail. Replaces all earlier faults; without any everything heals.
+   * Sets the faults to inject into requests, nodes and network links, replacing all earlier faults.
+   * Call it without arguments to turn fault injection off.
    *
    * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_FAULT_SPEC
    * @example await server.setFaults({ lostAnswers: 0.1, killed: ['c'] });
@@ -122,13 +129,14 @@ export class ServedCluster {
     await this.present.set(faults);
   }
 
-  /** The present faults. */
+  /** The faults that are currently set. */
   get faults(): FaultOptions {
     return this.present.options;
   }
 
   /**
-   * What requests have met since faults were last set. Healing them changes nothing of it.
+   * Returns a report of the faults that were injected since faults were last set. Turning faults
+   * off does not reset the report.
    *
    * @example console.log(server.faultsMet().counts.staleReads);
    */
@@ -137,21 +145,25 @@ export class ServedCluster {
   }
 
   /**
-   * Empties all tables, and deletes all keys of Redis. The tables stay. What is written meanwhile may
-   * stay too.
+   * Deletes all items from all DynamoDB tables, and all Redis keys. The tables themselves remain.
+   * Data that is written concurrently may remain too.
    *
-   * @throws {RingletError} as `transaction`, if nodes are down
+   * @throws {RingletError} the same errors as `cluster.transaction` if nodes are down
    * @example afterEach(() => server.clear());
    */
   async clear(): Promise<void> {
     await Promise.all([this.dynamo.clear(), this.redis.clear()]);
   }
 
-  /** Ends all connections at once, idle or not. The cluster stays open. */
+  /**
+   * Stops both servers and closes all connections immediately, even active ones. The cluster stays
+   * open.
+   */
   async close(): Promise<void> {
     await Promise.all([this.dynamo.close(), this.redis.close()]);
   }
 
+  /** Calls {@link close}, so that the server can be declared with `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

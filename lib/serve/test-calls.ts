@@ -31,6 +31,7 @@ export interface TestCall {
 export interface TestCallError {
   readonly code: ErrorCode;
   readonly problem: string;
+  readonly advice: string | undefined;
 }
 
 export type TestCallResult = { readonly met: FaultsMet } | TestCallError;

@@ -77,10 +77,11 @@ export type { FaultName, FaultOptions, FaultsMet, MetFault } from './fault-optio
 const START_MS_MAX = 60_000;
 const REPORT_MS_MAX = 5000;
 
+/** A DynamoDB-compatible and Redis-compatible server that belongs to one test process. */
 class TestServer {
-  /** The address of DynamoDB's API, such as `http://127.0.0.1:40123`. */
+  /** The endpoint of the DynamoDB API, such as `http://127.0.0.1:40123`. */
   readonly url: string;
-  /** Such as `redis://127.0.0.1:40124`. */
+  /** The URL for Redis clients, such as `redis://127.0.0.1:40124`. */
   readonly redisUrl: string;
   private readonly worker: Worker;
   private readonly removeFiles: () => void;
@@ -104,7 +105,10 @@ class TestServer {
     const answer = receiveMessageOnPort(port1)?.message as TestAddresses | string | undefined;
     port1.close();
     if (typeof answer !== 'object') {
-      throw new Error(`the server for tests did not start: ${answer ?? 'it takes too long'}`);
+      const reason =
+        answer ??
+        `It timed out after ${START_MS_MAX / 1000} s. If the machine is overloaded, run fewer test processes in parallel.`;
+      throw new Error(`ringlet/testing: the test server did not start. ${reason}`);
     }
     this.url = answer.url;
     this.redisUrl = answer.redisUrl;
@@ -127,7 +131,8 @@ class TestServer {
   }
 
   /**
-   * Lets requests, nodes and links fail until the end of the test. Replaces all earlier faults.
+   * Sets the faults to inject into requests, nodes and network links until the current test ends.
+   * It replaces all earlier faults.
    *
    * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_NODE_UNKNOWN
    * @example await server.setFaults({ staleReads: 0.5 });
@@ -137,7 +142,8 @@ class TestServer {
   }
 
   /**
-   * What requests have met since faults were last set, also after they were healed.
+   * Returns a report of the faults that were injected since faults were last set. Turning faults
+   * off does not reset the report.
    *
    * @example t.true((await server.faultsMet()).counts.staleReads! > 0);
    */
@@ -146,7 +152,7 @@ class TestServer {
   }
 
   /**
-   * Empties all tables, and deletes all keys of Redis. The tables stay.
+   * Deletes all items from all DynamoDB tables, and all Redis keys. The tables themselves remain.
    *
    * @throws {RingletError} if nodes are down
    * @example beforeAll(() => server.clear());
@@ -156,9 +162,10 @@ class TestServer {
   }
 
   /**
-   * Heals all faults, and empties everything. Runners that this module knows do it after each test.
+   * Turns off all faults and deletes all data, as {@link clear} does. In Vitest, Jest and
+   * `node:test`, this happens automatically after each test.
    *
-   * @throws {RingletError}
+   * @throws {RingletError} RINGLET_CLOSED if the server is closed
    * @example afterEach(() => server.reset());
    */
   async reset(): Promise<void> {
@@ -166,10 +173,10 @@ class TestServer {
   }
 
   /**
-   * Keeps tables and keys from one test to the next, such as those that `beforeAll` has written. Faults
-   * are healed after each test all the same. It holds for the rest of the file.
+   * Keeps items and keys between tests for the rest of the test file, for example fixtures that
+   * `beforeAll` wrote. Faults are still turned off after each test.
    *
-   * @param isKept `false` empties them after each test again.
+   * @param isKept Pass `false` to delete the data after each test again.
    * @example
    * server.keepItems();
    * beforeAll(() => db.send(new PutCommand({ TableName: 'users', Item: { id: 'ann' } })));
@@ -178,7 +185,9 @@ class TestServer {
     testRuns.keepsItems = isKept;
   }
 
-  /** Ends the server at once. It also ends with the process. */
+  /**
+   * Stops the server immediately. This is optional, because it also stops when the process exits.
+   */
   async close(): Promise<void> {
     this.report();
     await this.worker.terminate();
@@ -187,7 +196,9 @@ class TestServer {
   }
 
   private async call(name: TestCall['name'], faults: FaultOptions = {}): Promise<FaultsMet> {
-    const closed = new RingletError('RINGLET_CLOSED', `${name}: the server for tests is closed`);
+    const closed = new RingletError('RINGLET_CLOSED', `${name}(): the test server is closed`, {
+      advice: 'Call server.close() only after the last test that uses the server.',
+    });
     // Node.js drops what is sent to a thread that has ended.
     if (this.worker.threadId === -1) throw closed;
     const { port1, port2 } = new MessageChannel();
@@ -197,7 +208,7 @@ class TestServer {
       port1.once('message', (result: TestCallResult) => {
         port1.close();
         if ('met' in result) resolve(result.met);
-        else reject(new RingletError(result.code, result.problem));
+        else reject(new RingletError(result.code, result.problem, { advice: result.advice }));
       });
       // If the thread ends, so does the other side of the port.
       port1.once('close', () => reject(closed));
@@ -206,7 +217,8 @@ class TestServer {
 }
 
 /**
- * The server of this process; in Jest, of this test file.
+ * The DynamoDB and Redis test server of this process (in Jest, of this test file). It starts when
+ * `ringlet/testing` is loaded.
  *
  * @example await server.setFaults({ lostAnswers: 0.1 });
  */
@@ -231,7 +243,7 @@ if (given.length > 0 && getEnvironmentData(SAID) === undefined) {
   setEnvironmentData(SAID, true);
   const names = given.join(', ');
   process.stderr.write(
-    `ringlet/testing: tests use what ${names} had before, and not the server of this process\n`,
+    `ringlet/testing: the environment already sets ${names}, so clients connect there instead of to the test server. To use the test server, unset ${given.length > 1 ? 'these variables' : 'this variable'}.\n`,
   );
 }
 

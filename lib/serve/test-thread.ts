@@ -3,7 +3,7 @@
  * does what the program asks for. It ends with the program, which may be killed at any time.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { isRingletError, messageOf, problemOf } from '../errors.ts';
+import { adviceOf, isRingletError, messageOf, problemOf } from '../errors.ts';
 import {
   type FaultOptions,
   openOwnCluster,
@@ -61,7 +61,11 @@ async function run(server: ServedCluster, { name, faults, port }: TestCall): Pro
     port!.postMessage({ met: server.faultsMet() } satisfies TestCallResult);
   } catch (error) {
     const code = isRingletError(error) ? error.code : 'RINGLET_NODE_STOPPED';
-    port!.postMessage({ code, problem: problemOf(error) } satisfies TestCallResult);
+    port!.postMessage({
+      code,
+      problem: problemOf(error),
+      advice: adviceOf(error),
+    } satisfies TestCallResult);
   }
 }
 

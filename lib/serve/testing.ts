@@ -1,11 +1,11 @@
 /**
- * The entry `ringlet/testing`: gives the tests of each process a server of their own, and empties its
- * tables after each test. One line in a config loads it:
+ * The `ringlet/testing` entry point: gives each test process its own DynamoDB and Redis server, and
+ * deletes its data after each test. Load it with one line of configuration:
  *
- * | runner | line |
+ * | Runner | Configuration |
  * | --- | --- |
  * | Vitest | `setupFiles: ['ringlet/testing']` |
- * | Jest | `setupFilesAfterEnv: ['ringlet/testing']`, which loads `lib/serve/test-server.ts` alone |
+ * | Jest | `setupFilesAfterEnv: ['ringlet/testing']`, which loads only `lib/serve/test-server.ts` |
  * | node:test | `node --import ringlet/testing --test` |
  */
 import { testRuns } from './test-server.ts';

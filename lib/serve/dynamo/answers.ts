@@ -154,9 +154,12 @@ function checkSignature(headers: RequestHeaders): void {
 // Refuses operations that are not there, and names another way if there is one.
 
 const ways: ReadonlyMap<string, string> = new Map([
-  ['ExportTableToPointInTime', '`ringlet export --dynamodb` writes the same files'],
-  ['ImportTable', '`ringlet import` reads the same files'],
-  ['EnableKinesisStreamingDestination', 'the stream of a table has the same changes'],
+  ['ExportTableToPointInTime', 'use `ringlet export --dynamodb`, which writes the same files'],
+  ['ImportTable', 'use `ringlet import`, which reads the same files'],
+  [
+    'EnableKinesisStreamingDestination',
+    "read the table's DynamoDB stream, which has the same changes",
+  ],
 ]);
 
 /** @param name '' if the request names none. */

@@ -112,7 +112,10 @@ function isDeep(json: Buffer): boolean {
 }
 
 export function tooMany(): DynamoError {
-  return new DynamoError('ServiceUnavailable', 'Too many bytes of requests at the same time');
+  return new DynamoError(
+    'ServiceUnavailable',
+    'The server has reached its memory limit for requests in flight. Retry, or send fewer requests concurrently.',
+  );
 }
 
 /** The most that a request may read. @param given Nothing of it was checked. */

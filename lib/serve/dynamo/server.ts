@@ -243,17 +243,17 @@ function answerToHealthCheck({ headers }: IncomingMessage): Answer {
 
 function reasonAgainst({ method, url, headers }: IncomingMessage): string | null {
   if (method !== 'POST') {
-    return `Operations of DynamoDB are called with POST, not with ${method} ${url!.slice(0, SHOWN_LENGTH_MAX)}.`;
+    return `DynamoDB operations require a POST request, but this request is ${method} ${url!.slice(0, SHOWN_LENGTH_MAX)}.`;
   }
   // Web pages must not reach the tables of whoever looks at them. Browsers always send an `Origin`
   // with such requests, also if the page's own name leads to this server.
   if (headers.origin !== undefined) {
-    return 'Requests of web pages are refused. They have the header Origin.';
+    return 'Requests from web pages (with an Origin header) are rejected. Send the request from server-side code.';
   }
   if (acceptedType(headers) !== null) return null;
   const given = headers['content-type'];
-  const found = given === undefined ? 'has none' : `has ${given.slice(0, SHOWN_LENGTH_MAX)}`;
-  return `A request needs the header Content-Type: ${CONTENT_TYPE}, and this one ${found}.`;
+  const found = given === undefined ? 'is missing' : `is ${given.slice(0, SHOWN_LENGTH_MAX)}`;
+  return `The Content-Type header must be ${CONTENT_TYPE}, but it ${found}.`;
 }
 
 function textAnswer(status: number, text: string): Answer {

@@ -173,7 +173,9 @@ function writePart(snapshot: Snapshot, name: string, fields: Fields, count: numb
 /** A hash has the same limit as a string. @throws {ReplyError} */
 function checkBytes({ settings }: Snapshot, bytes: number): void {
   if (bytes <= settings.valueBytesMax) return;
-  throw new ReplyError(`ERR value: got ${bytes} bytes, max ${settings.valueBytesMax}`);
+  throw new ReplyError(
+    `ERR value is too large: ${bytes} bytes, but the limit is ${settings.valueBytesMax}`,
+  );
 }
 
 /**

@@ -249,7 +249,9 @@ export class Keyspace {
     let needed: readonly string[] = [...new Set(names)];
     for (;;) {
       if (needed.length > STEP_ITEM_COUNT_MAX) {
-        throw new TooManyItems(`ERR one step needs more than ${STEP_ITEM_COUNT_MAX} items`);
+        throw new TooManyItems(
+          `ERR the command or transaction accesses more than ${STEP_ITEM_COUNT_MAX} keys and parts of large hashes. Split it into smaller ones`,
+        );
       }
       if (needed.length > 1 && this.memory.mayExceed(needed.length)) await this.checkSizes(needed);
       const reservedBytes = await this.memory.reserve(needed.length);
@@ -273,7 +275,9 @@ export class Keyspace {
       bytes += (await this.readOne(name))?.bytes.length ?? 0;
     });
     if (bytes > bytesMax) {
-      throw new TooManyItems(`ERR one step needs more than ${bytesMax} bytes of memory`);
+      throw new TooManyItems(
+        `ERR the command or transaction reads more than ${bytesMax} bytes. Split it into smaller ones`,
+      );
     }
   }
 

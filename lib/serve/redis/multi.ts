@@ -75,7 +75,7 @@ export class Multi {
     if (this.commands.length >= COMMAND_COUNT_MAX || this.bytes + bytes > BYTES_MAX) {
       this.commands.length = 0;
       throw new ReplyError(
-        `ERR a transaction has at most ${COMMAND_COUNT_MAX} commands and ${BYTES_MAX} bytes`,
+        `ERR the transaction exceeds the limit of ${COMMAND_COUNT_MAX} commands or ${BYTES_MAX} bytes. Split it into smaller ones`,
       );
     }
     this.bytes += bytes;

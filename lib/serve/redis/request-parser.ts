@@ -131,7 +131,7 @@ export class RequestParser {
       this.argsBytes += ARGUMENT_OVERHEAD_BYTES;
       if (this.argsBytes + length > this.requestBytesMax) {
         throw new ProtocolError(
-          `the request has more than ${this.requestBytesMax} bytes, with ${ARGUMENT_OVERHEAD_BYTES} added for each argument: send less at once`,
+          `the request exceeds the limit of ${this.requestBytesMax} bytes, counting ${ARGUMENT_OVERHEAD_BYTES} extra bytes per argument. Split it into smaller requests`,
         );
       }
       this.argumentBytes = length;

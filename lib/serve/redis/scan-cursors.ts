@@ -66,7 +66,9 @@ export class Cursors {
     if (position !== undefined) return position;
     const isNumber = /^\d{1,20}$/.test(cursor);
     throw new ReplyError(
-      isNumber ? 'ERR unknown cursor: begin again with 0' : 'ERR invalid cursor',
+      isNumber
+        ? 'ERR unknown or expired cursor. Restart the scan with cursor 0'
+        : 'ERR invalid cursor',
     );
   }
 

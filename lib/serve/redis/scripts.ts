@@ -107,7 +107,7 @@ export class Scripts {
 
   private translate(name: string, source: Buffer, isDeep: boolean): Script {
     if (source.length > SCRIPT_BYTES_MAX) {
-      throw new ReplyError(`ERR a script has at most ${SCRIPT_BYTES_MAX} bytes`);
+      throw new ReplyError(`ERR the script exceeds the size limit of ${SCRIPT_BYTES_MAX} bytes`);
     }
     const text = source.toString('latin1');
     const effect = readShebang(text);
@@ -121,7 +121,9 @@ export class Scripts {
       }
       // The engine's own compiler has limits as well.
       if (error instanceof RangeError || error instanceof SyntaxError) {
-        throw new ReplyError('ERR Error compiling script (new function): it is nested too deeply');
+        throw new ReplyError(
+          'ERR Error compiling script (new function): the script is nested too deeply',
+        );
       }
       throw error;
     }

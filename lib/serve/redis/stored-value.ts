@@ -97,7 +97,7 @@ export function decodeValue(
   const headerBytes = hasOwnEnd ? 1 + OWN_END_BYTES : 1;
   if (!FLAGS.includes(flags) || encoded.length < headerBytes) {
     throw new ReplyError(
-      `ERR the value has the unknown type ${flags}: open the folder with the release that wrote it`,
+      `ERR the stored value has the unknown type ${flags}. Open the data directory with the Ringlet release that wrote it`,
     );
   }
   const bytes = encoded.subarray(headerBytes);
@@ -121,7 +121,8 @@ function readEnd({ buffer, byteOffset }: Uint8Array, isLate: boolean): EndMs {
 /** Refuses what the cluster would refuse. @throws {ReplyError} */
 export function checkSize(value: StoredValue, bytesMax: number): void {
   const length = headerBytesOf(value) + value.bytes.length;
-  if (length > bytesMax) throw new ReplyError(`ERR value: got ${length} bytes, max ${bytesMax}`);
+  if (length > bytesMax)
+    throw new ReplyError(`ERR value is too large: ${length} bytes, but the limit is ${bytesMax}`);
 }
 
 /** Bytes before those of the value. */

@@ -44,7 +44,7 @@ export const nobody: Caller = { isGone: false, hold() {}, stopIfGone() {} };
 /** Begins with the code that Redis has for a full memory. */
 export function outOfMemory(): ReplyError {
   return new ReplyError(
-    'OOM no room for what this command reads or returns: clients hold all the memory that the server has for requests and replies. Read replies sooner, ask for less at once, or raise memoryBytesMax',
+    'OOM the server has reached its memory limit for requests and replies, so it cannot run this command. Read pending replies sooner, or request less data at once',
   );
 }
 

@@ -42,7 +42,7 @@ export class WatchedKeys {
     const added = found.filter(([name]) => !versions.has(name));
     if (versions.size + added.length > ITEM_COUNT_MAX) {
       throw new ReplyError(
-        `ERR a client watches at most ${ITEM_COUNT_MAX} keys, parts of large hashes included`,
+        `ERR a client can watch at most ${ITEM_COUNT_MAX} keys, where each part of a large hash counts as one key`,
       );
     }
     // What has changed since the first `WATCH` of a key stays changed.

@@ -80,7 +80,7 @@ testProp('garbage means the same, however it is cut', [garbage, sizes], (t, byte
 test('a request is refused as soon as it says that it is too large', (t) => {
   const problemOf = (text: string) => parse(Buffer.from(text), []).problem;
   const tooLarge =
-    'the request has more than 4096 bytes, with 128 added for each argument: send less at once';
+    'the request exceeds the limit of 4096 bytes, counting 128 extra bytes per argument. Split it into smaller requests';
   t.is(problemOf('*1\r\n$4097\r\n'), tooLarge);
   t.is(problemOf(`*1000\r\n${'$0\r\n\r\n'.repeat(40)}`), tooLarge);
   t.is(problemOf('*1048577\r\n'), 'invalid multibulk length');

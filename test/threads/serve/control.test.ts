@@ -48,17 +48,17 @@ test.serial('faults are set, shown and healed', async (t) => {
 });
 
 const mistakes: [status: number, error: RegExp, ...sent: Parameters<typeof send>][] = [
-  [400, /not JSON/, 'PUT', '/ringlet/faults', '{'],
+  [400, /not valid JSON/, 'PUT', '/ringlet/faults', '{'],
   [400, /a plain object/, 'PUT', '/ringlet/faults', 'null'],
-  [400, /unknown fault "staleRead".*`staleReads`/, 'PUT', '/ringlet/faults', '{"staleRead":1}'],
+  [400, /Unknown fault "staleRead".*`staleReads`/, 'PUT', '/ringlet/faults', '{"staleRead":1}'],
   [400, /staleReads: got 2/, 'PUT', '/ringlet/faults', '{"staleReads":2}'],
   [400, /burstSeconds: got 301/, 'PUT', '/ringlet/faults', '{"burstSeconds":301}'],
   [400, /killed: got "ab"/, 'PUT', '/ringlet/faults', '{"killed":"ab"}'],
   [400, /no node "z"/, 'PUT', '/ringlet/faults', '{"killed":["a","z"]}'],
-  [415, /content type/, 'PUT', '/ringlet/faults', '{}', { 'content-type': 'text/plain' }],
+  [415, /Content-Type header/, 'PUT', '/ringlet/faults', '{}', { 'content-type': 'text/plain' }],
   [413, /too large/, 'PUT', '/ringlet/faults', ' '.repeat(2 ** 24 + 1)],
-  [404, /expected GET or PUT/, 'POST', '/ringlet/faults', '{}'],
-  [404, /expected GET or PUT/, 'DELETE', '/ringlet/tables'],
+  [404, /valid requests are: GET or PUT/, 'POST', '/ringlet/faults', '{}'],
+  [404, /valid requests are: GET or PUT/, 'DELETE', '/ringlet/tables'],
 ];
 
 test.serial('errors say what is wrong, and nothing changes', async (t) => {

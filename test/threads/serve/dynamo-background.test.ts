@@ -483,7 +483,7 @@ test('entries of an index that was taken away go, also if the process ends right
   const { catalogue: later } = openCatalogue();
   await later.clearDropped(AbortSignal.timeout(WAIT_MS_MAX));
   const { items } = await catalogue.table('shed');
-  await t.throwsAsync(items.map.count({ index: index.id }), { message: /the map has no index/ });
+  await t.throwsAsync(items.map.count({ index: index.id }), { message: /The map has no index/ });
 });
 
 test('what earlier releases kept for indexes goes', async (t) => {

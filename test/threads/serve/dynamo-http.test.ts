@@ -109,10 +109,10 @@ test('all violated limits are named at once', async (t) => {
 
 test('web pages and other protocols are turned away', async (t) => {
   for (const [method, headers, reason] of [
-    ['POST', { origin: 'http://example.com' }, /web pages are refused/],
-    ['POST', { 'content-type': 'text/plain' }, /needs the header Content-Type: .* has text\/plain/],
-    ['OPTIONS', {}, /called with POST, not with OPTIONS \//],
-    ['PUT', {}, /called with POST/],
+    ['POST', { origin: 'http://example.com' }, /web pages .* are rejected/],
+    ['POST', { 'content-type': 'text/plain' }, /Content-Type header must be .* it is text\/plain/],
+    ['OPTIONS', {}, /require a POST request, but this request is OPTIONS \//],
+    ['PUT', {}, /require a POST request/],
   ] as const) {
     const { status, body } = await send(method, { ...signed, ...headers }, '{}');
     t.is(status, 404);

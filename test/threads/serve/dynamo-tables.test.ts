@@ -268,9 +268,9 @@ test('a change is checked against the whole table', async (t) => {
     [{ GlobalSecondaryIndexUpdates: [{}] }, /Delete must not be null$/],
     [
       add(indexOf('byId', 'id'), 'id:N'),
-      /The attribute id has the type S in a key of the table, so the index byId cannot have it with the type N/,
+      /The attribute id is already a key attribute of type S in this table, so the index byId cannot define it as type N/,
     ],
-    [add(indexOf('other', 'day team:r'), 'day team:B'), /has the type S in a key of the table/],
+    [add(indexOf('other', 'day team:r'), 'day team:B'), /is already a key attribute of type S/],
     [add(indexOf('byDay', 'day'), null), /AttributeDefinitions is not specified for index: byDay/],
     [add(indexOf('byTeam', 'id'), 'id'), /Attempting to create an index which already exists/],
     [add(indexOf('byDay', 'day', units(1)), 'day'), /can be specified for index: byDay when/],

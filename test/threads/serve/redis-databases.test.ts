@@ -80,7 +80,9 @@ test.serial('keys move and are copied to other databases, in one step', async (t
   t.is(await second.copy('a', 'b', 'DB', 0), 0);
   t.true((await first.ttl('b')) > 900);
   t.deepEqual(await ask('MOVE b 1', 'SELECT 1', 'GET b'), [':1', '+OK', '$1', '1']);
-  await t.throwsAsync(first.call('SWAPDB', 0, 1), { message: /SWAPDB is not there: use MOVE/ });
+  await t.throwsAsync(first.call('SWAPDB', 0, 1), {
+    message: /SWAPDB is not supported by Ringlet\. Use MOVE/,
+  });
 });
 
 test.serial('a transaction may go through several databases', async (t) => {
@@ -128,7 +130,7 @@ test.serial('a scan that goes on after a FLUSHALL finds nothing', async (t) => {
   const [cursor] = await first.scan(0, 'COUNT', 1);
   await second.flushall();
   t.deepEqual(await first.scan(cursor), ['0', []]);
-  await t.throwsAsync(first.scan('12345'), { message: /^ERR unknown cursor/ });
+  await t.throwsAsync(first.scan('12345'), { message: /^ERR unknown or expired cursor/ });
 });
 
 test.serial('a command that is refused does not end its transaction', async (t) => {
@@ -142,7 +144,7 @@ test.serial('a command that is refused does not end its transaction', async (t) 
     .set('c', 4)
     .exec();
   const shown = replies!.map(([error, reply]) => error?.message.slice(0, 10) ?? reply);
-  t.deepEqual(shown, ['OK', 'ERR key: g', 'ERR value:', 'OK']);
+  t.deepEqual(shown, ['OK', 'ERR key is', 'ERR value ', 'OK']);
   t.deepEqual(await first.mget('a', 'b', 'c'), ['1', null, '4']);
 });
 

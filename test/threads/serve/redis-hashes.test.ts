@@ -178,7 +178,9 @@ test.serial('a hash has the limit of a value, however its fields are divided', a
   t.teardown(async () => client.disconnect());
   const value = Buffer.alloc(12_500, 'v');
   await client.hset('h', new Map(names.slice(0, 7).map((name) => [name, value])));
-  await t.throwsAsync(client.hset('h', 'one more', value), { message: /^ERR value: got / });
+  await t.throwsAsync(client.hset('h', 'one more', value), {
+    message: /^ERR value is too large: /,
+  });
   t.is(await client.hlen('h'), 7);
   t.is(await client.hset('h', 'one more', 'small'), 1);
 });

@@ -46,10 +46,13 @@ test.serial('`localhost` leads to the server, whichever address it means', async
 test.serial('what is no request ends its connection, and says why', async (t) => {
   const replies = await exchange(port, 'SET a 1\r\nGET a\r\n*1\r\n:3\r\nSET a 2\r\n');
   t.is(replies, "+OK\r\n$1\r\n1\r\n-ERR Protocol error: expected '$', got ':'\r\n");
-  t.regex(await exchange(port, '*2\r\n$3\r\nGET\r\n$99999999\r\n'), /more than 16777216 bytes/);
+  t.regex(
+    await exchange(port, '*2\r\n$3\r\nGET\r\n$99999999\r\n'),
+    /exceeds the limit of 16777216 bytes/,
+  );
   // The cluster's limit for keys is an answer, and the connection goes on.
   const long = await exchange(port, `GET ${'k'.repeat(2000)}\r\nGET ""\r\nGET a\r\n`);
-  t.regex(long, /^-ERR key: [^\n]*\n\$-1\r\n\$1\r\n1\r\n$/);
+  t.regex(long, /^-ERR key is too large: [^\n]*\n\$-1\r\n\$1\r\n1\r\n$/);
 });
 
 test.serial('a client hears what it publishes before the answer', async (t) => {
@@ -76,7 +79,10 @@ test.serial('`HELP` lists the commands of a family, itself too', async (t) => {
 test.serial('a value that is too large is refused, and writes beside it are not', async (t) => {
   const { port } = await openRedis(t, { limits: { valueBytesMax: 1000 } });
   const requests = `SET a 1\r\nSET a ${'v'.repeat(2000)}\r\nAPPEND a x\r\nGET a\r\n`;
-  t.regex(await exchange(port, requests), /^\+OK\r\n-ERR value: [^\n]*\n:2\r\n\$2\r\n1x\r\n$/);
+  t.regex(
+    await exchange(port, requests),
+    /^\+OK\r\n-ERR value is too large: [^\n]*\n:2\r\n\$2\r\n1x\r\n$/,
+  );
 });
 
 test.serial('a client that does not read is not read from', async (t) => {

@@ -55,5 +55,5 @@ test('calls end when the server is closed, and an address that was set before is
     env: { ...process.env, REDIS_URL: 'redis://127.0.0.1:1' },
   });
   t.is(stdout, 'RINGLET_CLOSED\n');
-  t.regex(stderr, /^ringlet\/testing: tests use what REDIS_URL had before, .*\n$/);
+  t.regex(stderr, /^ringlet\/testing: the environment already sets REDIS_URL, .*\n$/);
 });

@@ -522,7 +522,7 @@ test('deployment tools find the settings that they have made, and nothing that i
 test('an operation that is not there is refused by its name, with another way if there is one', (t) => {
   t.is(unsupported('').message, '');
   t.is(unsupported('CreateGlobalTable').message, 'CreateGlobalTable is not supported by Ringlet');
-  t.regex(unsupported('ImportTable').message, /^ImportTable is not .*: `ringlet import` reads/);
+  t.regex(unsupported('ImportTable').message, /^ImportTable is not .*: use `ringlet import`/);
 });
 
 const invalid = (problem: string) => `One or more parameter values were invalid: ${problem}`;

@@ -83,20 +83,20 @@ function run(source: string, scripts = new Scripts(() => null)): unknown {
 }
 
 const endless: [script: string, problem: RegExp][] = [
-  ['while true do end', /takes too long/],
-  ['while true do pcall(function() while true do end end) end', /takes too long/],
-  ['local function f() return f() + 1 end return f()', /stack overflow|takes too long/],
-  ['local s = "x" while true do s = s .. s end', /too much memory/],
-  ['return ("x"):rep(1e10)', /too much memory/],
-  ['local t = {} while true do t[#t + 1] = {} end', /takes too long|too much memory/],
-  ['return ("a"):rep(30000):find(("a*"):rep(30) .. "b")', /takes too long|too complex/],
-  ['return ("("):rep(80000):find("%b()")', /takes too long/],
-  ['local s = ("x"):rep(1e7) while true do s:find("y") end', /takes too long/],
-  ['local s = ("x"):rep(1e7) while true do redis.sha1hex(s) end', /takes too long/],
+  ['while true do end', /limit on execution steps/],
+  ['while true do pcall(function() while true do end end) end', /limit on execution steps/],
+  ['local function f() return f() + 1 end return f()', /stack overflow|limit on execution steps/],
+  ['local s = "x" while true do s = s .. s end', /memory limit/],
+  ['return ("x"):rep(1e10)', /memory limit/],
+  ['local t = {} while true do t[#t + 1] = {} end', /limit on execution steps|memory limit/],
+  ['return ("a"):rep(30000):find(("a*"):rep(30) .. "b")', /limit on execution steps|too complex/],
+  ['return ("("):rep(80000):find("%b()")', /limit on execution steps/],
+  ['local s = ("x"):rep(1e7) while true do s:find("y") end', /limit on execution steps/],
+  ['local s = ("x"):rep(1e7) while true do redis.sha1hex(s) end', /limit on execution steps/],
   ['return ("x"):rep(1e7):byte(1, -1)', /string slice too long/],
   [
     'local t = {} for i = 1, 9000 do t[i] = ("x"):rep(1e5) end return cjson.encode(t)',
-    /too much memory/,
+    /memory limit/,
   ],
 ];
 
@@ -139,8 +139,8 @@ test('each script has all steps and all memory, whatever earlier ones have used'
     operators.begin();
     operators.step(10_000_000);
     operators.make(256 * 1024 * 1024);
-    t.throws(() => operators.step(), { message: /too long/ });
-    t.throws(() => operators.make(1), { message: /too much memory/ });
+    t.throws(() => operators.step(), { message: /limit on execution steps/ });
+    t.throws(() => operators.make(1), { message: /memory limit/ });
   }
   const scripts = new Scripts(() => null);
   for (let round = 0; round < 3; round++) {
@@ -162,5 +162,5 @@ test('of more than a thousand scripts the one goes that was loaded least recentl
 test('a script has 1 MiB', (t) => {
   const load = (size: number) => new Scripts(() => null).load(Buffer.from('--'.padEnd(size, 'x')));
   t.notThrows(() => load(1024 * 1024));
-  t.throws(() => load(1024 * 1024 + 1), { message: /a script has at most/ });
+  t.throws(() => load(1024 * 1024 + 1), { message: /script exceeds the size limit/ });
 });

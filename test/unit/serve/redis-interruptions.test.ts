@@ -308,7 +308,7 @@ test('Redis: a step has 256 items', async (t) => {
 test('Redis: a transaction has 10,000 commands and 16 MiB', (t) => {
   const ping = requestOf('PING');
   const command = findCommand('ping', ping);
-  const tooLarge = { message: /a transaction has at most/ };
+  const tooLarge = { message: /transaction exceeds the limit/ };
   const many = new Multi();
   for (let count = 0; count < 10_000; count++) many.add(command, ping);
   t.throws(() => many.add(command, ping), tooLarge);
@@ -348,7 +348,7 @@ test('Redis: the oldest of more than 4,096 cursors is forgotten', (t) => {
   const [first, second] = Array.from({ length: 4096 }, () => cursors.add(position));
   t.is(cursors.find(first!), position);
   const last = cursors.add(position);
-  t.throws(() => cursors.find(first!), { message: /unknown cursor/ });
+  t.throws(() => cursors.find(first!), { message: /unknown or expired cursor/ });
   for (const cursor of [second!, last]) t.is(cursors.find(cursor), position);
 });
 

@@ -288,7 +288,8 @@ export async function restoreToPointInTime(
     throw new DynamoError('PointInTimeRecoveryUnavailableException', problem);
   }
   if (request.UseLatestRestorableTime !== true) {
-    const problem = 'Ringlet keeps no earlier states of tables: set UseLatestRestorableTime';
+    const problem =
+      'Ringlet cannot restore a table to a past point in time. Set UseLatestRestorableTime to restore its latest state.';
     throw new DynamoError('InvalidRestoreTimeException', problem);
   }
   return restore(catalogue, table, items.all(), request);

@@ -203,7 +203,7 @@ export function definitionsFor(
     const [before, type] = [present.get(name), given.get(name)];
     if (before === undefined || type === undefined || before === type) continue;
     throw invalidParameter(
-      `The attribute ${name} has the type ${before} in a key of the table, so the index ${request.IndexName} cannot have it with the type ${type}`,
+      `The attribute ${name} is already a key attribute of type ${before} in this table, so the index ${request.IndexName} cannot define it as type ${type}`,
     );
   }
   return new Map([...given, ...present]);

@@ -67,7 +67,7 @@ export async function listStreams(catalogue: Catalogue, request: ListStreams): P
   const after = start === undefined ? null : readOwnArn(start);
   if (wanted !== undefined && after !== null && after.table !== wanted) {
     throw validationError(
-      `Invalid StreamArn: ExclusiveStartStreamArn is of the table ${after.table}, not of ${wanted}`,
+      `Invalid StreamArn: ExclusiveStartStreamArn belongs to the table ${after.table}, not to ${wanted}`,
     );
   }
   const names =

@@ -64,7 +64,7 @@ export const encryption = structure({
 export type EncryptionRequest = RequestOf<typeof encryption>;
 
 const keyAttributeName = required(text({ min: 1, max: 255 }));
-const notYet = 'use a table without it';
+const notYet = 'omit this parameter';
 
 const attributeDefinitions = list(
   structure({

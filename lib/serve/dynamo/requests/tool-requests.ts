@@ -87,7 +87,7 @@ const restored = {
   BillingModeOverride: oneOf('PROVISIONED', 'PAY_PER_REQUEST'),
   GlobalSecondaryIndexOverride: list(globalIndex),
   LocalSecondaryIndexOverride: list(localIndex),
-  VectorIndexOverride: missing('VectorIndexOverride', 'restore the table without it'),
+  VectorIndexOverride: missing('VectorIndexOverride', 'restore the table without this parameter'),
   ProvisionedThroughputOverride: throughput,
   OnDemandThroughputOverride: onDemand,
   SSESpecificationOverride: encryption,

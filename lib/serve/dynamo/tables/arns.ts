@@ -47,7 +47,7 @@ export function checkAccount(account: string): void {
   if (account === ACCOUNT) return;
   throw new DynamoError(
     'AccessDeniedException',
-    `Access is denied: tables of Ringlet are in the account ${ACCOUNT}, not in ${account}`,
+    `Access is denied: Ringlet's tables belong to the account ${ACCOUNT}, but the ARN names the account ${account}`,
   );
 }
 

@@ -161,7 +161,9 @@ export function namesOf(
   for (let index = first; index <= end; index += distance) {
     const key = request[index]!;
     if (key.length > keyBytesMax) {
-      throw new ReplyError(`ERR key: got ${key.length} bytes, max ${keyBytesMax}`);
+      throw new ReplyError(
+        `ERR key is too large: ${key.length} bytes, but the limit is ${keyBytesMax}`,
+      );
     }
     names.push(keyName(database, key));
   }

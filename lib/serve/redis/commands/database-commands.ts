@@ -88,6 +88,8 @@ export const databaseCommands: CommandTable<DatabaseCommand> = {
   flushall: removal(true),
   flushdb: removal(false),
   swapdb: onDatabase(3, async () => {
-    throw new ReplyError('ERR SWAPDB is not there: use MOVE or COPY for each key, or SELECT');
+    throw new ReplyError(
+      'ERR SWAPDB is not supported by Ringlet. Use MOVE or COPY for each key, or switch databases with SELECT',
+    );
   }),
 };

@@ -107,7 +107,9 @@ function runHrandfield([, key, given, ...options]: Request, items: Items): Reply
     throw syntaxError();
   }
   if (wanted !== null && wanted < -RANDOM_COUNT_MAX) {
-    throw new ReplyError(`ERR value is out of range: at most ${RANDOM_COUNT_MAX} fields`);
+    throw new ReplyError(
+      `ERR value is out of range: Ringlet returns at most ${RANDOM_COUNT_MAX} random fields`,
+    );
   }
   const fields = [...fieldsOf(items, key!)];
   if (wanted === null) return fields.length === 0 ? null : bytesOf(random.pick(fields)[0]);

@@ -197,7 +197,7 @@ function about(
 
 function untracked(what: string): () => never {
   return () => {
-    throw new ReplyError(`ERR ${what} of keys are not tracked`);
+    throw new ReplyError(`ERR Ringlet does not track the ${what} of keys`);
   };
 }
 

@@ -115,7 +115,9 @@ function runCommand(findCommand: FindCommand): RunCommand {
     const limits = { keyBytesMax: Number.POSITIVE_INFINITY };
     for (const key of namesOf(command, request, items.database, limits).map(keyIn)) {
       if (keys.some((declared) => declared.equals(key))) continue;
-      throw new ReplyError(`ERR the script did not declare the key '${key.toString()}' in KEYS`);
+      throw new ReplyError(
+        `ERR the script did not declare the key '${key.toString()}' in KEYS. Pass every key that it accesses in KEYS`,
+      );
     }
     const [reply] = items.snapshot.all([() => command.run(request, items)]) as [Reply];
     if (reply instanceof ReplyError) throw reply;

@@ -66,13 +66,14 @@ export class Operators {
   /** @throws {LimitError} */
   step(count = 1): void {
     this.leftSteps -= count;
-    if (this.leftSteps < 0) throw new LimitError('the script takes too long');
+    if (this.leftSteps < 0)
+      throw new LimitError("the script exceeded Ringlet's limit on execution steps");
   }
 
   /** @throws {LimitError} */
   make(count: number): void {
     this.leftCount -= count;
-    if (!(this.leftCount >= 0)) throw new LimitError('the script needs too much memory');
+    if (!(this.leftCount >= 0)) throw new LimitError("the script exceeded Ringlet's memory limit");
   }
 
   /** Counts the steps of a function that reads a text from one end to the other. @throws {LimitError} */

@@ -14,7 +14,7 @@ export class LuaError extends Error {
   readonly value: Value;
 
   constructor(value: Value) {
-    super(typeof value === 'string' ? value : 'an error that is no text');
+    super(typeof value === 'string' ? value : 'the error value is not a string');
     this.value = value;
   }
 }
