@@ -1,6 +1,6 @@
 /**
- * The entry `ringlet/simulator`: clusters in virtual time, for tests of an application's own code.
- * It needs nothing of Node.js, so it also runs in a browser.
+ * The `ringlet/simulator` entry point: deterministic clusters that run in virtual time, for testing
+ * your application's code. It does not depend on Node.js, so it also runs in a browser.
  */
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { Codec } from './base/codec.ts';

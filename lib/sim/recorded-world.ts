@@ -60,7 +60,12 @@ interface LoggedAction {
 /** More actions take too much memory: then the world cannot be forked. */
 const ENTRY_COUNT_MAX = 1_000_000;
 
+/**
+ * A {@link World} with a log of every change made to it from outside. Replaying the log into a new
+ * world is how a simulated cluster is forked.
+ */
 export class RecordedWorld {
+  /** The world, and the state that earlier actions left for later ones. */
   readonly target: ActionTarget;
   private readonly onActed: () => void;
   private readonly entryCountMax: number;
@@ -78,12 +83,13 @@ export class RecordedWorld {
     this.target = { world, random, images: new Map(), aborts: new Map(), faults };
   }
 
+  /** The world that is being recorded. */
   get world(): World {
     return this.target.world;
   }
 
   /**
-   * Does something to the world and records it. An action that throws must have changed nothing.
+   * Applies an action to the world and records it. An action that throws must not change anything.
    */
   act<Result>(action: Action<Result>): Result {
     const instant = this.instant;
@@ -95,14 +101,14 @@ export class RecordedWorld {
   }
 
   /**
-   * Does to a new world all that was done to this one, up to the present instant.
+   * Replays all recorded actions into a new world, up to the current virtual time.
    *
-   * @throws {RingletError} RINGLET_OVERLOADED if there were more actions than are recorded
+   * @throws {RingletError} RINGLET_OVERLOADED if there were more actions than can be recorded
    */
   replayInto(other: RecordedWorld): void {
     if (this.actionCount > this.entries.length) {
-      const problem = `${this.actionCount} actions, at most ${this.entryCountMax} can be replayed`;
-      throw new RingletError('RINGLET_OVERLOADED', problem);
+      const problem = `fork(): the cluster has received ${this.actionCount} calls, but at most ${this.entryCountMax} can be replayed`;
+      throw new RingletError('RINGLET_OVERLOADED', problem, { advice: 'Fork earlier in the run.' });
     }
     for (const { instant, action } of this.entries) {
       other.advance(instant);
@@ -112,7 +118,7 @@ export class RecordedWorld {
     const isEqual = other.world.fingerprint === this.world.fingerprint;
     assert(
       isEqual,
-      'a replay gives the same fingerprint, if nobody changed the world behind its back',
+      'a fork has the same fingerprint as its origin, unless `cluster.world` was changed directly',
     );
   }
 

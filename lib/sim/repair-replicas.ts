@@ -47,5 +47,7 @@ export async function repairReplicas(
     await time.settle(inParallel(different, READ_COUNT_MAX, read));
     await time.run(PAUSE_MS);
   }
-  throw new RingletError('RINGLET_TIMEOUT', `${world.nowMs} ms: replicas do not come to agree`);
+  const problem = `repair(): the replicas did not converge after ${ROUND_COUNT_MAX} rounds of read repair`;
+  const advice = 'Call heal() first to remove network partitions and other faults.';
+  throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
 }

@@ -94,7 +94,8 @@ export class RequestWatch {
   attach(world: World, model: FaultModel): void {
     this.world = world;
     this.model = model;
-    if (world.config.durability === 'memory') this.oracle.waive('nodes keep nothing');
+    if (world.config.durability === 'memory')
+      this.oracle.waive('nodes store their data only in memory');
   }
 
   /**
@@ -102,7 +103,8 @@ export class RequestWatch {
    */
   onBeyond(partition: PartitionId): void {
     for (const watched of this.keys.values()) {
-      if (watched.partition === partition) this.waive(watched.key, 'faults beyond the model');
+      if (watched.partition === partition)
+        this.waive(watched.key, 'faults destroyed more replicas than the quorums tolerate');
     }
   }
 
@@ -142,10 +144,11 @@ export class RequestWatch {
     watched.w = Math.min(watched.w, w);
     watched.isStrict &&= strict;
     if (w < (this.world?.config.replication.w ?? 1))
-      this.waive(key, 'fewer copies than the cluster promises');
-    if (expiresMs !== NO_EXPIRY) this.waive(key, 'values that expire');
+      this.waive(key, "a write used a lower W than the cluster's");
+    if (expiresMs !== NO_EXPIRY) this.waive(key, 'a value was written with a TTL');
     const seen = context.length === 0 ? [] : watched.contexts.get(nameOf(context));
-    if (seen === undefined) this.waive(key, 'a context that no answer of this run has brought');
+    if (seen === undefined)
+      this.waive(key, 'a write used a context that no response in this run returned');
     const write = this.oracle.beginWrite(key, value, seen ?? [], this.nowMs, session);
     return {
       onAsked: (client, requestId) => this.dots.noteRequest(client, requestId, write),
@@ -167,14 +170,15 @@ export class RequestWatch {
   ): WatchedKey {
     const found = this.keys.get(key);
     if (found !== undefined) {
-      if (found.n !== n) this.waive(key, 'requests with different N');
+      if (found.n !== n) this.waive(key, 'requests used different replication factors');
       return found;
     }
     if (lastWriterWins) this.lastWriterKeys.add(key);
     const quorum = { w: Number.POSITIVE_INFINITY, isStrict: true };
     const watched = { key, partition, n, ...quorum, contexts: new Map() };
     this.keys.set(key, watched);
-    if (n !== this.world?.config.replication.n) this.waive(key, 'an N of its own');
+    if (n !== this.world?.config.replication.n)
+      this.waive(key, "the key's replication factor differs from the cluster's");
     return watched;
   }
 

@@ -22,112 +22,137 @@ import { RequestWatch } from './request-watch.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts';
 import { schedulerOf } from './swarm/run-seed.ts';
 
-/** One of the users that a workload plays: a client with an address of its own. */
+/** One simulated user in a workload. By default, each session has its own client. */
 export interface SimulatedSession {
-  /** From 0. */
+  /** The number of this session, starting at 0. */
   readonly index: number;
-  /** For random choices of this session. */
+  /** The seeded random number generator for this session. Use it instead of `Math.random()`. */
   readonly random: Prng;
-  /** As `cluster.bucket`, for requests of this session. */
+  /** Opens a bucket as `cluster.bucket` does. Its requests go through this session's client. */
   bucket<T = Uint8Array>(name: string, options?: BucketOptions<T>): Bucket<T>;
-  /** Ends after this many virtual milliseconds. */
+  /** Returns a promise that resolves after this many milliseconds of virtual time. */
   sleep(durationMs: number): Promise<void>;
 }
 
-/** The arguments of a workload besides the cluster. */
+/** The second argument of a workload: the seed, a random number generator and the sessions. */
 export interface SimulateScope {
   /** The seed of this run. */
   readonly seed: number;
-  /** For random choices outside the sessions. */
+  /** The seeded random number generator for choices that do not belong to a session. */
   readonly random: Prng;
-  /** As many as the option `sessions` says. */
+  /** The simulated users. The `sessions` option sets how many there are. */
   readonly sessions: readonly SimulatedSession[];
 }
 
 /**
- * Options of {@link simulate}. If they do not say what threads, scheduler and syncs are like, the
- * seed decides.
+ * Options for {@link simulate}. If you omit `threads`, `scheduler` or `syncMs`, each seed picks its
+ * own random value.
  */
 export interface SimulateOptions<Result = void> extends Omit<SimulatedClusterOptions, 'seed'> {
-  /** How many seeds, one after another. */
+  /** The number of consecutive seeds to run. */
   readonly seeds: number;
-  /** The first seed. @default 0 */
+  /** The first seed to run. @default 0 */
   readonly from?: number | undefined;
-  /** Users that the workload may play at once. @default 3 */
+  /** The number of simulated users that the workload receives in `scope.sessions`. @default 3 */
   readonly sessions?: number | undefined;
-  /** The kinds of faults in every seed; `[]` for none. @default a random choice for each seed */
+  /**
+   * The kinds of faults to inject in every run. Pass `[]` for none.
+   *
+   * @default a random subset for each seed
+   */
   readonly faults?: readonly FaultKind[] | undefined;
-  /** How many faults begin in a virtual second. @default drawn from the seed: 1 to 32 */
+  /**
+   * The number of faults injected per second of virtual time.
+   *
+   * @default 1 to 32, depending on the seed
+   */
   readonly faultsPerSecond?: number | undefined;
   /**
-   * Checks Ringlet's own promises too, such as that no acknowledged write is lost or comes back.
+   * Whether to also check Ringlet's own guarantees, for example that no acknowledged write is lost
+   * and that no overwritten value reappears.
    *
    * @default true
    */
   readonly oracle?: boolean | undefined;
-  /** Stops after the first seed that fails. @default true */
+  /** Whether to stop after the first seed that fails. @default true */
   readonly stopAtFirst?: boolean | undefined;
   /**
-   * Virtual milliseconds that the workload may take, and the check, and the repair between them.
+   * The timeout for each phase of a run (the workload, the recovery after it, and the check), in
+   * milliseconds of virtual time.
    *
    * @default 600000
    */
   readonly limitMs?: number | undefined;
   /**
-   * Called after each seed. What it returns is awaited, so that a page can show progress meanwhile.
+   * Called after each seed with its failure, or with `null` if it passed. The return value is
+   * awaited, so a web page can use it to render progress.
    */
   readonly onSeed?: ((seed: number, failure: SimulateFailure | null) => unknown) | undefined;
   /**
-   * Does what users of the cluster do. Requests may fail because of faults, so it must catch their
-   * errors: an error that it throws fails the seed. Its result is given to the check.
+   * Runs your application's requests while faults are injected. Its return value is passed to
+   * `check`.
+   *
+   * Requests can fail because of the faults, so catch their errors. If the workload throws, the
+   * seed fails.
    */
   readonly workload: (cluster: SimulatedCluster, scope: SimulateScope) => Promise<Result> | Result;
-  /** Throws if the final state is wrong. By then all faults have ended, and replicas agree. */
+  /**
+   * Verifies the final state, and throws if it is wrong. It runs after all faults have ended and
+   * the replicas have converged.
+   */
   readonly check?:
     | ((cluster: SimulatedCluster, result: Result) => Promise<void> | void)
     | undefined;
 }
 
-/** A seed that failed. */
+/** Describes a seed that failed. Pass it to {@link describeFailure} to print it. */
 export interface SimulateFailure {
-  /** To run this seed alone, set `from` to it and `seeds` to 1. */
+  /** The seed that failed. To rerun only this seed, set `from` to it and `seeds` to 1. */
   readonly seed: number;
   /**
-   * Where it failed. `workload`, `check`: an error was thrown there. `rest`: replicas did not come
-   * to agree in time. `node`: a node stopped by itself. `oracle`: a promise of Ringlet was broken.
-   * The last two are bugs in Ringlet.
+   * The phase in which the run failed.
+   *
+   * - `workload` or `check`: that callback threw an error or timed out.
+   * - `rest`: the replicas did not converge in time.
+   * - `node`: a node stopped without an injected fault, which is a bug in Ringlet.
+   * - `oracle`: one of Ringlet's guarantees was violated, which is a bug in Ringlet.
    */
   readonly phase: 'workload' | 'rest' | 'check' | 'node' | 'oracle';
-  /** Steps of the simulation until then. */
+  /** The simulation step at which the run failed. */
   readonly step: number;
-  /** Virtual milliseconds until then. */
+  /** The virtual time at which the run failed, in milliseconds since its start. */
   readonly timeMs: number;
-  /** The error that was thrown, or an error with the oracle's message. */
+  /** The error that was thrown, or an error that describes the violated guarantee. */
   readonly error: unknown;
-  /** The story of the key in question, if the oracle found the failure; else empty. */
+  /**
+   * The timeline of reads and writes of the affected key, one event per line. It is empty unless
+   * `phase` is `oracle`.
+   */
   readonly story: readonly string[];
-  /** A hash over all that happened until then. */
+  /** A hash of everything that happened in the run. Identical runs have the same fingerprint. */
   readonly fingerprint: string;
   /**
-   * True if a second run of the seed had the same fingerprint. If not, the workload or the check
-   * depends on more than the seed.
+   * True if a second run of the seed had the same fingerprint. False means that the workload or the
+   * check is not deterministic: it depends on something other than the seed.
    */
   readonly isReproducible: boolean;
 }
 
-/** The results of all seeds together. */
+/** The result of {@link simulate}: the failures, and totals over all seeds. */
 export interface SimulateReport {
-  /** Seeds that were run. */
+  /** The number of seeds that were run. */
   readonly seeds: number;
-  /** In the order of their seeds. With `stopAtFirst` there is one at most. */
+  /** The seeds that failed, in ascending order. With `stopAtFirst`, there is at most one. */
   readonly failures: readonly SimulateFailure[];
-  /** Steps of all runs: turns of threads, and arrivals of messages. */
+  /**
+   * The total number of simulation steps. A step is one turn of a thread or one message delivery.
+   */
   readonly steps: number;
-  /** Messages that the links let through, in all runs. */
+  /** The total number of messages that the simulated network let through. */
   readonly messages: number;
-  /** Virtual milliseconds of all runs. */
+  /** The total virtual time of all runs, in milliseconds. */
   readonly simulatedMs: number;
-  /** By kind, how often a fault happened. */
+  /** The number of injected faults of each kind, over all runs. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
 }
 
@@ -146,11 +171,15 @@ const SESSION_COUNT_MAX = 1024;
 const LIMIT_MS_MAX = 1e12;
 
 /**
- * Runs a workload and a check over seeds.
+ * Tests a workload under fault injection. For each seed, it runs the workload on a new simulated
+ * cluster while faults are injected, then heals the cluster and runs your check.
  *
- * @returns the failures. If a workload or a check throws, that is a failure in the report, and
- * `simulate` does not throw.
- * @throws {RingletError} if an option is wrong
+ * A run is reproducible if the workload and the check wait only for the cluster and `sleep`, and
+ * take random numbers only from the scope that they are given.
+ *
+ * @returns a report. An error from the workload or the check is reported as a failure, and does not
+ * make `simulate` reject.
+ * @throws {RingletError} if an option is invalid
  * @example
  * const { failures } = await simulate({
  *   seeds: 100,
@@ -213,7 +242,8 @@ async function confirm<Result>(
 }
 
 /**
- * Describes a failure in a few lines, with the call that reproduces it.
+ * Formats a failure from {@link simulate} as a few lines of text, including the call that
+ * reproduces it.
  *
  * @example for (const failure of report.failures) console.log(describeFailure(failure));
  */
@@ -226,7 +256,10 @@ export function describeFailure(failure: SimulateFailure): string {
     `      fingerprint=${fingerprint}`,
     `      reproduce: simulate({ ...options, from: ${seed}, seeds: 1, trace: console.log })`,
   ];
-  if (!isReproducible) lines.push('      A second run differed: it depends on more than the seed.');
+  if (!isReproducible)
+    lines.push(
+      '      Not reproducible: a second run of this seed differed. Make the workload and the check depend only on the seed.',
+    );
   return lines.join('\n');
 }
 

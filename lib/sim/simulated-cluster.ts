@@ -47,54 +47,68 @@ import {
   type WorldOptions,
 } from './world/world.ts';
 
-/** Ways to watch a simulated cluster. They do not change the run. */
+/** Hooks for observing a simulated cluster. They do not affect the run. */
 export interface SimulatedClusterHooks {
-  /** Takes the trace line by line: every message, turn, commit and fault. */
+  /**
+   * Called with each line of the trace, which logs every message, thread turn, commit and fault.
+   */
   readonly trace?: ((line: string) => void) | undefined;
   /**
-   * Texts separated by commas: the trace keeps lines that contain one of them.
+   * A comma-separated list of substrings. Only trace lines that contain one of them are passed to
+   * `trace`.
    *
    * @default all lines
    */
   readonly traceFilter?: string | undefined;
-  /** Is told everything as it happens. Must not call the cluster. */
+  /** Receives structured events as they happen in the simulation. It must not call the cluster. */
   readonly observer?: WorldObserver | undefined;
 }
 
-/** Options of a simulated cluster: those of any cluster, and those of the simulation. */
+/**
+ * Options for {@link SimulatedCluster.open}: those of a real cluster except `dataDir`, plus the
+ * settings of the simulation.
+ */
 export interface SimulatedClusterOptions
   extends Omit<ClusterOptions, 'dataDir'>,
     Pick<WorldOptions, 'clients' | 'scheduler' | 'syncMs' | 'readsDirectly'>,
     SimulatedClusterHooks {
-  /** Decides everything that is random. @default 1 */
+  /** The seed for all random choices. The same seed and calls give the same run. @default 1 */
   readonly seed?: number | undefined;
   /**
-   * Threads that the nodes share. Only turns of different threads may run in another order.
+   * The number of simulated threads that the nodes are spread over. The scheduler reorders only the
+   * work of different threads.
    *
    * @default 1
    */
   readonly threads?: number | undefined;
-  /** Settings for all links. @default links that take no time and lose nothing */
+  /** The latency, loss and other settings of all network links. @default no latency and no loss */
   readonly links?: Partial<LinkSettings> | undefined;
 }
 
 /**
- * The parts that `simulate` and the page add to a cluster: see {@link SimulatedCluster.openWith}.
+ * The components that `simulate` and the web UI attach to a cluster through
+ * {@link SimulatedCluster.openWith}.
  */
 interface SimulatedClusterCompany {
-  /** Called once for the cluster and once for each fork. */
+  /**
+   * Creates the source of automatic faults. It is called once for the cluster and once per fork.
+   */
   readonly createFaults: () => FaultSource | null;
-  /** Judges requests. Forks have none. */
+  /** Checks the results of requests against Ringlet's guarantees. Forks are not checked. */
   readonly watch: RequestWatch | null;
-  /** Needs no more memory with time, but cannot be forked. @default false */
+  /**
+   * Turns off recording, so that memory use stays constant but the cluster cannot be forked.
+   *
+   * @default false
+   */
   readonly isEndless?: boolean;
 }
 
 const bare: SimulatedClusterCompany = { createFaults: () => null, watch: null };
 
-/** One of the clients of a simulated cluster. */
+/** One of the clients of a simulated cluster. Get one with {@link SimulatedCluster.client}. */
 export interface SimulatedClient {
-  /** As `cluster.bucket`, for requests of this client. */
+  /** Opens a bucket as `cluster.bucket` does. Its requests go through this client. */
   bucket<T = Uint8Array>(name: string, options?: BucketOptions<T>): Bucket<T>;
 }
 
@@ -102,7 +116,8 @@ const SYNC_MS_MAX = 3_600_000;
 const CLIENT_COUNT_MAX = 1024;
 
 /**
- * A cluster in memory and in virtual time.
+ * A deterministic cluster that runs in memory and in virtual time. Time advances only when you call
+ * {@link run}, {@link settle} or a similar method.
  *
  * @example
  * const cluster = SimulatedCluster.open({ seed: 7, nodes: 5 });
@@ -111,23 +126,23 @@ const CLIENT_COUNT_MAX = 1024;
  * await cluster.settle(carts.put('cart:42', ['book']));
  */
 export class SimulatedCluster extends MapAccess {
-  /** The options with all defaults filled in. */
+  /** The cluster's options, with defaults filled in. */
   readonly config: ClusterConfig;
-  /** Ids of all nodes, in the order of their addresses. */
+  /** The ids of all nodes, in the order in which they were configured. */
   readonly nodeIds: readonly string[];
   /**
-   * The links between the nodes, as in a cluster on threads. What is called here takes effect at
-   * once.
+   * Injects faults into the links between nodes. It has the same API as in a real cluster, but
+   * changes take effect immediately.
    */
   readonly network: ClusterNetwork;
   /**
-   * The events of the nodes and buckets. Listeners are called when the world stops next, before
-   * time passes.
+   * Emits the events of nodes and buckets. Listeners are called the next time the simulation
+   * yields, before virtual time advances.
    */
   readonly events = new ClusterEvents();
   /**
-   * The engine, to inspect. Do not change it directly: such changes are not recorded, and the
-   * cluster cannot be forked any more.
+   * The underlying simulation engine, for inspection only. Changes made directly to it are not
+   * recorded, so the cluster can no longer be forked after one.
    */
   readonly world: World;
   private readonly options: SimulatedClusterOptions;
@@ -136,8 +151,8 @@ export class SimulatedCluster extends MapAccess {
   private readonly names: NodeNames;
   private readonly tracing: SimulatedTracing;
   /**
-   * All clients share one keeper of items, as those of a process do. A fork has a keeper of its own,
-   * which knows nothing of what was under way.
+   * The state that maps share. All clients use one item keeper, as the clients of one process do. A
+   * fork gets its own, which knows nothing of the requests that were in flight.
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly time: VirtualTime;
@@ -152,17 +167,21 @@ export class SimulatedCluster extends MapAccess {
   private readonly untold: (() => void)[] = [];
 
   /**
-   * Opens a cluster. There is nothing to close.
+   * Creates a simulated cluster. It holds no external resources, so it need not be closed.
    *
-   * @throws {RingletError} what is wrong with an option, such as RINGLET_OPTION_INVALID,
-   * RINGLET_OPTION_UNKNOWN, RINGLET_FAULT_SPEC
-   * @example const cluster = SimulatedCluster.open({ seed: 7, links: { latencyMs: 2, loss: 0.01 } });
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_FAULT_SPEC or a
+   * similar code if an option is invalid
+   * @example
+   * const cluster = SimulatedCluster.open({ seed: 7, links: { latencyMs: 2, loss: 0.01 } });
    */
   static open(options: SimulatedClusterOptions = {}): SimulatedCluster {
     return new SimulatedCluster(options, null, bare);
   }
 
-  /** {@link open} for `simulate`, with faults that come by themselves and the oracle, and for the page. */
+  /**
+   * Creates a simulated cluster with automatic fault injection and guarantee checking attached.
+   * `simulate` and the web UI use this. Applications should use {@link open}.
+   */
   static openWith(
     options: SimulatedClusterOptions,
     company: SimulatedClusterCompany,
@@ -231,25 +250,25 @@ export class SimulatedCluster extends MapAccess {
   // ------------------------------------------------------------------------------- requests
 
   /**
-   * As `cluster.bucket` of a cluster on threads. Its promises only end while time passes: see
-   * {@link settle}.
+   * Opens a bucket, as `cluster.bucket` does on a real cluster. Its requests complete only while
+   * virtual time advances, so pass their promises to {@link settle}.
    */
   bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     return this.client(0).bucket(name, options);
   }
 
   /**
-   * As `cluster.session` of a cluster on threads. Requests of all clients, of this cluster and of
-   * forks, may be part of it.
+   * Creates a session, or resumes one from its token, as `cluster.session` does on a real cluster.
+   * It can be used with any client of this cluster or of its forks.
    */
   session(token?: string): Session {
     return Session.from(token, { ring: this.world.ring, limits: this.config.limits });
   }
 
   /**
-   * One of the cluster's clients.
+   * Returns one of the cluster's clients. The `clients` option sets how many there are.
    *
-   * @param index From 0.
+   * @param index The number of the client, starting at 0.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
   client(index: number): SimulatedClient {
@@ -279,47 +298,53 @@ export class SimulatedCluster extends MapAccess {
 
   // ------------------------------------------------------------------------------- time
 
-  /** Virtual milliseconds since the cluster was opened. */
+  /** The virtual time since the cluster was opened, in milliseconds. */
   get nowMs(): number {
     return this.world.nowMs;
   }
 
   /**
-   * The present as milliseconds since 1970. Values expire by this clock, which is that of the
-   * clients. Clocks of nodes may be wrong.
+   * The clients' virtual wall clock, as Unix time in milliseconds. Values expire by this clock. The
+   * clocks of nodes may be skewed relative to it.
    */
   get wallMs(): number {
     return this.world.wallMs;
   }
 
-  /** Steps so far: turns of threads, and arrivals of messages. */
+  /**
+   * The number of simulation steps so far. A step is one turn of a thread or one message delivery.
+   */
   get step(): number {
     return this.world.stepCount;
   }
 
   /**
-   * A hash over all that has happened, in 16 hexadecimal digits. The same options and calls give
-   * the same one in every engine.
+   * A hash of everything that has happened so far, as 16 hexadecimal digits. The same options and
+   * calls give the same fingerprint in every JavaScript engine.
    */
   get fingerprint(): string {
     return this.world.fingerprint;
   }
 
-  /** Errors that stopped nodes although no fault asked for it: bugs in Ringlet. */
+  /** The errors that stopped a node without an injected fault. Each one is a bug in Ringlet. */
   get failures(): readonly Failure[] {
     return this.world.failures;
   }
 
-  /** Lets time pass. When a request ends meanwhile, its caller goes on at that same instant. */
+  /**
+   * Advances virtual time by `durationMs` milliseconds. When a request completes during that time,
+   * its caller resumes at that same virtual instant.
+   */
   run(durationMs: number): Promise<void> {
     return this.time.run(durationMs);
   }
 
   /**
-   * Lets time pass until a promise has settled, such as that of a request or of a whole workload.
+   * Advances virtual time until a promise settles, and returns its result. Use it to await a
+   * request or a whole workload.
    *
-   * @param limitMs Virtual time after which it is given up. @default 600000
-   * @throws {RingletError} RINGLET_TIMEOUT if the promise has not settled by then, or waits for
+   * @param limitMs The timeout in milliseconds of virtual time, 600000 by default.
+   * @throws {RingletError} RINGLET_TIMEOUT if the promise does not settle in time, or waits for
    * something outside this cluster. If the promise rejects, its error is thrown.
    * @example const { value } = await cluster.settle(carts.get('cart:42'));
    */
@@ -328,12 +353,14 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * Lets time pass until nothing is under way: no request, no message, no work that a node has
-   * begun. Nodes may still find something to do later, when their timers fire. It does not wait for
-   * messages that a link holds or that a paused node has not read, nor for hints of a node that is
+   * Advances virtual time until the cluster is idle: no request, message or background work is in
+   * flight.
+   *
+   * Nodes may start new work later, when their timers fire. This does not wait for messages that a
+   * link is holding or that are queued at a paused node, or for hints addressed to a node that is
    * down.
    *
-   * @param limitMs Virtual time after which it is given up. @default 600000
+   * @param limitMs The timeout in milliseconds of virtual time, 600000 by default.
    * @throws {RingletError} RINGLET_TIMEOUT
    */
   runUntilQuiet(limitMs?: number): Promise<void> {
@@ -341,8 +368,8 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * Ends after some virtual time, for pauses in a workload. It lets no time pass itself: call
-   * {@link run} or {@link settle} besides.
+   * Returns a promise that resolves after `durationMs` milliseconds of virtual time. It does not
+   * advance time itself, so use it together with {@link run} or {@link settle}.
    */
   sleep(durationMs: number): Promise<void> {
     const endMs = this.nowMs + checkNumber('durationMs', durationMs, 0, TIME_MS_MAX);
@@ -360,18 +387,24 @@ export class SimulatedCluster extends MapAccess {
 
   // ------------------------------------------------------------------------------- faults
 
-  /** Begins the faults that the cluster was opened with. */
+  /**
+   * Starts the random fault injection that `simulate` configured. It does nothing on a cluster from
+   * {@link open}.
+   */
   startFaults(): void {
     this.recorded.act(({ faults }) => faults?.start());
   }
 
-  /** Ends the faults that the cluster was opened with. */
+  /**
+   * Stops the random fault injection that `simulate` configured, and heals its faults. To undo
+   * faults that you injected yourself, use {@link heal}.
+   */
   healFaults(): void {
     this.recorded.act(({ faults }) => faults?.heal());
   }
 
   /**
-   * One of the nodes: to make it fail, and to inspect it.
+   * Returns the node with this id, so that you can inject faults into it or inspect it.
    *
    * @throws {RingletError} RINGLET_NODE_UNKNOWN
    */
@@ -379,13 +412,15 @@ export class SimulatedCluster extends MapAccess {
     return new SimulatedNode(id, this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN'), this.recorded);
   }
 
-  /** Ends all nodes, and takes from each disk what was not synced. */
+  /**
+   * Simulates a power loss: all nodes crash, and each disk may lose writes that were not fsynced.
+   */
   losePower(): void {
     this.recorded.act(({ world }) => world.losePower());
   }
 
   /**
-   * Ends all nodes of a thread, with the messages that wait for them.
+   * Crashes all nodes on a thread, and drops the messages that are queued for them.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
@@ -394,14 +429,15 @@ export class SimulatedCluster extends MapAccess {
     this.recorded.act(({ world }) => world.killThread(thread));
   }
 
-  /** Starts the nodes of a thread that are down. @throws {RingletError} RINGLET_OPTION_INVALID */
+  /** Restarts the nodes on a thread that are down. @throws {RingletError} RINGLET_OPTION_INVALID */
   restartThread(thread: number): void {
     this.checkThread(thread);
     this.recorded.act(({ world }) => world.restartThread(thread));
   }
 
   /**
-   * Each turn of a thread takes this many milliseconds from now on; 0 ends it.
+   * Slows a thread down, so that each of its turns (one batch of messages and timers) takes
+   * `turnMs` milliseconds. Pass 0 to restore normal speed.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
@@ -412,10 +448,11 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * Ends all faults: links are sound, clocks are right, disks have space, disks and threads are
-   * quick, no commit is going to fail, and every node runs. Data that was lost stays lost.
+   * Removes all injected faults and restarts the nodes that are down. It heals links, resets
+   * clocks, frees disk space, restores the speed of disks and threads, and cancels pending commit
+   * failures. Lost data stays lost.
    *
-   * @returns the ids of nodes that refused to start. A node whose disk is empty, as after
+   * @returns the ids of the nodes that failed to start. A node with an empty disk, as after
    * {@link SimulatedNode.wipe}, does start.
    */
   heal(): string[] {
@@ -425,12 +462,13 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * Makes all running replicas agree: reads keys at all their replicas until none differs, and
-   * waits until all hints for running nodes are delivered. Nodes do this by themselves too, but
-   * slowly (Dynamo §4.6, §4.7, §5). Call it before checks of the final state.
+   * Makes all running replicas converge. Call it before you check the final state.
    *
-   * @throws {RingletError} RINGLET_TIMEOUT if replicas go on to differ, as across a link that is
-   * cut
+   * It reads keys from all their replicas until none differs, and waits until all hints for running
+   * nodes are delivered. Nodes also do this on their own, but slowly (Dynamo §4.6, §4.7, §5).
+   *
+   * @throws {RingletError} RINGLET_TIMEOUT if the replicas do not converge, for example during a
+   * network partition
    */
   repair(): Promise<void> {
     return repairReplicas(this.world, this.createClient(0, false, null), this.time);
@@ -460,13 +498,15 @@ export class SimulatedCluster extends MapAccess {
   // ------------------------------------------------------------------------------- inspecting
 
   /**
-   * Reads each node's copy of a key, in the order of {@link nodeIds}. The nodes do not notice:
-   * there is no read and no read repair.
+   * Returns what each node stores for a key, in the order of {@link nodeIds}. It inspects the
+   * stores directly, so it sends no request and triggers no read repair.
    *
-   * @param bucket A bucket of this cluster, or of another one with the same options. Only its name
-   * and its codec count.
-   * @throws {RingletError} as `bucket.get` for a bad key; what the codec throws
-   * @example cluster.replicas(carts, 'cart:42').map(({ siblings }) => siblings.map(({ value }) => value));
+   * @param bucket A bucket of this cluster, or of another cluster with the same options. Only its
+   * name and codec are used.
+   * @throws {RingletError} the same errors as `bucket.get` for an invalid key, and any error that
+   * the codec throws
+   * @example
+   * cluster.replicas(carts, 'cart:42').map(({ siblings }) => siblings.map(({ value }) => value));
    */
   replicas<T>(bucket: Bucket<T>, key: Key): ReplicaView<T>[] {
     const { partition, recordKey } = this.locate(bucket, key);
@@ -478,9 +518,9 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * The ids of the nodes that keep a key, in the order of its preference list (Dynamo §4.3).
+   * Returns the ids of a key's replica nodes, in the order of its preference list (Dynamo §4.3).
    *
-   * @param n How many. @default the cluster's N
+   * @param n The number of nodes to return. The default is the cluster's replication factor.
    */
   preferenceList(
     bucket: { readonly name: string },
@@ -493,17 +533,19 @@ export class SimulatedCluster extends MapAccess {
   }
 
   /**
-   * * As `cluster.trace` of a cluster on threads. It lets no time pass itself. Requests of all
-   * clients that begin meanwhile are in the trace.
+   * Runs `work` and records a trace of its requests, as `cluster.trace` does on a real cluster. The
+   * trace includes every request that any client starts during that time. It does not advance
+   * virtual time, so pass the promise to {@link settle}.
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN; RINGLET_OVERLOADED if
-   * there is a trace already
+   * another trace is in progress
    * @example console.log(String(await cluster.settle(cluster.trace(() => carts.get('cart:42')))));
    */
   trace<T>(work: () => T | Promise<T>, options: TraceOptions = {}): Promise<RequestTrace<T>> {
     return this.tracing.trace(work, options);
   }
 
+  /** Returns the short description that `console.log` prints for the cluster. */
   [inspect](): string {
     const { config, nodeIds, nowMs } = this;
     const upCount = nodeIds.filter((id) => this.node(id).isUp).length;
@@ -518,16 +560,18 @@ export class SimulatedCluster extends MapAccess {
   // ------------------------------------------------------------------------------- forks
 
   /**
-   * A second cluster in the same state at the same instant, which then goes its own way. So a test
-   * can try two continuations of one history. The fork replays all that has happened, and takes
-   * about as long as that took.
+   * Creates an independent copy of the cluster in its current state, so that a test can try two
+   * continuations of the same history. The fork replays the whole history, which takes about as
+   * long as the original run.
    *
-   * Contexts of earlier reads are valid in both clusters. Requests under way go on in both, but
-   * their promises belong to this one. The fork has buckets, nodes and listeners of its own.
+   * Contexts from earlier reads are valid in both clusters. Requests in flight continue in both,
+   * but their promises belong to the original. The fork has its own buckets, nodes and listeners.
    *
-   * @param hooks Watch the fork from this instant on. Hooks of this cluster do not watch it.
-   * @throws {RingletError} RINGLET_OVERLOADED after a million calls; AssertionError if the
-   * {@link world} was changed directly
+   * @param hooks The hooks that observe the fork from now on. It does not inherit this cluster's
+   * hooks.
+   * @throws {RingletError} RINGLET_OVERLOADED if more than a million calls were made on this
+   * cluster
+   * @throws {AssertionError} if the {@link world} was changed directly
    * @example
    * const other = cluster.fork();
    * other.node('a').wipe();

@@ -17,40 +17,46 @@ import type { CommitFailure } from './disk/disk-failures.ts';
 import type { RecordedWorld } from './recorded-world.ts';
 import type { NodeClock, World } from './world/world.ts';
 
-/** Gauges, and counters since the node started. */
+/** Statistics of a simulated node: current gauges, and counters since the node last started. */
 export interface SimulatedNodeStats {
-  /** A `paused` node lets its messages wait. */
+  /** The node's run state. A `paused` node queues its messages without processing them. */
   readonly state: CellState;
-  /** Names the present life of its store. A store that has lost something begins a new one. */
+  /** The incarnation of the node's store. A store that has lost data starts a new incarnation. */
   readonly incarnation: number;
-  /** Requests that it coordinates now. */
+  /** The number of requests that the node is currently coordinating. */
   readonly queueDepth: number;
-  /** Messages that wait for it. */
+  /** The number of messages queued in the node's mailbox. */
   readonly mailboxCount: number;
-  /** Messages that were refused because too many waited. */
+  /** The number of messages that were rejected because the mailbox was full. */
   readonly mailboxRefusedCount: number;
-  /** Counters of the protocol, such as of hints and repairs. */
+  /** The node's protocol counters, such as those for hints and repairs. */
   readonly counters: NodeCounters;
-  /** Counters of its store. Sizes are in bytes. */
+  /** The statistics of the node's store. Sizes are in bytes. */
   readonly store: StoreStats;
 }
 
-/** A node's disk as it was at one moment. It can be put back in forks too. */
+/**
+ * A snapshot of a simulated node's disk, from {@link SimulatedNode.takeImage}. It can also be
+ * restored in forks of the cluster.
+ */
 export interface SimulatedImage {
-  /** The node that it was taken from. */
+  /** The id of the node that the snapshot was taken from. */
   readonly node: string;
 }
 
-/** See `cluster.node(id)`. */
+/**
+ * One node of a {@link SimulatedCluster}, with methods to inject faults and to inspect it. Get one
+ * with `cluster.node(id)`. Its methods take effect immediately, so you need not await them.
+ */
 export class SimulatedNode {
-  /** The node's name in options and events. */
+  /** The node's id, as used in options and events. */
   readonly id: string;
-  /** The thread on which the node runs, perhaps with others. */
+  /** The index of the simulated thread that runs this node. Nodes can share a thread. */
   readonly thread: number;
   private readonly address: ActorAddress;
   private readonly recorded: RecordedWorld;
 
-  /** Use `cluster.node(id)`. */
+  /** Do not call this constructor. Use `cluster.node(id)` instead. */
   constructor(id: string, address: ActorAddress, recorded: RecordedWorld) {
     this.id = id;
     this.address = address;
@@ -58,21 +64,22 @@ export class SimulatedNode {
     this.thread = recorded.world.threadOf(address);
   }
 
-  /** False after a crash, until it is restarted. */
+  /** True unless the node has crashed and not been restarted. */
   get isUp(): boolean {
     return this.world.isUp(this.address);
   }
 
-  /** True while the node is up and lets its messages and timers wait. */
+  /** True while the node is up but suspended by {@link pause}. */
   get isPaused(): boolean {
     return this.world.isPaused(this.address);
   }
 
+  /** Returns the short description that `console.log` prints for the node. */
   [inspect](): string {
     return `SimulatedNode(${this.id}, ${this.isUp ? 'up' : 'down'})`;
   }
 
-  /** `null` while it is down. */
+  /** Returns the node's statistics, or `null` if the node is down. */
   stats(): SimulatedNodeStats | null {
     if (!this.isUp) return null;
     const { state, store, mailbox } = this.world.cell(this.address);
@@ -91,23 +98,24 @@ export class SimulatedNode {
   // ------------------------------------------------------------------------------- life and death
 
   /**
-   * Ends the node as if its process died: what it has committed stays, all else is gone. Does
-   * nothing if the node is down.
+   * Crashes the node as if its process had died. Committed data survives, and all other state is
+   * lost. It does nothing if the node is already down.
    */
   crash(): void {
     if (!this.isUp) return;
     this.act((world) => world.crash(this.address));
   }
 
-  /** The same as {@link crash}, by the name that it has in a cluster on threads. */
+  /** Crashes the node. This is an alias of {@link crash} that matches the API of a real cluster. */
   kill(): void {
     this.crash();
   }
 
   /**
-   * Starts the node from what its disk holds. If it runs it crashes first.
+   * Starts the node from the data on its disk. If the node is running, it is crashed first.
    *
-   * @returns in what state its store was, or `null` if the node refused the store and is down
+   * @returns the state in which the node found its store, or `null` if it rejected the store and
+   * stays down
    */
   restart(): OpenReport | null {
     this.crash();
@@ -115,16 +123,20 @@ export class SimulatedNode {
   }
 
   /**
-   * Lets messages and timers wait, as a long garbage collection does.
+   * Suspends the node's messages and timers until {@link resume}, like a long GC pause.
    *
-   * @throws {RingletError} RINGLET_FAULT_SPEC if it is down
+   * @throws {RingletError} RINGLET_FAULT_SPEC if the node is down
    */
   pause(): void {
     this.assertUp();
     this.act((world) => world.pause(this.address));
   }
 
-  /** @throws {RingletError} RINGLET_FAULT_SPEC if it is down */
+  /**
+   * Resumes a node that was suspended by {@link pause}.
+   *
+   * @throws {RingletError} RINGLET_FAULT_SPEC if the node is down
+   */
   resume(): void {
     this.assertUp();
     this.act((world) => world.resume(this.address));
@@ -133,14 +145,14 @@ export class SimulatedNode {
   // ------------------------------------------------------------------------------- its clock
 
   /**
-   * Sets its wall clock ahead, or back if below 0. That matters where the last writer wins. It
-   * lasts until the next call, over restarts too.
+   * Sets the node's wall clock ahead by `skewMs` milliseconds, or back if it is negative. Clock
+   * skew affects last-writer-wins buckets. It lasts until the next call, even across restarts.
    */
   skewClock(skewMs: number): void {
     this.setClock({ skewMs });
   }
 
-  /** Sets its wall clock ahead or back, and stops it or lets it run. */
+  /** Sets the skew of the node's wall clock, and freezes or unfreezes the clock. */
   setClock({ skewMs = 0, isFrozen = false }: NodeClock): void {
     const clock = { skewMs: checkNumber('skewMs', skewMs, -CLOCK_MS_MAX, CLOCK_MS_MAX), isFrozen };
     this.act((world) => world.setClock(this.address, clock));
@@ -149,15 +161,15 @@ export class SimulatedNode {
   // ------------------------------------------------------------------------------- its disk
 
   /**
-   * Makes each sync take this many milliseconds longer on average; 0 ends that. Only with
-   * durability `full`.
+   * Adds an average of `syncMs` milliseconds to each fsync of the node. Pass 0 to remove the delay.
+   * It has an effect only with `durability: 'full'`.
    */
   slowDisk(syncMs: number): void {
     checkNumber('syncMs', syncMs, 0, CLOCK_MS_MAX);
     this.act((world) => world.slowDisk(this.address, syncMs));
   }
 
-  /** Fills its disk so that nothing can be written, or with `false` gives it space again. */
+  /** Simulates a full disk, so that the node cannot write. Pass `false` to free the space again. */
   fillDisk(isFull = true): void {
     this.act((world) => {
       world.disk(this.address).isFull = isFull;
@@ -165,16 +177,22 @@ export class SimulatedNode {
   }
 
   /**
-   * Lets `count` more commits succeed and makes the next one fail. `io-error`: nothing of it is
-   * kept. `lost-send`: it is kept, and the node dies before it sends anything. `sync-error`: the
-   * sync after it fails.
+   * Makes one of the node's commits fail, after `count` more have succeeded.
+   *
+   * - `io-error`: the commit fails, and none of it is stored.
+   * - `lost-send`: the commit is stored, but the node crashes before it sends any messages.
+   * - `sync-error`: the fsync after the commit fails.
    */
   failCommit(how: CommitFailure, count = 0): void {
     checkWhole('count', count, 0, Number.MAX_SAFE_INTEGER);
     this.act((world) => world.disk(this.address).failCommit(count, how));
   }
 
-  /** Damages a random record of any bucket. @returns its key, or `null` if there is no record */
+  /**
+   * Corrupts one random record on the node's disk, in any bucket.
+   *
+   * @returns the record's key, or `null` if the node has no records
+   */
   rotRecord(): Key | null {
     const rotten = this.recorded.act(({ world, random }) =>
       world.disk(this.address).rotRecord(random),
@@ -183,10 +201,10 @@ export class SimulatedNode {
   }
 
   /**
-   * Damages the journal: a random commit is lost, and mostly all later ones too. Crashes the node
-   * if it runs.
+   * Corrupts the node's journal, which loses a random commit and usually all later ones. If the
+   * node is running, it is crashed first.
    *
-   * @returns commits lost
+   * @returns the number of commits lost
    */
   rotJournal(): number {
     this.crash();
@@ -194,21 +212,24 @@ export class SimulatedNode {
   }
 
   /**
-   * Damages the header of its file: the node sets the file aside when it starts. Crashes the node
-   * if it runs.
+   * Corrupts the header of the node's store file, so that the node quarantines the file when it
+   * next starts. If the node is running, it is crashed first.
    */
   rotMeta(): void {
     this.crash();
     this.act((world) => world.disk(this.address).rotMeta());
   }
 
-  /** Removes everything from its disk. Crashes the node if it runs. */
+  /** Erases the node's disk. If the node is running, it is crashed first. */
   wipe(): void {
     this.crash();
     this.act((world) => world.disk(this.address).wipe());
   }
 
-  /** Copies what its disk holds. It costs little memory: only later differences take space. */
+  /**
+   * Takes a snapshot of the node's disk, for {@link putBack}. Snapshots are cheap, because only
+   * later changes use additional memory.
+   */
   takeImage(): SimulatedImage {
     const image = Object.freeze({ node: this.id });
     this.recorded.act(({ world, images }) => {
@@ -218,13 +239,18 @@ export class SimulatedNode {
   }
 
   /**
-   * * Replaces what its disk holds by an older image, or by one of another node. Crashes the node
-   * if it runs.
+   * Restores the node's disk from a snapshot of this node or of another one. If the node is
+   * running, it is crashed first.
    *
-   * @throws {RingletError} RINGLET_FAULT_SPEC if the image is not of this cluster
+   * @throws {RingletError} RINGLET_FAULT_SPEC if the snapshot was taken in an unrelated cluster
    */
   putBack(image: SimulatedImage): void {
-    if (!this.recorded.target.images.has(image)) throw fault('the image is of another cluster');
+    if (!this.recorded.target.images.has(image)) {
+      throw fault(
+        'putBack(): the image was taken in another cluster',
+        'Pass an image from takeImage() on this cluster, or one taken before it was forked.',
+      );
+    }
     this.crash();
     this.recorded.act(({ world, images }) => {
       world.disk(this.address).putBack(images.get(image)!);
@@ -240,13 +266,17 @@ export class SimulatedNode {
   }
 
   private assertUp(): void {
-    if (!this.isUp) throw fault(`node ${this.id} is down`);
+    if (!this.isUp)
+      throw fault(
+        `Node ${this.id} is down, so it cannot be paused or resumed`,
+        'Restart it first.',
+      );
   }
 }
 
 /** 30 years. */
 const CLOCK_MS_MAX = 1e12;
 
-function fault(problem: string): RingletError {
-  return new RingletError('RINGLET_FAULT_SPEC', problem);
+function fault(problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_FAULT_SPEC', problem, { advice });
 }

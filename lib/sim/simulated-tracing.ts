@@ -61,7 +61,11 @@ export class SimulatedTracing {
 
   /** See `SimulatedCluster.trace`. */
   async trace<T>(work: () => T | Promise<T>, options: TraceOptions): Promise<Trace<T>> {
-    if (this.isTracing) throw new RingletError('RINGLET_OVERLOADED', 'a trace is under way');
+    if (this.isTracing) {
+      const problem = 'trace(): a simulated cluster can record only one trace at a time';
+      const advice = 'Wait for the current trace to finish before you start another.';
+      throw new RingletError('RINGLET_OVERLOADED', problem, { advice });
+    }
     this.isTracing = true;
     try {
       return await this.tracing.trace(work, options);

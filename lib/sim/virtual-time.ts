@@ -103,8 +103,14 @@ export class VirtualTime {
       }
     } while (!isOver());
     if (state.hasEnded) return ended;
-    const problem = world.isAtRest ? 'waits for nothing in this cluster' : 'has not ended in time';
-    throw new RingletError('RINGLET_TIMEOUT', `${world.nowMs} ms: the promise ${problem}`);
+    if (world.isAtRest) {
+      const problem = `settle(): the promise is still pending at ${world.nowMs} ms of virtual time, but the cluster is idle, so it is waiting for something outside the simulation`;
+      const advice = "Await only this cluster's requests and sleep(), not real timers or I/O.";
+      throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
+    }
+    const problem = `settle(): the promise did not settle within ${limitMs} ms of virtual time`;
+    const advice = 'Look for an endless retry loop, or increase `limitMs`.';
+    throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
   }
 
   /** See `SimulatedCluster.runUntilQuiet`. */
@@ -114,7 +120,9 @@ export class VirtualTime {
     const isOver = () => world.isAtRest || (world.nowMs >= endMs && !this.isBusy);
     await this.advance(endMs, isOver, () => this.hasNews || world.isAtRest);
     if (world.isAtRest) return;
-    throw new RingletError('RINGLET_TIMEOUT', `${world.nowMs} ms: the cluster is not quiet`);
+    const problem = `runUntilQuiet(): the cluster did not become idle within ${limitMs} ms of virtual time`;
+    const advice = 'Stop any loop that keeps sending requests or sleeping, or increase `limitMs`.';
+    throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
   }
 
   /** Something is left to do at the present time. */

@@ -277,11 +277,14 @@ test('a map has 32 indexes, and room for another one once one is removed', async
   t.throws(() => declare(many(33)), INVALID);
   await listed(declare(many(32)), 'i0');
   const map = declare();
-  await t.throwsAsync(listed(map), { ...INVALID, message: /has 32, max 32/ });
+  await t.throwsAsync(listed(map), {
+    ...INVALID,
+    message: /has 32 indexes, and 1 more would exceed the limit of 32/,
+  });
   await cluster.settle(plain.removeIndex('i0'));
   t.deepEqual(await listed(map), ['a 1', 'b 2']);
   const other = cluster.map<Value>('m', { codec: structured(), indexes: { v: 'v' } });
-  await t.throwsAsync(listed(other), { ...INVALID, message: /for values of the codec/ });
+  await t.throwsAsync(listed(other), { ...INVALID, message: /created with the codec/ });
   t.notThrows(() => declare({ v: Array(8).fill('v') }));
 });
 

@@ -68,7 +68,7 @@ test('an error names the entry, and ends the rest', async (t) => {
   await t.throwsAsync(cluster.settle(map.setMany(null as never)), { name: 'TypeError' });
   await t.throwsAsync(cluster.settle(map.setMany(['ab'] as never)), {
     code: 'RINGLET_OPTION_INVALID',
-    message: /^entries\[0\]: entry: got "ab", expected \[key, value\]/,
+    message: /^entries\[0\]: Invalid entry: got "ab", expected a \[key, value\] pair/,
   });
   await t.throwsAsync(map.count({ limit: 1 } as never), { code: 'RINGLET_OPTION_UNKNOWN' });
   for (const node of ['a', 'b', 'c']) cluster.node(node).crash();

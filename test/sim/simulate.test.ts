@@ -74,9 +74,9 @@ test('what the workload, the check and a node throw is found where it is thrown'
   const cases: readonly (readonly [Phase, RegExp, Pick<SimulateOptions, 'workload' | 'check'>])[] =
     [
       ['workload', /broken/, { workload: broken }],
-      ['workload', /not ended in time|waits for nothing/, { workload: never }],
+      ['workload', /did not settle within|outside the simulation/, { workload: never }],
       ['check', /broken/, { workload: ignored, check: broken }],
-      ['check', /waits for nothing/, { workload: ignored, check: never }],
+      ['check', /outside the simulation/, { workload: ignored, check: never }],
       [
         'node',
         /broken/,
@@ -139,7 +139,7 @@ test('a workload that depends on more than its seed is told so', async (t) => {
     },
   });
   t.false(failures[0]?.isReproducible);
-  t.regex(describeFailure(failures[0]!), /more than the seed/);
+  t.regex(describeFailure(failures[0]!), /Not reproducible/);
 });
 
 test('the oracle sees a write that is lost, though nobody asks for it', async (t) => {

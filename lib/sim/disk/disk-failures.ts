@@ -4,7 +4,7 @@
  */
 import { RingletError } from '../../errors.ts';
 
-/** How a commit may fail: see `SimulatedDisk.failCommit`. */
+/** The way in which an injected commit failure happens. See `SimulatedNode.failCommit`. */
 export type CommitFailure = 'io-error' | 'lost-send' | 'sync-error';
 
 /** The process dies between a commit and what would have been sent after it. */
@@ -49,9 +49,20 @@ export function noted<T extends Error>(error: T): T {
 }
 
 export function diskFull(): RingletError {
-  return noted(new RingletError('RINGLET_DISK_FULL', 'cannot write to the store'));
+  return noted(
+    new RingletError(
+      'RINGLET_DISK_FULL',
+      'Cannot write to the store because the simulated disk is full',
+    ),
+  );
 }
 
 export function storeFailed(action: string, cause: unknown = 'injected'): RingletError {
-  return noted(new RingletError('RINGLET_STORE_FAILED', `cannot ${action} the store`, { cause }));
+  return noted(
+    new RingletError(
+      'RINGLET_STORE_FAILED',
+      `Cannot ${action} the store because of a simulated I/O error`,
+      { cause },
+    ),
+  );
 }

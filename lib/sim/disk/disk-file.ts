@@ -21,14 +21,17 @@ import { bySpace, type SpaceName } from '../../store/place.ts';
 import { DiskMark } from './disk-mark.ts';
 import { RecordTable } from './record-table.ts';
 
-/** A record that was put or removed. */
+/** A record that a commit wrote or removed. */
 export interface CommittedPut {
+  /** The part of the store that holds the record, such as its records or its hints. */
   readonly space: SpaceName;
+  /** The ring partition of the key. */
   readonly partition: PartitionId;
+  /** The record's internal key. */
   readonly key: RecordKey;
-  /** The written record; `null` for a removal. */
+  /** The record that was written, or `null` if it was removed. */
   readonly record: Uint8Array | null;
-  /** The record before, to undo the write. */
+  /** The previous record, which is kept so that the write can be undone. */
   readonly previous: StoredRecord;
 }
 

@@ -67,7 +67,10 @@ export interface DiskImage {
   readonly mark: HighWaterMark | null;
 }
 
-/** A disk and what happens to it. It outlives the stores that are opened on it, one at a time. */
+/**
+ * The simulated disk of one node, with methods to inject disk faults. It survives crashes, and one
+ * store at a time can be open on it.
+ */
 export class SimulatedDisk {
   private readonly options: DiskOptions;
   private readonly files = createFiles();
@@ -78,21 +81,21 @@ export class SimulatedDisk {
     this.options = options;
   }
 
-  /** The number of commits that the disk holds, damaged ones included. */
+  /** The number of commits on the disk, including corrupt ones. */
   get commitCount(): number {
     return this.files.file?.commitNumber ?? 0;
   }
 
-  /** The number of commits that survive a power cut. */
+  /** The number of commits that would survive a power loss. */
   get durableCount(): number {
     return this.files.file?.durableNumber ?? 0;
   }
 
   /**
-   * Opens the store, or creates it.
+   * Opens the store on this disk, and creates it if there is none.
    *
    * @throws {RingletError} RINGLET_DATADIR_FOREIGN, RINGLET_STORE_ROLLED_BACK,
-   * RINGLET_STORE_CORRUPT, RINGLET_DISK_FULL (only if it had to be created)
+   * RINGLET_STORE_CORRUPT; RINGLET_DISK_FULL if the store has to be created on a full disk
    */
   open(options: OpenDiskOptions): SimulatedStore {
     assert(this.store === null || this.store.isClosed, 'one store at a time');
@@ -129,7 +132,9 @@ export class SimulatedDisk {
     const { file } = files;
     const { meta, nodeId } = file;
     if (nodeId !== this.options.nodeId) {
-      throw new RingletError('RINGLET_DATADIR_FOREIGN', `the store belongs to node ${nodeId}`);
+      const problem = `The store on this disk belongs to node ${nodeId}`;
+      const advice = "Restore this node's own disk image, or wipe the disk.";
+      throw new RingletError('RINGLET_DATADIR_FOREIGN', problem, { advice });
     }
     const { bootId, isSuspect = false } = options;
     file.endAtUnsynced(knownSyncedNumber(meta, mark, bootId));
@@ -152,7 +157,11 @@ export class SimulatedDisk {
   }
 
   private create(files: Files, { createIncarnation, bootId }: OpenDiskOptions): DiskFile {
-    if (files.isFull) throw new RingletError('RINGLET_DISK_FULL', 'cannot create the store');
+    if (files.isFull)
+      throw new RingletError(
+        'RINGLET_DISK_FULL',
+        'Cannot create the store because the simulated disk is full',
+      );
     const { nodeId, durability } = this.options;
     const meta = { incarnation: createIncarnation(), durability, isClean: true, bootId };
     files.file = new DiskFile(nodeId, meta);
@@ -162,8 +171,8 @@ export class SimulatedDisk {
   // ------------------------------------------------------------------------------- faults while a store is in use
 
   /**
-   * While it is full a commit throws. Background work and an open make the store read-only, until
-   * there is space again.
+   * Whether the disk is full. While it is, commits throw, and background work or opening the store
+   * makes the store read-only until there is space again.
    */
   get isFull(): boolean {
     return this.files.isFull;
@@ -174,14 +183,14 @@ export class SimulatedDisk {
   }
 
   /**
-   * Lets `count` more commits succeed and makes the next one fail, of whichever store is open then.
-   * A later call replaces an earlier one.
+   * Makes one commit fail after `count` more have succeeded, in whichever store is open at that
+   * time. A later call replaces an earlier one.
    *
-   * - `io-error`: the commit throws, and nothing of it is kept.
-   * - `lost-send`: the commit is kept and then throws `SimulatedCrash`, so that nothing of the turn
-   *   is sent.
-   * - `sync-error`: the commit is kept, and the sync that would make it durable fails. Where no
-   *   sync follows, the commit throws.
+   * - `io-error`: the commit throws, and none of it is stored.
+   * - `lost-send`: the commit is stored and then throws `SimulatedCrash`, so no message from that
+   *   turn is sent.
+   * - `sync-error`: the commit is stored, but the fsync that would make it durable fails. If no
+   *   fsync follows, the commit throws.
    */
   failCommit(count: number, how: CommitFailure): void {
     if (this.options.durability === 'memory' && how !== 'lost-send') return;
@@ -189,9 +198,9 @@ export class SimulatedDisk {
   }
 
   /**
-   * Damages a random record: reads give {@link CORRUPT} until it is put again.
+   * Corrupts a random record. Reads return {@link CORRUPT} until the record is written again.
    *
-   * @returns where it was, `null` if there is none
+   * @returns the record's location, or `null` if there are no records
    */
   rotRecord(
     random: Prng,
@@ -204,10 +213,10 @@ export class SimulatedDisk {
   // ------------------------------------------------------------------------------- faults while no store is open
 
   /**
-   * Takes some or all commits that were not synced, the newest first. The high-water mark may be
-   * older too.
+   * Discards some or all commits that were not fsynced, newest first. The high-water mark may also
+   * revert to an older value.
    *
-   * @returns commits lost
+   * @returns the number of commits lost
    */
   losePower(random: Prng): number {
     this.assertClosed();
@@ -216,12 +225,11 @@ export class SimulatedDisk {
   }
 
   /**
-   * Damages the journal. `cut`: a random commit and all after it are gone, as when the log was cut
-   * off. `hole`: a random commit is gone and later ones are not, as when one row was damaged. A
-   * store that was closed cleanly has no journal.
+   * Corrupts the journal. A store that was closed cleanly has no journal to corrupt.
    *
-   * @param how @default mostly `cut`
-   * @returns commits lost
+   * @param how `cut` loses a random commit and all later ones, like a truncated log. `hole` loses
+   * only one random commit, like a corrupt row. The default is random, and usually `cut`.
+   * @returns the number of commits lost
    */
   rotJournal(random: Prng, how: 'cut' | 'hole' = random.chance(0.2) ? 'hole' : 'cut'): number {
     this.assertClosed();
@@ -230,28 +238,28 @@ export class SimulatedDisk {
     return how === 'hole' ? file.damageCommit(random) : file.cutLog(random);
   }
 
-  /** Damages the file's header or meta data: the next open sets the file aside. */
+  /** Corrupts the store file's header or metadata, so that the next open quarantines the file. */
   rotMeta(): void {
     this.assertClosed();
     if (this.files.file !== null) this.files.file.isDamaged = true;
   }
 
-  /** Removes the file and its high-water mark, or one of them. */
+  /** Deletes the store file and its high-water mark, or only one of the two. */
   wipe(what: 'directory' | 'file' | 'mark' = 'directory'): void {
     this.assertClosed();
     if (what !== 'mark') this.files.file = null;
     if (what !== 'file') this.files.mark = new DiskMark(null);
   }
 
-  /** A backup of the disk. It costs little: only what differs later takes space. */
+  /** Takes a snapshot of the disk. This is cheap, because only later changes use more memory. */
   takeImage(): DiskImage {
     this.assertBetweenTurns();
     return { file: this.files.file?.fork() ?? null, mark: this.files.mark.stored };
   }
 
   /**
-   * Replaces what is there by an older image of this disk, or by one of another node's. `file`: the
-   * high-water mark stays.
+   * Restores the disk from a snapshot of this disk or of another node's. With `'file'`, the current
+   * high-water mark is kept.
    */
   putBack(image: DiskImage, what: 'directory' | 'file' = 'directory'): void {
     this.assertClosed();

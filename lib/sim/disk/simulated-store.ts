@@ -47,13 +47,15 @@ export type StartSync = (done: (error: unknown) => void) => void;
 
 export type SimulatedEntry = StoreEntry & { readonly partition: PartitionId };
 
+/** The in-memory store of a simulated node, with extra methods for inspection. */
 export interface SimulatedStore extends PartitionStore {
+  /** The state in which the store was found when it was opened. */
   readonly openReport: OpenReport;
-  /** All records, damaged ones included, in the order of partitions and keys. */
+  /** Iterates over all records, including corrupt ones, ordered by partition and key. */
   all(): Iterable<SimulatedEntry>;
-  /** All hints, in the same order. */
+  /** Iterates over all hints, ordered by partition and key. */
   allHints(): Iterable<SimulatedEntry>;
-  /** Called by `commit` with what was put and removed in all tables, in order. */
+  /** Called on each commit with the records that it wrote or removed, in order. */
   onCommitted: ((puts: readonly CommittedPut[]) => void) | null;
 }
 

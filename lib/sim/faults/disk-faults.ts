@@ -113,12 +113,12 @@ export class DiskFaults {
     if (foreign.file === null || foreign.file.isDamaged) return;
     this.scope.did(
       'clone',
-      `${describeAddress(node)} gets the directory of ${describeAddress(other)}`,
+      `${describeAddress(node)} gets a copy of the data directory of ${describeAddress(other)}`,
     );
     world.disk(node).putBack(foreign);
     const { report, refusal } = scope.open(node);
     if (!isRingletError(refusal, 'RINGLET_DATADIR_FOREIGN')) {
-      const names = `${describeAddress(node)} on the directory of ${describeAddress(other)}`;
+      const names = `${describeAddress(node)} did not reject the data directory of ${describeAddress(other)} as foreign`;
       scope.onWrongOpen(`${names}: ${report?.status ?? messageOf(refusal)}`);
     }
     if (!world.isUp(node)) world.disk(node).putBack(own);
@@ -163,7 +163,7 @@ export class DiskFaults {
     const node = this.scope.pickUp();
     if (node === null || plan.durability !== 'full') return;
     const syncMs = 5 + this.scope.random.int(300);
-    this.scope.did('slow-disk', `${describeAddress(node)}, ${syncMs} ms a sync`);
+    this.scope.did('slow-disk', `${describeAddress(node)}, ${syncMs} ms per fsync`);
     this.scope.world.slowDisk(node, syncMs);
     if (plan.syncMs === 0) this.scope.world.crash(node, 'its disk was replaced');
     this.scope.later(this.scope.durationMs(), () => this.scope.world.slowDisk(node, 0));

@@ -114,7 +114,9 @@ export class FaultScope {
       world.restart(node);
       return;
     }
-    this.onWrongOpen(`${describeAddress(node)} is refused: ${messageOf(refusal)}`);
+    this.onWrongOpen(
+      `${describeAddress(node)} failed to open its own store: ${messageOf(refusal)}`,
+    );
   }
 
   stopIfUp(node: ActorAddress, reason: string): void {

@@ -142,7 +142,7 @@ export class LinkFaults {
     const [sources, targets] = isFrom ? [[first], others] : [others, [first]];
     this.scope.did(
       'one-way',
-      `nothing gets from ${describeNodes(sources)} to ${describeNodes(targets)}`,
+      `all messages from ${describeNodes(sources)} to ${describeNodes(targets)} are dropped`,
     );
     world.applyNetwork({ type: 'block', sources, targets });
     this.scope.later(this.scope.durationMs(), () =>
@@ -160,7 +160,7 @@ export class LinkFaults {
     const right = others.slice(middle);
     this.scope.did(
       'bridge',
-      `${describeNodes(left)} | ${describeNodes(right)}, over ${describeAddress(bridge)}`,
+      `${describeNodes(left)} | ${describeNodes(right)}, connected only through ${describeAddress(bridge)}`,
     );
     const set = (type: 'block' | 'unblock') => {
       world.applyNetwork({ type, sources: left, targets: right });

@@ -29,7 +29,7 @@ export class ProcessFaults {
     const node = scope.pickUp();
     if (node === null) return;
     const bounceCount = scope.random.pick([0, 0, 1, 4]);
-    scope.did('crash', `${describeAddress(node)}, ${bounceCount} times back at once`);
+    scope.did('crash', `${describeAddress(node)}, with ${bounceCount} immediate restarts`);
     this.bounce(node, bounceCount);
   }
 
@@ -86,7 +86,7 @@ export class ProcessFaults {
     const { world } = scope;
     const thread = scope.random.int(world.threadCount);
     const turnMs = 1 + scope.random.int(30);
-    scope.did('slow-node', `thread ${thread}, ${turnMs} ms a turn`);
+    scope.did('slow-node', `thread ${thread}, ${turnMs} ms per turn`);
     world.slowThread(thread, turnMs);
     scope.later(scope.durationMs(), () => world.slowThread(thread, 0));
   }
@@ -98,7 +98,7 @@ export class ProcessFaults {
     const reachMs = random.pick([10, 1_000, SKEW_MS_MAX]);
     const skewMs = random.int(2 * reachMs + 1) - reachMs;
     const isFrozen = kind === 'clock-freeze';
-    scope.did(kind, `${describeAddress(node)}, ${isFrozen ? 'stands still' : `${skewMs} ms`}`);
+    scope.did(kind, `${describeAddress(node)}, ${isFrozen ? 'frozen' : `${skewMs} ms`}`);
     world.setClock(node, isFrozen ? { isFrozen } : { skewMs });
     if (kind !== 'clock-skew') scope.later(scope.durationMs(), () => world.setClock(node, {}));
   }

@@ -151,7 +151,7 @@ export class RingFaults {
     this.askOpen();
     for (const node of world.nodes) {
       if (!world.isUp(node) || !world.node(node).gossip.hasDeparted) continue;
-      note(`nemesis: ${describeAddress(node)} has departed`);
+      note(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);
     }
     return !this.askAgain() && this.open.size === 0 && this.isSettled;

@@ -54,13 +54,13 @@ export class Convergence {
     if (waitFor(run, boundMs, isConverged) || isOver()) return;
     const different = keys.find((located) => !this.isEqualEverywhere(located));
     if (different === undefined) {
-      report('I4 convergence', `${this.hintCount} hints are left`);
+      report('I4 convergence', `${this.hintCount} hints were never delivered`);
       return;
     }
     const records = world
       .recordsOf(different.partition, different.key)
       .map(({ node, record }) => `${describeAddress(node)} ${textOf(record)}`);
-    const text = `${describeKey(different.key)} does not become equal: ${records.join(', ')}`;
+    const text = `the replicas of ${describeKey(different.key)} did not converge: ${records.join(', ')}`;
     report('I4 convergence', text);
   }
 
@@ -72,7 +72,10 @@ export class Convergence {
     const boundMs = COLLECT_MS_MAX + COLLECTION_COUNT_MAX * plan.collectMs;
     if (waitFor(run, boundMs, () => left().length === 0) || isOver()) return;
     const names = left().map(({ key }) => describeKey(key));
-    report('I17 liveness', `deleted and not collected in ${boundMs} ms: ${names.join(', ')}`);
+    report(
+      'I17 liveness',
+      `tombstones were not garbage collected within ${boundMs} ms: ${names.join(', ')}`,
+    );
   }
 
   /** Some node has a record of the key with nothing but tombstones. */

@@ -41,16 +41,21 @@ export function awaitRequests(run: CheckedRun): void {
     return;
   }
   if (isOver()) return;
-  report('I13 deadline', `requests of ${pendingCount(world)} nodes or clients do not end`);
+  report('I13 deadline', `requests at ${pendingCount(world)} nodes or clients never completed`);
 }
 
 /** At rest no client waits for an answer and no node coordinates a request. */
 export function checkNothingPending({ world, report }: CheckedRun): void {
   for (const client of world.clients) {
-    if (client.pendingCount > 0) report('I13 deadline', 'a client waits for ever');
+    if (client.pendingCount > 0)
+      report('I13 deadline', 'a client is still waiting for a response after recovery');
   }
   for (const node of world.nodes) {
     const count = world.node(node).queueDepth;
-    if (count > 0) report('I13 deadline', `${describeAddress(node)} has ${count} requests left`);
+    if (count > 0)
+      report(
+        'I13 deadline',
+        `${describeAddress(node)} still has ${count} requests in flight after recovery`,
+      );
   }
 }

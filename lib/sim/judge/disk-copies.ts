@@ -25,7 +25,10 @@ export function checkDiskCopies({ world, plan, keys, oracle, model, report }: Sh
         .flatMap((record) => (record instanceof Uint8Array ? [decodeVersionSet(record)] : []));
       const missing = oracle.missingFrom(key, sets);
       if (missing.length === 0) continue;
-      report('I24 disks', `${describeKey(key)}: ${disk} alone has ${writeNames(missing)}`);
+      report(
+        'I24 disks',
+        `${describeKey(key)}: only ${disk} holds ${writeNames(missing)}, although that disk is considered safe to lose`,
+      );
       return;
     }
   }

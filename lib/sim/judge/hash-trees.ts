@@ -17,7 +17,7 @@ export function checkHashTrees({ world, report }: CheckedRun): void {
   for (const node of world.nodes) {
     if (!world.isUp(node)) continue;
     for (const range of differentTrees(world, node)) {
-      const problem = `the tree of ${range} is not that of the records`;
+      const problem = `the hash tree of ${range} does not match the stored records`;
       report('I11 hash trees', `${describeAddress(node)}: ${problem}`);
     }
   }

@@ -187,7 +187,7 @@ export class ItemHistory {
     for (const operation of operations.toSorted((a, b) => a.beganMs - b.beganMs)) {
       end(operation.beganMs);
       if (newest !== null && operation.isBefore(newest, key, operations)) {
-        return `o${operation.id} began after ${nameOf(newest)} had ended, and comes before it`;
+        return `o${operation.id} started after ${nameOf(newest)} had completed, but is ordered before it`;
       }
     }
     end(Number.POSITIVE_INFINITY);
@@ -221,7 +221,7 @@ function changedAnswer(key: RecordKey, operations: readonly ItemOperation[]): st
       one !== reader && one.beganMs <= reader.endedMs && one.mayChange(key, since);
     if (writers.some(mayChange)) continue;
     const found = writer < 0 ? 'nothing' : `o${writer}`;
-    return `o${reader.id} found ${found}, o${before.id} did not, and nobody wrote in between`;
+    return `o${reader.id} read ${found} and o${before.id} did not, although there was no write in between`;
   }
   return null;
 }
@@ -243,13 +243,13 @@ function bindTickets(
       const written = byId.get(writer);
       if (written === undefined) continue;
       if (written.outcome === 'failed') {
-        return `o${operation.id} found o${writer}, which failed for certain`;
+        return `o${operation.id} read o${writer}, which failed with a definite error`;
       }
       if (!written.isCertain) certain.push(written);
       written.isCertain = true;
       if (earlierTickets.some((last, life) => life > written.life && ticket > last)) continue;
       if (written.ticket === 0) written.ticket = ticket;
-      if (written.ticket !== ticket) return `o${writer} has two tickets`;
+      if (written.ticket !== ticket) return `o${writer} was observed with two different versions`;
     }
   }
   return null;
@@ -277,7 +277,7 @@ function lostChange(key: RecordKey, operations: readonly ItemOperation[]): strin
     const isDeleted = (one: ItemOperation) => writer.mayFollowDelete(one, key, before);
     if (found === 0 && (last === undefined || last.deletes.includes(key))) continue;
     if (found === 0 && operations.some(isDeleted)) continue;
-    return `o${writer.id} did not find ${nameOf(last)}, the change before it`;
+    return `o${writer.id} did not read ${nameOf(last)}, the write that preceded it`;
   }
   return null;
 }
@@ -305,7 +305,7 @@ function halfTransaction(
         const both = transactions.get(older)?.get(newer) ?? [];
         const half = firstAfter(both, after, reader);
         if (half === undefined || half.ticket > last) continue;
-        return `o${reader.id} found a part of the transaction o${half.id}`;
+        return `o${reader.id} read only part of the transaction o${half.id}`;
       }
     }
   }
@@ -345,5 +345,5 @@ function firstAfter(
 }
 
 function nameOf(operation: ItemOperation | undefined): string {
-  return operation === undefined ? 'a change' : `o${operation.id}`;
+  return operation === undefined ? 'a write' : `o${operation.id}`;
 }

@@ -7,22 +7,22 @@ export function checkLimits({ world, report }: CheckedRun): void {
   const { limits } = world.config;
   const check = (what: string, node: ActorAddress, count: number, max: number): void => {
     if (count <= max) return;
-    report('I14 limits', `${what} ${describeAddress(node)}: ${count}, at most ${max}`);
+    report('I14 limits', `${describeAddress(node)} has ${count} ${what}, but the limit is ${max}`);
   };
   for (const { pendingCount } of world.clients) {
     if (pendingCount <= limits.clientCountMax) continue;
-    const problem = `${pendingCount} requests of a client, at most ${limits.clientCountMax}`;
+    const problem = `a client has ${pendingCount} requests in flight, but the limit is ${limits.clientCountMax}`;
     report('I14 limits', problem);
   }
   for (const node of world.nodes) {
     if (!world.isUp(node)) continue;
     const { data, control } = world.cell(node).mailbox;
-    check('messages that wait for', node, data.count, limits.mailboxCountMax);
-    check('control messages that wait for', node, control.count, limits.controlCountMax);
+    check('queued messages', node, data.count, limits.mailboxCountMax);
+    check('queued control messages', node, control.count, limits.controlCountMax);
     const { queueDepth, hints } = world.node(node);
-    check('requests at', node, queueDepth, limits.coordinatorCountMax);
+    check('requests in flight', node, queueDepth, limits.coordinatorCountMax);
     // A store that was rolled back has hints again that it had removed, besides newer ones.
     const isRolledBack = world.store(node).openReport.status === 'rolled-back';
-    if (!isRolledBack) check('hints at', node, hints.count, limits.hintCountMax);
+    if (!isRolledBack) check('hints', node, hints.count, limits.hintCountMax);
   }
 }

@@ -150,11 +150,11 @@ export class Oracle {
     const before = write.dot;
     history.bind(write, dot, this.eventCount++, timeMs);
     if (owner !== undefined) {
-      const message = `${describeDot(dot)} names ${writeName(owner)}, and then ${writeName(write)}`;
+      const message = `the dot ${describeDot(dot)} was assigned to ${writeName(owner)} and then reused for ${writeName(write)}`;
       this.report('I6 dot reuse', history, message, [owner, write]);
     }
     if (before !== null) {
-      const message = `${writeName(write)} is ${describeDot(before)}, and then ${describeDot(dot)} too`;
+      const message = `${writeName(write)} was assigned two dots, ${describeDot(before)} and ${describeDot(dot)}`;
       this.report('I6 dot reuse', history, message, [write]);
     }
     if (write.outcome === 'fail') history.doubtful.add(write);
@@ -247,12 +247,12 @@ export class Oracle {
     const { history, session, seen, beganAt } = read;
     for (const write of missed) {
       const isOwn = session !== null && write.session === session;
-      const message = `${readName(read)} missed ${writeName(write)}, acknowledged before: it saw ${writeNames(seen)}`;
+      const message = `${readName(read)} missed ${writeName(write)}, which was already acknowledged, and returned ${writeNames(seen)}`;
       this.report(isOwn ? 'I7 session' : 'I8 stale read', history, message, [write, ...seen]);
     }
     for (const write of seen) {
       if (write.supersededAt > beganAt) continue;
-      const message = `${readName(read)} saw ${writeName(write)}, superseded by an acknowledged write before`;
+      const message = `${readName(read)} returned ${writeName(write)}, which an acknowledged write had already superseded`;
       this.report('I2 resurrection', history, message, [write]);
     }
   }
@@ -260,7 +260,7 @@ export class Oracle {
   private checkToken(read: Read, forgotten: readonly Write[]): void {
     for (const write of forgotten) {
       if (write.outcome !== 'ok') continue;
-      const message = `${readName(read)} missed ${writeName(write)}, which its session knew: it saw ${writeNames(read.seen)}`;
+      const message = `${readName(read)} missed ${writeName(write)}, which its session had already seen, and returned ${writeNames(read.seen)}`;
       this.report('I7 session', read.history, message, [write, ...read.seen]);
     }
   }
@@ -282,15 +282,15 @@ export class Oracle {
     this.nowMs = timeMs;
     const history = this.historyOf(key);
     const writes =
-      set === null ? [] : this.checkSiblings(history, set, 'the merged copies at rest');
+      set === null ? [] : this.checkSiblings(history, set, 'the merged replicas after recovery');
     const isPromised = this.isHistoryWithinModel(history);
     for (const write of isPromised ? writes : []) {
       if (write.supersededAt === NEVER) continue;
-      const message = `${writeName(write)} is there at rest, though an acknowledged write superseded it`;
+      const message = `${writeName(write)} is still stored after recovery, although an acknowledged write superseded it`;
       this.report('I2 resurrection', history, message, [write]);
     }
     for (const write of isPromised ? history.missingFrom(writes) : []) {
-      const message = `${writeName(write)} was acknowledged and is gone at rest: there is ${writeNames(writes)}`;
+      const message = `${writeName(write)} was acknowledged but is missing after recovery: the replicas hold ${writeNames(writes)}`;
       this.report('I1 lost write', history, message, [write, ...writes]);
     }
     const lostCount = history.takeLost(writes).length;
@@ -299,7 +299,7 @@ export class Oracle {
     for (const write of history.doubtful) {
       history.doubtful.delete(write);
       if (write.dot === null) continue;
-      const message = `${writeName(write)} failed for certain, yet it was committed as ${describeDot(write.dot)}`;
+      const message = `${writeName(write)} failed with a definite error, but was committed as ${describeDot(write.dot)}`;
       this.report('I18 dishonest error', history, message, [write]);
     }
   }
@@ -333,7 +333,7 @@ export class Oracle {
       if (write !== undefined) {
         this.checkSibling(history, write, sibling, where);
       } else {
-        const message = `${describeDot(sibling)} was given to no write of the key`;
+        const message = `the dot ${describeDot(sibling)} does not belong to any write of this key`;
         this.reportSet('I3 invention', history, message, where, []);
       }
     }
@@ -351,11 +351,11 @@ export class Oracle {
     where: Where | Read,
   ): void {
     if (write.outcome === 'fail') {
-      const message = `${writeName(write)} had failed for certain`;
+      const message = `${writeName(write)} is present although it failed with a definite error`;
       this.reportSet('I3 invention', history, message, where, [write]);
     }
     if (!write.hasWritten(value)) {
-      const message = `${writeName(write)} did not write ${describeValue(value)}`;
+      const message = `${writeName(write)} has the value ${describeValue(value)}, which it did not write`;
       this.reportSet('I3 invention', history, message, where, [write]);
     }
   }
@@ -367,12 +367,12 @@ export class Oracle {
   ): boolean {
     const redundant = history.findRedundant(writes);
     if (redundant !== null) {
-      const message = `${writeName(redundant)} is superseded by another sibling, or there twice`;
+      const message = `${writeName(redundant)} is a duplicate, or is superseded by another sibling`;
       this.reportSet('I5 ordered siblings', history, message, where, writes);
     }
     const isCrowded = history.lastWriterWins && writes.length > 1;
     if (isCrowded) {
-      const message = `${writeNames(writes)} are all the last writer`;
+      const message = `${writeNames(writes)} are siblings, although last-writer-wins allows only one value`;
       this.reportSet('I5 ordered siblings', history, message, where, writes);
     }
     return redundant === null && !isCrowded;
@@ -408,7 +408,7 @@ export class Oracle {
     const history = this.historyOf(key);
     if (history.waiver !== null) return;
     history.waiver = reason;
-    const text = `copies are no longer promised to survive: ${reason}`;
+    const text = `durability is no longer checked for this key, because ${reason}`;
     this.story.note({ id: this.eventCount++, history, timeMs: this.nowMs, text });
   }
 

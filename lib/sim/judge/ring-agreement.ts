@@ -40,7 +40,7 @@ export class RingAgreement {
       const first = this.rings.get(settled.epoch);
       if (first === undefined) this.rings.set(settled.epoch, settled);
       else if (first !== settled && first.owners.some((owner, at) => owner !== settled.owners[at]))
-        report('I15 ring', `there are two rings of epoch ${settled.epoch}`);
+        report('I15 ring', `nodes have two different rings for epoch ${settled.epoch}`);
     }
   }
 
@@ -58,7 +58,10 @@ export class RingAgreement {
       const replicas = preferenceLists.of(partition as PartitionId, n);
       if (replicas.length === expectedCount && new Set(replicas).size === expectedCount) continue;
       const names = replicas.map(describeAddress).join(' ');
-      this.run.report('I15 ring', `partition ${partition} is at ${names}`);
+      this.run.report(
+        'I15 ring',
+        `partition ${partition} should have ${expectedCount} distinct replica nodes, but has: ${names}`,
+      );
     }
   }
 
@@ -76,14 +79,19 @@ export class RingAgreement {
       return tendRing();
     };
     if (waitFor(run, boundMs, isSettled) || isOver()) return this.checkReplicas();
-    report('I17 liveness', `a change of the ring does not end: ${this.describeStages()}`);
+    report('I17 liveness', `a ring change did not complete: ${this.describeStages()}`);
   }
 
   private describeStages(): string {
     const { world } = this.run;
     const stages = world.nodes.map((node) => {
       const { present } = world.node(node).ring;
-      const stage = present.planned === null ? '' : present.isReading ? ', reads next' : ', writes';
+      const stage =
+        present.planned === null
+          ? ''
+          : present.isReading
+            ? ', reading from the next ring'
+            : ', also writing to the next ring';
       return `${describeAddress(node)} ring ${present.settled.epoch}${stage}`;
     });
     return stages.join('; ');

@@ -69,14 +69,16 @@ function linesOf(subject: Subject): Line[] {
 
 function linesOfRead(read: Read): Line[] {
   const { endedAt, endedMs, outcome, seen } = read;
-  const end = { pending: 'is under way', ok: `sees ${writeNames(seen)}`, fail: 'fails' }[outcome];
+  const end = { pending: 'is in flight', ok: `returns ${writeNames(seen)}`, fail: 'fails' }[
+    outcome
+  ];
   return [{ at: endedAt, timeMs: endedMs, text: `${readName(read)} ${end}` }];
 }
 
 function linesOfWrite(write: Write): Line[] {
   const { id, seen, dot, outcome, isDelete, size } = write;
   const what = isDelete ? 'a delete' : `a put of ${size} bytes`;
-  const beginning = `begins${sessionOf(write)}: ${what} after ${writeNames(seen)}`;
+  const beginning = `starts${sessionOf(write)}: ${what}, with ${writeNames(seen)} in its context`;
   const lines = [{ at: id, timeMs: write.beganMs, text: `${writeName(write)} ${beginning}` }];
   if (dot !== null) {
     const text = `${writeName(write)} is committed as ${describeDot(dot)}`;
@@ -91,8 +93,8 @@ function linesOfWrite(write: Write): Line[] {
 
 const endings = {
   ok: 'is acknowledged',
-  fail: 'fails for certain',
-  info: 'ends, and may have happened',
+  fail: 'fails and is definitely not applied',
+  info: 'fails, but may have been applied',
 } as const;
 
 /** A write as lines name it: `w17`. */
@@ -108,8 +110,8 @@ export function writeNames(writes: readonly Write[]): string {
 export function readName(read: Read): string {
   const kind = read.isRegular
     ? 'a read'
-    : `a read ${read.isToken ? 'with a token' : 'without promise'}`;
-  return `${kind}${sessionOf(read)} that began at ${read.beganMs.toFixed(3)} ms`;
+    : `a read ${read.isToken ? 'with a session token' : 'with no consistency guarantee'}`;
+  return `${kind}${sessionOf(read)} that started at ${read.beganMs.toFixed(3)} ms`;
 }
 
 function sessionOf({ session }: { readonly session: number | null }): string {

@@ -40,9 +40,12 @@ export class ToldChanges {
       return;
     }
     const name = describeKey(recordKey);
-    if (last.tickets.has(item.ticket)) this.report(`a change of ${name} was told twice`);
-    if (item.ticket < last.item.ticket) this.report(`changes of ${name} came out of order`);
-    if (!isSame(before, last.item.value)) this.report(`a change of ${name} was not told`);
+    if (last.tickets.has(item.ticket))
+      this.report(`a change to ${name} was delivered to watchers twice`);
+    if (item.ticket < last.item.ticket)
+      this.report(`changes to ${name} were delivered to watchers out of order`);
+    if (!isSame(before, last.item.value))
+      this.report(`a change to ${name} was not delivered to watchers`);
     last.tickets.add(item.ticket);
     last.item = item;
   };
@@ -50,14 +53,16 @@ export class ToldChanges {
   /** A change has ended well. */
   onChanged(key: RecordKey, ticket: number): void {
     if (this.told.get(key)?.tickets.has(ticket) === true) return;
-    this.report(`a change of ${describeKey(key)} has ended, and was not told`);
+    this.report(`a change to ${describeKey(key)} completed, but was not delivered to watchers`);
   }
 
   /** Somebody has read an item, and nobody is changing it. */
   onRead({ partition, recordKey }: ItemLocation, { value }: Item): void {
     const last = this.told.get(recordKey);
     if (last === undefined || isSame(value, last.item.value) || !this.isIntact(partition)) return;
-    this.report(`${describeKey(recordKey)} is not what was told last`);
+    this.report(
+      `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,
+    );
   }
 }
 

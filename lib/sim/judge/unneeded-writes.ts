@@ -88,12 +88,12 @@ export class UnneededWrites {
     for (const located of keys) this.readEverywhere(located);
     awaitAfterwork(this.run);
     if (this.recordChangeCount > readBefore && this.isRingAtRest(epoch)) {
-      report('I12 purity', 'reading replicas that agree has changed one');
+      report('I12 purity', 'a read modified a replica, although all replicas were identical');
     }
     const before = this.recordChangeCount;
     world.runUntil(world.nowMs + 2 * plan.antiEntropyMs, isOver);
     if (this.recordChangeCount === before || !this.isRingAtRest(epoch)) return;
-    report('I12 purity', 'comparing replicas that agree has changed one');
+    report('I12 purity', 'anti-entropy modified a replica, although all replicas were identical');
   }
 
   /** Reads a key at all its replicas. The read may fail, because too few of them are sound. */
@@ -132,7 +132,10 @@ export class UnneededWrites {
       sometimes('invariants: a write to a replica was repeated', true);
       if (this.changeCount === before || !this.isRingAtRest(epoch)) continue;
       const name = `${describeAddress(source)} > ${describeAddress(target)}`;
-      report('I10 idempotence', `${name} ${describe(message)} changed something again`);
+      report(
+        'I10 idempotence',
+        `${name} ${describe(message)} modified the replica again when it was redelivered`,
+      );
     }
     this.repeated = [];
     this.repeatedCount = 0;

@@ -2,9 +2,14 @@
  * Which values each field of a plan may have. People change plans by `--set` on the command line
  * and by options of `simulate`. What is an option of clusters too is checked as that.
  */
-import { checkBoolean, checkNumber, checkOneOf, checkWhole, show } from '../../base/check.ts';
+import {
+  checkBoolean,
+  checkNumber,
+  checkOneOf,
+  checkWhole,
+  invalidOption,
+} from '../../base/check.ts';
 import { resolveConfig } from '../../config.ts';
-import { RingletError } from '../../errors.ts';
 import { clusterOptionsOf, faultKinds, type Plan } from './plan.ts';
 
 type Check = (name: string, value: unknown) => unknown;
@@ -82,11 +87,6 @@ function checkHedge(name: string, value: unknown): void {
 }
 
 function checkFaults(name: string, value: unknown): void {
-  if (!Array.isArray(value)) {
-    throw new RingletError(
-      'RINGLET_OPTION_INVALID',
-      `${name}: got ${show(value)}, expected a list`,
-    );
-  }
+  if (!Array.isArray(value)) throw invalidOption(name, value, 'an array of fault kinds');
   for (const kind of value) checkOneOf(name, kind, faultKinds);
 }

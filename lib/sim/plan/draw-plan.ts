@@ -18,10 +18,12 @@ import { checkPlan } from './check-plan.ts';
 import { type FaultKind, faultKinds, fitPlan, type Plan } from './plan.ts';
 
 /**
- * Draws the plan of a seed.
+ * Derives a random {@link Plan} for {@link runSeed} from a seed. The same seed always gives the
+ * same plan.
  *
+ * @param overrides Fields to set explicitly instead of deriving them from the seed.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_OPTION_N,
- * RINGLET_RING_SIZE, RINGLET_QUORUM_IMPOSSIBLE if an override is not what a plan can have
+ * RINGLET_RING_SIZE or RINGLET_QUORUM_IMPOSSIBLE if an override is invalid
  */
 export function drawPlan(seed: number, overrides: Partial<Plan> = {}): Plan {
   checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER);

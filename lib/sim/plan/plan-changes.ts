@@ -36,9 +36,10 @@ export function parseChanges(off: readonly string[], set: readonly string[]): Pl
 function parseField(text: string): [name: string, value: unknown] {
   const [, name, value] = /^([^=]+)=(.*)$/s.exec(text) ?? [];
   if (name === undefined || value === undefined) {
-    throw invalid(`--set ${text}: expected name=value`);
+    throw invalid(`Invalid --set ${text}: expected name=value, such as nodes=3`);
   }
-  if (name === 'seed') throw invalid('--set seed: use --seed');
+  if (name === 'seed')
+    throw invalid('The seed cannot be changed with --set', 'Use --seed instead.');
   return [name, parseValue(name, value)];
 }
 
@@ -53,13 +54,13 @@ function parseValue(name: string, text: string): unknown {
 
 function parseBoolean(name: string, text: string): boolean {
   if (text === 'true' || text === 'false') return text === 'true';
-  throw invalid(`--set ${name}=${text}: expected true or false`);
+  throw invalid(`Invalid --set ${name}=${text}: expected true or false`);
 }
 
 function parseNumber(name: string, text: string): number {
   const value = text.trim() === '' ? Number.NaN : Number(text);
   if (Number.isFinite(value)) return value;
-  throw invalid(`--set ${name}=${text}: expected a number`);
+  throw invalid(`Invalid --set ${name}=${text}: expected a number`);
 }
 
 /** Parses a list of kinds. `none` and an empty text stand for no kind, `all` for every kind. */
@@ -69,8 +70,9 @@ function parseFaultKinds(option: string, text: string): FaultKind[] {
   return text.split(',').map((name) => {
     const kind = faultKinds.find((candidate) => candidate === name.trim());
     if (kind !== undefined) return kind;
-    const hint = suggestion(name.trim(), faultKinds);
-    throw invalid(`${option}: there is no fault ${JSON.stringify(name)}${hint}`);
+    const advice =
+      suggestion(name.trim(), faultKinds) || 'Run `ringlet sim --help` for the valid kinds.';
+    throw invalid(`Unknown fault kind ${JSON.stringify(name)} in ${option}`, advice);
   });
 }
 
@@ -141,6 +143,6 @@ function differenceOfFaults(
   return isSubset ? ['off', off.join(',')] : ['set', `faults=${faults.join(',')}`];
 }
 
-function invalid(problem: string): RingletError {
-  return new RingletError('RINGLET_OPTION_INVALID', problem);
+function invalid(problem: string, advice?: string): RingletError {
+  return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }

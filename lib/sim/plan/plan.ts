@@ -14,7 +14,7 @@ import {
   type Replication,
 } from '../../config.ts';
 
-/** The kinds of faults, by the names under which a run counts them. */
+/** The names of all kinds of faults that the simulator can inject. */
 export const faultKinds = [
   'loss',
   'duplication',
@@ -53,7 +53,7 @@ export const faultKinds = [
   'remove',
 ] as const;
 
-/** One of {@link faultKinds}. */
+/** The name of a kind of fault that the simulator can inject. See {@link faultKinds}. */
 export type FaultKind = (typeof faultKinds)[number];
 
 /** The limits that a seed decides. All others have their defaults. */
@@ -73,121 +73,148 @@ const plannedLimits = [
 ] as const;
 
 /**
- * Everything that a seed decides. What a cluster has as an option too is the same here, but has no default. Periods of
- * background work are short, or little would happen within a run.
+ * The complete configuration of one run of the built-in workload: the cluster, the workload and the
+ * faults. {@link drawPlan} derives one from a seed.
+ *
+ * Fields that are also cluster options mean the same here, but have no defaults. The intervals of
+ * background work are short, so that it happens within a run.
  */
 export interface Plan
   extends Replication,
     Background,
     Pick<Limits, (typeof plannedLimits)[number]>,
     Pick<ClusterConfig, 'readRepairSample' | 'hedgeAfterMs' | 'steward'> {
-  /** All random choices of the run come from it. */
+  /** The seed for all random choices in the run. */
   readonly seed: number;
 
-  /** Nodes of the cluster, 1 to 64. */
+  /** The number of nodes, from 1 to 64. */
   readonly nodes: number;
-  /** Threads that they share, at most one per node. */
+  /** The number of simulated threads, at most one per node. */
   readonly threads: number;
   /**
-   * Disks that the nodes share, and that fail as a whole. No seed draws any: with 0 or 1 each node has a
-   * disk of which the cluster knows nothing.
+   * The number of disks that the nodes share. Each disk fails as a whole. With 0 or 1, every node
+   * has its own disk, and the cluster is not aware of disks. Seeds never enable this, so set it
+   * explicitly.
    *
    * @default 0
    */
   readonly disks?: number;
-  /** Clients with an address of their own. */
+  /** The number of clients, each with its own network address. */
   readonly clients: number;
-  /** Equal parts of the ring (Q), a power of two from 8 to 65536. */
+  /** The number of ring partitions (Q in the Dynamo paper), a power of two from 8 to 65536. */
   readonly partitions: number;
   /**
-   * Buckets that the keys are spread over. Each but the first has quorums of its own: see
-   * `lib/sim/plan/buckets.ts`.
+   * The number of buckets that the keys are spread over. The first uses the plan's quorums, and
+   * each of the others gets random quorums.
    */
   readonly buckets: number;
   /**
-   * With `full` a loss of power takes nothing acknowledged, with `normal` it takes the last
-   * moments.
+   * The durability level. With `full`, a power loss never loses acknowledged writes. With `normal`,
+   * it can lose the most recent ones.
    */
   readonly durability: 'full' | 'normal';
-  /** Milliseconds that a sync takes on average; 0 is at once. Only with durability `full`. */
+  /**
+   * The mean duration of an fsync in milliseconds, or 0 for none. It applies only with
+   * `durability: 'full'`.
+   */
   readonly syncMs: number;
 
   /**
-   * Which task runs next when several can: the first that was ready, any, or by random priorities.
+   * The strategy that picks the next task when several are ready: first in, first out (`ordered`),
+   * at random (`random`), or by random priorities (`priority`).
    */
   readonly scheduler: 'ordered' | 'random' | 'priority';
-  /** Times that scheduler `priority` changes the order. */
+  /** The number of times that the `priority` scheduler changes priorities during the run. */
   readonly changePoints: number;
 
   /**
-   * How often the workload and the faults run. Each round ends with all faults healed and all
-   * invariants checked.
+   * The number of rounds of workload and faults. After each round, all faults are healed and all
+   * invariants are checked.
    */
   readonly rounds: number;
-  /** Virtual milliseconds of all rounds together. */
+  /** The total duration of all rounds, in milliseconds of virtual time. */
   readonly durationMs: number;
-  /** Requests that all sessions together begin in a second, at most. */
+  /** The maximum number of requests per second that all sessions together start. */
   readonly operationsPerSecond: number;
-  /** Users that read and write, each with one request at a time. */
+  /** The number of simulated users. Each has at most one request in flight. */
   readonly sessions: number;
-  /** Different keys that they use. */
+  /** The number of distinct keys that the sessions use. */
   readonly keys: number;
-  /** Bytes of a value, at least 4. */
+  /** The size of each value in bytes, at least 4. */
   readonly valueBytes: number;
-  /** Share of operations that only read. The others write, mostly after a read. */
+  /** The fraction of operations that only read. The rest write, usually after a read. */
   readonly readShare: number;
-  /** Share of writes without a context. */
+  /** The fraction of writes that are blind, which means that they pass no context. */
   readonly blindShare: number;
-  /** Share of writes with the context of an earlier read, its own or another session's. */
+  /** The fraction of writes that pass a stale context from an earlier read by any session. */
   readonly staleShare: number;
-  /** Share of writes with a context that replace everything there is, as `bucket.set` does. */
+  /** The fraction of writes with a context that replace all siblings, as `bucket.set` does. */
   readonly setShare: number;
-  /** Share of writes that delete. */
+  /** The fraction of writes that are deletes. */
   readonly deleteShare: number;
-  /** Share of requests that override R, W, PR, PW or `strict` of their bucket. */
+  /** The fraction of requests that override their bucket's R, W, PR, PW or `strict`. */
   readonly ownQuorumShare: number;
-  /** Requests begin in bursts this many milliseconds apart; 0: each begins when it is due. */
+  /**
+   * The interval between bursts of requests, in milliseconds. With 0, requests are not grouped into
+   * bursts.
+   */
   readonly burstMs: number;
-  /** Sessions that read and change items of a map, beside the others. @default 0 */
+  /** The number of additional sessions that read and write the items of a map. @default 0 */
   readonly mapSessions?: number;
-  /** Share of sessions with a token, which are promised to see again all that they have seen. */
+  /**
+   * The fraction of sessions that use a session token, which guarantees monotonic reads and
+   * read-your-writes.
+   */
   readonly sessionShare: number;
-  /** Virtual milliseconds until a request fails. */
+  /** The request timeout, in milliseconds of virtual time. */
   readonly timeoutMs: number;
-  /** The last writer wins in all buckets. If `false`, it still may in any but the first. */
+  /**
+   * If true, all buckets use last-writer-wins. If false, the first bucket keeps siblings, and the
+   * others may do either.
+   */
   readonly lastWriterWins: boolean;
 
-  /** Share of messages between nodes that are lost. Only with the fault `loss`. */
+  /** The fraction of messages between nodes that are lost. It requires the `loss` fault. */
   readonly loss: number;
-  /** Share of messages between nodes that come twice. Only with the fault `duplication`. */
+  /**
+   * The fraction of messages between nodes that are duplicated. It requires the `duplication`
+   * fault.
+   */
   readonly duplication: number;
-  /** Share of messages between nodes that later ones overtake. Only with the fault `reordering`. */
+  /**
+   * The fraction of messages between nodes that are delivered out of order. It requires the
+   * `reordering` fault.
+   */
   readonly reordering: number;
-  /** Milliseconds that every message between nodes takes at least. Only with the fault `delay`. */
+  /** The minimum latency between nodes, in milliseconds. It requires the `delay` fault. */
   readonly latencyMs: number;
   /**
-   * Milliseconds that a message takes longer on average, exponentially distributed. Only with the
-   * fault `delay`.
+   * The mean extra latency of a message in milliseconds, exponentially distributed. It requires the
+   * `delay` fault.
    */
   readonly jitterMs: number;
-  /** Bytes per second that a link takes. Only with the fault `bandwidth`. */
+  /** The bandwidth of each link, in bytes per second. It requires the `bandwidth` fault. */
   readonly bandwidth: number;
 
-  /** The kinds of faults that may happen. */
+  /** The kinds of faults that may be injected. */
   readonly faults: readonly FaultKind[];
-  /** How many faults begin in a second, those that are settings of links left out. */
+  /** The number of faults injected per second, not counting link settings such as `loss`. */
   readonly faultsPerSecond: number;
-  /** How many faults of a whole disk begin in a second. Only with {@link disks}. @default 0 */
+  /** The number of whole-disk faults injected per second. It requires {@link disks}. @default 0 */
   readonly diskFaultsPerSecond?: number;
   /**
-   * Faults never take more copies than a promise can survive: see `lib/sim/faults/fault-model.ts`.
+   * If true, faults never destroy more replicas of a key than its quorum settings can tolerate, so
+   * every acknowledged write must survive.
    */
   readonly isWithinModel: boolean;
-  /** Nodes take rare branches of their code at random, as with FoundationDB's `BUGGIFY`. */
+  /** If true, nodes take rare code paths at random, as with FoundationDB's `BUGGIFY`. */
   readonly buggify: boolean;
-  /** At rest the run waits until deleted keys are collected. */
+  /** If true, the run waits for tombstone garbage collection after the faults are healed. */
   readonly awaitsCollection: boolean;
-  /** A sweep runs this seed twice and compares the fingerprints. */
+  /**
+   * If true, `ringlet sim` runs this seed twice and compares the fingerprints to check that it is
+   * deterministic.
+   */
   readonly checkReplay: boolean;
 }
 

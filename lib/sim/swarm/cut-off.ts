@@ -41,7 +41,9 @@ export function checkCutOff(options: LastPhase): void {
   const served = keys.filter((located) => isServable(world, located, lost));
   if (served.length === 0) return;
   const directions = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
-  note(`cut off: nothing gets ${directions.join(' or ')} ${describeAddress(lost)}`);
+  note(
+    `network partition: all messages ${directions.join(' or ')} ${describeAddress(lost)} are dropped`,
+  );
   const set = (type: 'block' | 'unblock') => {
     for (const direction of directions) {
       const [sources, targets] = direction === 'from' ? [[lost], others] : [others, [lost]];
@@ -89,7 +91,10 @@ function use(
   // The other copies may have been damaged beyond what can be repaired.
   const isDamaged = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
   if (end === 'done' || isDamaged || isOver()) return;
-  const problem = end === null ? 'no answer' : (end as RingletError).message;
+  const problem = end === null ? 'no response' : (end as RingletError).message;
   const durationMs = Math.round(world.nowMs - beganMs);
-  report('I21 prompt', `${describeKey(located.key)}: ${problem} after ${durationMs} ms`);
+  report(
+    'I21 prompt',
+    `${describeKey(located.key)}: an update had not succeeded after ${durationMs} ms while one node was unreachable: ${problem}`,
+  );
 }

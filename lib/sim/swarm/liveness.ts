@@ -52,7 +52,7 @@ export function checkLiveness(options: LivenessOptions): void {
   const core = new Set(drawCore(world, chosen, random));
   for (const node of world.nodes) if (random.chance(0.1)) core.add(node);
   const dead = world.nodes.filter((node) => !core.has(node));
-  note(`liveness: ${[...core].map(describeAddress).join(' ')} live on`);
+  note(`liveness: only ${[...core].map(describeAddress).join(' ')} stay up`);
   kill(dead);
   // A client may have heard of a newer ring from nodes that are dead now. The core cannot change to
   // that ring without them.
@@ -156,9 +156,9 @@ export function checkServed(
   attempt();
   world.runUntil(endMs, () => isServed || isOver());
   if (isServed || isOver()) return;
-  const problem = last === null ? 'no answer' : (last as RingletError).message;
+  const problem = last === null ? 'no response' : (last as RingletError).message;
   report(
     'I17 liveness',
-    `${describeKey(located.key)} is not served within ${BOUND_MS} ms: ${problem}`,
+    `no request for ${describeKey(located.key)} succeeded within ${BOUND_MS} ms: ${problem}`,
   );
 }

@@ -23,12 +23,16 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
     return cover.state.alone.length === 0;
   };
   if (!waitFor(options, EVEN_MS_MAX, isEven)) {
-    if (!isOver()) report('I17 liveness', `${cover.state.alone[0]!.disk} stays alone at rest`);
+    if (!isOver())
+      report(
+        'I17 liveness',
+        `after recovery, ${cover.state.alone[0]!.disk} still holds writes that no other disk has`,
+      );
     return;
   }
   world.tellClients();
   const lost = random.pick(disks);
-  note(`liveness: ${lost} is gone for good`);
+  note(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
   const isExcused = cover.excusable === lost;

@@ -19,7 +19,7 @@ import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { ClientWrite, RequestSettings } from '../../client/client.ts';
 import { NO_EXPIRY } from '../../clock/version-set.ts';
 import { NOTHING } from '../../clock/version-vector.ts';
-import { isRingletError } from '../../errors.ts';
+import { isRingletError, problemOf } from '../../errors.ts';
 import type { Item } from '../../map/item.ts';
 import {
   ItemKeeper,
@@ -189,7 +189,7 @@ export class MapSessions {
       if (world.nowMs >= endMs) {
         // Beyond the model nodes may be gone for good, or all copies of an item damaged.
         if (isAtRest && plan.isWithinModel)
-          report('I17 liveness', 'the items of a map cannot be read at rest');
+          report('I17 liveness', 'the items of a map cannot be read after recovery');
         break;
       }
       // An attempt may fail at once, and the next one too unless time has passed.
@@ -215,7 +215,7 @@ export class MapSessions {
     const keys = this.locations.map(({ recordKey }) => recordKey);
     while (this.transactionCount === transactionCount && !isOver()) {
       if (world.nowMs >= endMs) {
-        report('I17 liveness', 'the items of a map cannot be changed');
+        report('I17 liveness', 'the items of a map cannot be written');
         return;
       }
       if (this.process.underWay.size === 0) this.change(this.locations, this.begin(keys), false);
@@ -403,7 +403,7 @@ export class MapSessions {
             return;
           }
           if (!isRingletError(error)) throw error;
-          note?.(`map: o${operation.id}: ${error.message}`);
+          note?.(`map: o${operation.id}: ${problemOf(error)}`);
           sometimes('maps: a change is in doubt', !error.definite);
           operation.end(error.definite ? 'failed' : 'open', world.nowMs);
         }),

@@ -49,69 +49,76 @@ import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
 import { Workload } from './sessions.ts';
 import { SwarmProbe } from './swarm-probe.ts';
 
-/** A promise that was broken in a run. */
+/** A violation of one of Ringlet's guarantees that was found in a run. */
 export interface Violation {
-  /** The check that failed, such as `I1 lost write`. */
+  /** The name of the check that failed, such as `I1 lost write`. */
   readonly checker: string;
-  /** The problem in one line. */
+  /** A one-line description of the violation. */
   readonly message: string;
-  /** The step of the world at which it was found. */
+  /** The simulation step at which the violation was found. */
   readonly step: number;
-  /** Virtual milliseconds until then. */
+  /** The virtual time at which the violation was found, in milliseconds. */
   readonly timeMs: number;
-  /** The events of the key and of the nodes involved, newest last. */
+  /** The timeline of recent faults and of the affected key, one event per line, newest last. */
   readonly story: readonly string[];
 }
 
-/** The result of a run. */
+/** The result of {@link runSeed}. */
 export interface SeedReport {
-  /** The plan of the run. */
+  /** The plan that was run. */
   readonly plan: Plan;
-  /** The first violation, at which the run ended; `null` if there was none. */
+  /** The first violation, which ended the run, or `null` if there was none. */
   readonly violation: Violation | null;
-  /** A hash over all that happened, in 16 hexadecimal digits. The same plan gives the same one. */
+  /**
+   * A hash of everything that happened in the run, as 16 hexadecimal digits. The same plan always
+   * gives the same fingerprint.
+   */
   readonly fingerprint: string;
-  /** Steps of the world: turns of threads, and frames that arrived. */
+  /** The number of simulation steps. A step is one turn of a thread or one message delivery. */
   readonly stepCount: number;
-  /** Messages that the links let through, those of clients included. */
+  /** The number of messages that the network let through, including those of clients. */
   readonly messageCount: number;
-  /** Virtual milliseconds that the run took. */
+  /** The duration of the run, in milliseconds of virtual time. */
   readonly simulatedMs: number;
-  /** Reads that ended with a result. */
+  /** The number of successful reads. */
   readonly reads: number;
-  /** Writes that ended with a result. */
+  /** The number of acknowledged writes. */
   readonly acknowledgedWrites: number;
-  /** Changes of items of maps that ended well, and those that changed several items in one step. */
+  /** The number of successful writes to map items. */
   readonly itemChanges: number;
+  /** The number of successful transactions that wrote several map items atomically. */
   readonly itemTransactions: number;
-  /** Writes that certainly were not applied. */
+  /** The number of writes that failed and were definitely not applied. */
   readonly failedWrites: number;
-  /** Writes that failed and may have been applied all the same. */
+  /** The number of writes that failed but may still have been applied. */
   readonly indefiniteWrites: number;
   /**
-   * Acknowledged writes that were lost: 0, unless the last writer wins or faults went beyond the
-   * model.
+   * The number of acknowledged writes that were lost. It is 0 unless a bucket uses
+   * last-writer-wins, or the faults exceeded what the quorum settings can tolerate.
    */
   readonly lostWrites: number;
-  /** The part of {@link lostWrites} that was lost because the last writer wins. */
+  /** The number of {@link lostWrites} that were discarded by last-writer-wins. */
   readonly lostToLaterWriter: number;
-  /** Reads that missed what their session had written or read. */
+  /** The number of reads that missed a value that their session had already written or read. */
   readonly staleReads: number;
-  /** By kind, how often a fault really happened. */
+  /** The number of faults of each kind that were actually injected. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
-  /** By name of a rare state, how often it was reached. */
+  /** Coverage counters: how often each named rare state was reached. */
   readonly sometimes: Readonly<Record<string, number>>;
 }
 
-/** Ways to watch a run. They do not change it. */
+/**
+ * Hooks for observing a run of {@link runSeed}, or for stopping it early. They do not affect what
+ * happens in the run.
+ */
 export interface RunHooks {
-  /** Is told everything that happens in the world. */
+  /** Receives structured events as they happen in the simulation. */
   readonly observer?: WorldObserver;
-  /** Is given the world before its first step. */
+  /** Called with the simulation engine before its first step. */
   readonly onWorld?: (world: World) => void;
-  /** Ends the run before this step. */
+  /** Stops the run just before the step with this number. */
   readonly breakAtStep?: number;
-  /** Takes a line for each fault and each request of a session. */
+  /** Called with one line of text for each injected fault and each request of a session. */
   readonly trace?: (line: string) => void;
 }
 
@@ -123,7 +130,12 @@ export interface StoryHooks extends RunHooks {
   readonly onWrite: (write: Write) => void;
 }
 
-/** Runs a plan. What it finds is in the report: it never throws for it. */
+/**
+ * Runs Ringlet's built-in workload with the faults of a plan, and checks Ringlet's guarantees. A
+ * violation is returned in the report, not thrown.
+ *
+ * @example const { violation, fingerprint } = runSeed(drawPlan(7));
+ */
 export function runSeed(plan: Plan, hooks: RunHooks = {}): SeedReport {
   return new Run(plan, hooks).execute();
 }
@@ -145,7 +157,7 @@ export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): Seed
   const second = runSeed(plan, log.comparing());
   const step = log.differentStep;
   if (step === null && first.fingerprint === second.fingerprint) return first;
-  const message = `two runs differ, first in step ${step ?? first.stepCount}: ${first.fingerprint} and ${second.fingerprint}`;
+  const message = `two runs of the same plan diverged at step ${step ?? first.stepCount}, with the fingerprints ${first.fingerprint} and ${second.fingerprint}`;
   const violation: Violation = {
     checker: 'I16 determinism',
     message,
@@ -335,7 +347,10 @@ class Run {
     const onBeyond = (partition: PartitionId) => {
       for (const located of keys) {
         if (located.partition === partition)
-          this.oracle.waive('faults beyond the model', located.key);
+          this.oracle.waive(
+            'faults destroyed more replicas than the quorums tolerate',
+            located.key,
+          );
       }
     };
     const { plan } = this;

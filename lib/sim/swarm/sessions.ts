@@ -303,7 +303,8 @@ class SwarmSession {
     oracle.failRead(read, world.nowMs);
     const isBehind = error.code === 'RINGLET_SESSION_BEHIND';
     sometimes('sessions: a session has seen more than can be reached', isBehind);
-    if (!error.definite) report('I18 dishonest error', `a read ended indefinite: ${error.message}`);
+    if (!error.definite)
+      report('I18 dishonest error', `a read failed with an indefinite error: ${error.message}`);
     this.note(() => `read failed: ${error.code}`);
     this.rest(FAILURE_REST_MS);
   }
@@ -431,7 +432,10 @@ class SwarmSession {
     // Other sessions' requests may wait at the client as long as answers to earlier ones come in.
     // They end too: at rest none is left.
     if (lateMs <= LATE_MS_MAX || !this.countsWaiting) return;
-    report('I13 deadline', `a ${operation} of session ${this.index} ended ${lateMs} ms late`);
+    report(
+      'I13 deadline',
+      `a ${operation} in session ${this.index} completed ${lateMs} ms after its timeout`,
+    );
   }
 
   private learn(knowledge: Knowledge): void {

@@ -25,9 +25,14 @@ const LOOK_MS = 1000;
 /** Nodes are excused this long after the look that allows it, as if a file had to be synced. */
 const EXCUSE_MS = 2;
 
+/**
+ * Tracks which simulated disks can fail without data loss. When such a disk fails, it excuses the
+ * disk's nodes, which tells clients to continue without them.
+ */
 export class DiskWatch {
+  /** Computes which disks can fail without data loss. */
   readonly cover = new DiskCover({ alone: [] });
-  /** The nodes that clients were told to do without. */
+  /** The nodes that clients were told not to wait for. */
   readonly excused = new Set<ActorAddress>();
   private readonly options: DiskWatchOptions;
   private nodes: readonly NodeCondition[] = [];
@@ -36,24 +41,25 @@ export class DiskWatch {
     this.options = options;
   }
 
-  /** Looks now, and from then on regularly. */
+  /** Checks the disks now, and then once per second of virtual time. */
   start(): void {
     const { clock, schedule } = this.options;
     this.look();
     schedule(clock.nowMs + LOOK_MS, () => this.start());
   }
 
-  /** The disk of a member of the ring in force; `null` for other nodes. */
+  /** Returns the disk of a member of the current ring, or `null` for any other node. */
   diskOf(node: ActorAddress): string | null {
     return this.nodes.find(({ address }) => address === node)?.disk ?? null;
   }
 
+  /** Returns true if the node's disk has missed writes and must catch up. */
   mustCatchUp(node: ActorAddress): boolean {
     const disk = this.diskOf(node);
     return disk !== null && this.cover.mustCatchUp(disk);
   }
 
-  /** Call this when nodes have stopped, and when one has started, before clients hear of that. */
+  /** Checks the disks. Call it after nodes stop or start, before clients are notified. */
   look(): void {
     const { clock, ringOf, statsOf, onStatus, schedule } = this.options;
     this.nodes = ringOf().members.flatMap((member) => {

@@ -126,7 +126,9 @@ function find(owner: unknown, name: string, shown: string): ForbiddenProperty | 
     if (original === undefined) continue;
     if (original.configurable !== true) return null;
     const refuse = (): never => {
-      throw new AssertionError(`${shown} is not decided by the seed`);
+      throw new AssertionError(
+        `${shown} is not allowed inside the simulation, because it is not determined by the seed`,
+      );
     };
     return { holder, name, refuse };
   }

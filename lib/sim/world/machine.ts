@@ -9,11 +9,13 @@ import { drawExponential } from '../../network/latency.ts';
 import { SimulatedDisk } from '../disk/disk.ts';
 import type { StartSync } from '../disk/simulated-store.ts';
 
-/** How far a node's wall clock is off. */
+/** The clock fault of a simulated node: a skewed or frozen wall clock. */
 export interface NodeClock {
-  /** Added to the world's wall clock. */
+  /**
+   * The offset from the true virtual time, in milliseconds. A negative value sets the clock back.
+   */
   readonly skewMs?: number;
-  /** The clock stands still from now on. */
+  /** If true, the clock stops advancing from now on. */
   readonly isFrozen?: boolean;
 }
 

@@ -18,16 +18,23 @@ import type { Message } from '../../protocol/messages.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import type { RunQueue } from './run-queue.ts';
 
+/** A message with its sender and recipient. */
 export interface Envelope {
+  /** The address of the sender. */
   readonly source: ActorAddress;
+  /** The address of the recipient. */
   readonly target: ActorAddress;
+  /** The decoded message. */
   readonly message: Message;
 }
 
-/** A message at the moment at which the links let it through. */
+/** A message as it was observed when the simulated network let it through. */
 export interface ObservedEnvelope extends Envelope {
+  /** The virtual time of the observation, in milliseconds. */
   readonly timeMs: number;
+  /** The simulation step of the observation. */
   readonly step: number;
+  /** The message in its wire format. */
   readonly encoded: Uint8Array;
 }
 

@@ -35,9 +35,11 @@ import type { Announcement, Mail } from './mail.ts';
 import type { WorldObserver } from './observers.ts';
 import type { VirtualThread } from './virtual-thread.ts';
 
-/** An error that stopped a node: a bug. */
+/** An error that stopped a node without an injected fault. It indicates a bug in Ringlet. */
 export interface Failure {
+  /** The address of the node that stopped. */
   readonly node: ActorAddress;
+  /** The error that was thrown. */
   readonly error: unknown;
 }
 

@@ -5,10 +5,13 @@ import type { OpenReport } from '../../store/opening.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { ObservedEnvelope } from './mail.ts';
 
-/** A node started, stopped, or could not start because its store did not open (`refused`). */
+/**
+ * Reports that a simulated node `started`, `stopped`, or could not start because its store failed
+ * to open (`refused`).
+ */
 export type NodeEvent =
   | { readonly type: 'started'; readonly node: ActorAddress; readonly report: OpenReport }
-  /** `isFailure`: the node's handler or its store threw. */
+  /** `isFailure` is true if the node's message handler or its store threw an error. */
   | {
       readonly type: 'stopped';
       readonly node: ActorAddress;
@@ -18,21 +21,21 @@ export type NodeEvent =
   | { readonly type: 'refused'; readonly node: ActorAddress; readonly error: unknown };
 
 /**
- * Is told what happens in a world. Must not call the world, or runs with and without the observer
- * would differ.
+ * Receives events from a simulation. Its methods must not call the world, or runs with and without
+ * the observer would differ.
  */
 export interface WorldObserver {
-  /** A step begins. */
+  /** Called at the start of each simulation step. */
   onStep?(step: number): void;
-  /** The links have let a message through; it has not arrived yet. */
+  /** Called when the network lets a message through, before the message arrives. */
   onMessage?(envelope: ObservedEnvelope): void;
-  /** A link has judged a message. */
+  /** Called when a link decides what happens to a message, for example to delay or drop it. */
   onVerdict?(event: VerdictEvent): void;
-  /** A thread begins a turn. */
+  /** Called when a thread starts a turn, in which it handles a batch of messages and timers. */
   onTurn?(thread: number): void;
-  /** A node's store has committed; what the turn sends has not left yet. */
+  /** Called after a node's store commits, before the messages from that turn are sent. */
   onCommitted?(node: ActorAddress, puts: readonly CommittedPut[]): void;
-  /** A node has started or stopped, or could not start. */
+  /** Called when a node starts, stops or fails to start. */
   onNode?(event: NodeEvent): void;
 }
 

@@ -13,15 +13,22 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 
-/** Which scheduler, and how it is set. */
+/**
+ * Selects how the simulator picks the next task when several are ready.
+ *
+ * - `ordered` runs tasks in the order in which they became ready.
+ * - `random` picks a task at random.
+ * - `priority` assigns random priorities and changes them at a few random steps (probabilistic
+ *   concurrency testing).
+ */
 export type SchedulerOptions =
   | { readonly type: 'ordered' }
   | { readonly type: 'random' }
   | {
       readonly type: 'priority';
-      /** How many times the order changes in a run. At least 0. */
+      /** The number of times that the priorities change during a run. At least 0. */
       readonly changePoints: number;
-      /** About how many steps the run has. The changes are spread over them. At least 1. */
+      /** The expected number of steps in the run, over which the changes are spread. At least 1. */
       readonly stepCount: number;
     };
 

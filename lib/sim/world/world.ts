@@ -78,33 +78,41 @@ export type { ObservedEnvelope } from './mail.ts';
 export type { Failure } from './node-host.ts';
 export type { NodeEvent, WorldObserver } from './observers.ts';
 
+/** Options for a {@link World}: those of a cluster, plus the settings of the simulation. */
 export interface WorldOptions extends ClusterOptions {
+  /** The seed for all random choices. */
   readonly seed: number;
-  /** Clients, each with an address of its own. @default 1 */
+  /** The number of simulated clients, each with its own network address. @default 1 */
   readonly clients?: number | undefined;
-  /** Decides what runs next when several threads or messages are ready. @default { type: 'random' } */
+  /**
+   * The strategy that picks what runs next when several threads or messages are ready.
+   *
+   * @default { type: 'random' }
+   */
   readonly scheduler?: SchedulerOptions | undefined;
   /**
-   * Milliseconds that a sync takes on average, exponentially distributed, with durability `full`. 0:
-   * a commit is durable at once.
+   * The mean duration of an fsync with `durability: 'full'`, in milliseconds. Durations are
+   * exponentially distributed. With 0, commits are durable immediately.
    *
    * @default 0
    */
   readonly syncMs?: number | undefined;
   /**
-   * For nodes that promise something else than the others.
+   * Returns the durability level of a node, so that nodes can have different levels.
    *
-   * @default the durability of the options, for all
+   * @default the `durability` option, for all nodes
    */
   readonly durabilityOf?: ((nodeId: string) => Durability) | undefined;
   /**
-   * Clients read what they can from memory that nodes share, as on threads. Such a read takes no
-   * virtual time, so a loop of reads must let time pass itself, or the clock never moves. @default
-   * false
+   * Lets clients read directly from the nodes' shared memory where possible, as in a real cluster.
+   * Such reads take no virtual time, so a loop of reads must sleep, or the clock never advances.
+   *
+   * @default false
    */
   readonly readsDirectly?: boolean | undefined;
-  /** @default one that does nothing */
+  /** Lets a test trigger rare code paths in the nodes and count rare states. @default a no-op */
   readonly probe?: Probe | undefined;
+  /** Receives events as they happen in the simulation. */
   readonly observer?: WorldObserver | undefined;
 }
 
@@ -117,19 +125,26 @@ const SHARED_COPY_BYTES = 0;
 /** When the wall clock starts: any fixed time will do. */
 const WALL_START_MS = 1_767_225_600_000;
 
-/** A cluster in one thread with a virtual clock. */
+/**
+ * The low-level simulation engine behind {@link SimulatedCluster}: a cluster in one thread with a
+ * virtual clock. It runs Ringlet's real node, ring and client code, and simulates only threads,
+ * clocks and disks.
+ */
 export class World {
-  /** The options with all defaults filled in. */
+  /** The cluster's options, with defaults filled in. */
   readonly config: ClusterConfig;
-  /** In the order of their addresses. */
+  /** The simulated clients, in the order of their addresses. */
   readonly clients: readonly Client[];
-  /** Milliseconds since the world began. */
+  /** The virtual time since the simulation started, in milliseconds. */
   nowMs = 0;
-  /** Steps until now: turns of threads, and frames that arrived. */
+  /** The number of steps so far. A step is one turn of a thread or one message delivery. */
   stepCount = 0;
-  /** The errors that stopped nodes, in order. Each is a bug in Ringlet. */
+  /**
+   * The errors that stopped a node without an injected fault, oldest first. Each one is a bug in
+   * Ringlet.
+   */
   readonly failures: Failure[] = [];
-  /** Times that the machine lost power and started again. */
+  /** The number of simulated power losses so far. */
   bootCount = 0;
   private readonly observer: WorldObserver;
   private readonly probe: Probe;
@@ -150,6 +165,7 @@ export class World {
   private standingFaults: readonly NetworkCommand[] | null = null;
   private readonly log = new Fingerprint();
 
+  /** Creates a world and starts its nodes. Applications should use `SimulatedCluster.open`. */
   constructor(options: WorldOptions) {
     const {
       clients = 1,
@@ -216,117 +232,126 @@ export class World {
 
   // ------------------------------------------------------------------------------- what there is
 
-  /** 16 hexadecimal digits over all that has happened. */
+  /** A hash of everything that has happened so far, as 16 hexadecimal digits. */
   get fingerprint(): string {
     return this.log.toString();
   }
 
-  /** 32 bits of {@link fingerprint}, quick to get after each step. */
+  /** A 32-bit form of {@link fingerprint} that is cheap enough to read after every step. */
   get digest(): number {
     return this.log.digest;
   }
 
-  /** Messages that the links let through, those of clients included. */
+  /** The number of messages that the network has let through, including those of clients. */
   get messageCount(): number {
     return this.mail.messageCount;
   }
 
-  /** Nodes that are not gone for good, up or not, in the order of their addresses. */
+  /**
+   * The addresses of all nodes, up or down, in ascending order. Permanently removed nodes are
+   * excluded.
+   */
   get nodes(): readonly ActorAddress[] {
     return this.host.nodes;
   }
 
-  /** As the application calls a node. */
+  /** Returns the id by which the application knows the node at this address. */
   nameOf(node: ActorAddress): string {
     return this.host.nameOf(node);
   }
 
-  /** The latest ring that a running node reads by. */
+  /** The latest ring that any running node uses for reads. */
   get ring(): Ring {
     return this.host.latestRing;
   }
 
-  /** The preference lists of {@link ring}. */
+  /** The preference lists of {@link ring}, which give the replica nodes of each partition. */
   get preferenceLists(): PreferenceLists {
     return this.host.rings.listsOf(this.host.latestRing);
   }
 
-  /** Knows which disks can be lost, and which nodes are excused; `null` if nodes have no disks as racks. */
+  /**
+   * Tracks which shared disks can fail without data loss, and which nodes writes need not wait for.
+   * It is `null` unless the nodes are assigned to disks.
+   */
   get diskWatch(): DiskWatch | null {
     return this.host.diskWatch;
   }
 
-  /** Threads that the nodes share. */
+  /** The number of simulated threads that the nodes are spread over. */
   get threadCount(): number {
     return this.threads.length;
   }
 
-  /** The thread of a node, counted from 0. */
+  /** Returns the index of the thread that runs a node, starting at 0. */
   threadOf(node: ActorAddress): number {
     return this.host.threadOf(node);
   }
 
-  /** The thread's nodes, up or down. Nodes that are gone for good are left out. */
+  /** Returns the nodes on a thread, up or down. Permanently removed nodes are excluded. */
   nodesOfThread(thread: number): ActorAddress[] {
     return this.nodes.filter((node) => this.threadOf(node) === thread);
   }
 
-  /** False for a node that has crashed, or whose store did not open. */
+  /** Returns false if the node has crashed or its store failed to open, and true otherwise. */
   isUp(node: ActorAddress): boolean {
     return this.host.isUp(node);
   }
 
-  /** No node that is up knows of a change of the ring. */
+  /** True if no running node knows of a membership change that is still in progress. */
   get isRingSettled(): boolean {
     return this.nodes.every((node) => !this.isUp(node) || this.node(node).gossip.isSettled);
   }
 
-  /** The node is up, and its mail and timers wait. */
+  /** Returns true if the node is up but suspended by {@link pause}. */
   isPaused(node: ActorAddress): boolean {
     return this.isUp(node) && this.host.runningNode(node).cell.state === 'paused';
   }
 
-  /** The actor of a node that is up, to read its counters. */
+  /** Returns the actor that implements a running node, for example to read its counters. */
   node(address: ActorAddress): Node {
     return this.host.runningNode(address).actor;
   }
 
-  /** Mailbox, timers and clock of a node that is up. */
+  /** Returns the runtime container of a running node, which holds its mailbox, timers and clock. */
   cell(address: ActorAddress): NodeCell {
     return this.host.runningNode(address).cell;
   }
 
-  /** The store of a node that is up. */
+  /** Returns the store of a running node. */
   store(address: ActorAddress): SimulatedStore {
     return this.host.runningNode(address).store;
   }
 
-  /** The disk of a node, up or not. */
+  /** Returns the simulated disk of a node, whether the node is up or down. */
   disk(address: ActorAddress): SimulatedDisk {
     return this.host.machine(address).disk;
   }
 
-  /** Counters of the envelopes of each link, by their fate. */
+  /** The message counters of each network link, by outcome, such as delivered or dropped. */
   get linkCounters(): ReturnType<Network['counters']> {
     return this.network.counters();
   }
 
-  /** The faults of links that are in force. The list is the same one until they change. */
+  /** The network faults that are currently active. The same array is returned until they change. */
   get linkFaults(): readonly NetworkCommand[] {
     this.standingFaults ??= this.network.standingCommands();
     return this.standingFaults;
   }
 
   /**
-   * Calls back at every verdict on the envelopes that a filter chooses. Must not call the world.
+   * Calls `callback` each time the network decides what happens to a message that matches `filter`,
+   * for example to deliver, delay or drop it. The callback must not call the world.
    *
-   * @returns a function that ends it
+   * @returns a function that stops observing
    */
   observeNetwork(filter: VerdictFilter, callback: (event: VerdictEvent) => void): () => void {
     return this.network.observe(filter, callback);
   }
 
-  /** A key's record at every node that is up, whether the node owns the key or not. */
+  /**
+   * Returns a key's stored record on every running node, including nodes that are not its replicas.
+   */
   recordsOf(
     partition: PartitionId,
     key: RecordKey,
@@ -339,9 +364,10 @@ export class World {
   // ------------------------------------------------------------------------------- time
 
   /**
-   * Does all that is due up to and including a time, and sets the clock to that time.
+   * Runs everything that is due up to and including the virtual time `endMs`, and advances the
+   * clock to that time.
    *
-   * @param isDone Asked before every step and before every jump of the clock; ends the run early.
+   * @param isDone Called before every step and every jump of the clock. Return true to stop early.
    */
   runUntil(endMs: number, isDone: () => boolean = () => false): void {
     withForbiddenGlobals(() => {
@@ -359,16 +385,21 @@ export class World {
     });
   }
 
-  /** Runs one task at the present time. @returns `false` if nothing is left to do now. */
+  /**
+   * Runs one task that is ready at the current virtual time.
+   *
+   * @returns `false` if no task is ready
+   */
   step(): boolean {
     return withForbiddenGlobals(() => this.takeStep());
   }
 
   /**
-   * True if nothing is under way: no request of a client, no event that somebody waits for, no
-   * message but heartbeats, no sync, and nothing that a running node has begun. Nodes always have
-   * timers; what these may find to do later is not under way yet. Messages that a link holds or
-   * that wait for a paused node do not count either.
+   * True if the simulation is idle: no client request, {@link at} callback, fsync, background work
+   * or message (except heartbeats) is pending.
+   *
+   * Timers that have not fired yet do not count. Neither do messages that a link is holding or that
+   * are queued at a paused node.
    */
   get isAtRest(): boolean {
     if (!this.runQueue.isEmpty || this.awaitedCount > 0) return false;
@@ -379,7 +410,7 @@ export class World {
     );
   }
 
-  /** When something happens next: now if a task can run. */
+  /** The virtual time of the next event, in milliseconds. It equals `nowMs` if a task is ready. */
   get nextEventMs(): number {
     if (!this.runQueue.isEmpty) return this.nowMs;
     let nextMs = Math.min(this.events.dueMs, this.network.dueMs());
@@ -387,7 +418,9 @@ export class World {
     return nextMs;
   }
 
-  /** Calls `action` at a time, as an event of the world. The world is not at rest before. */
+  /**
+   * Schedules `action` to run at the virtual time `timeMs`. The world is not idle until it has run.
+   */
   at(timeMs: number, action: () => void): void {
     this.awaitedCount++;
     this.schedule(timeMs, () => {
@@ -401,7 +434,10 @@ export class World {
     this.events.push(Math.max(timeMs, this.nowMs), action);
   }
 
-  /** Milliseconds since 1970, by the clients' clock. Nodes may have others. */
+  /**
+   * The clients' virtual wall clock, as Unix time in milliseconds. The clocks of nodes may be
+   * skewed relative to it.
+   */
   get wallMs(): number {
     return WALL_START_MS + this.nowMs;
   }
@@ -491,14 +527,17 @@ export class World {
 
   // ------------------------------------------------------------------------------- faults
 
-  /** Ends a node as the death of its process would: what it committed stays, the rest is gone. */
+  /**
+   * Crashes a node as if its process had died. Committed data survives, and all other state is
+   * lost.
+   */
   crash(node: ActorAddress, reason = 'crash'): void {
     this.host.crash(node, reason);
   }
 
   /**
-   * Ends all nodes at once and takes from every disk, independently, what was not synced. The
-   * machine starts anew.
+   * Simulates a power loss and reboot. All nodes crash at once, and each disk independently loses
+   * some or all writes that were not fsynced.
    */
   losePower(): void {
     this.bootCount++;
@@ -515,9 +554,10 @@ export class World {
   }
 
   /**
-   * Starts a node again from what its disk holds.
+   * Restarts a node that is down from the data on its disk.
    *
-   * @returns how its store was found; `null` if it was refused, and is down
+   * @returns the state in which the node found its store, or `null` if it rejected the store and
+   * stays down
    */
   restart(node: ActorAddress): OpenReport | null {
     assert(!this.isUp(node), 'the node is down');
@@ -526,7 +566,10 @@ export class World {
     return report;
   }
 
-  /** Starts a node on an empty disk. It is a member once the others have agreed to its joining. */
+  /**
+   * Starts a new node with an empty disk, and returns its address. The node becomes a member of the
+   * ring once the other nodes have agreed to the join.
+   */
   addNode(id: string): ActorAddress {
     const address = this.host.addMachine(id);
     const copies = this.memory.shared?.copies.get(address);
@@ -536,7 +579,7 @@ export class World {
     return address;
   }
 
-  /** Takes a node away for good, with all that its disk holds. */
+  /** Removes a node permanently, together with all data on its disk. */
   retireNode(node: ActorAddress): void {
     // The node may be the only one that knows why it goes.
     this.host.learnRing();
@@ -549,15 +592,15 @@ export class World {
   }
 
   /**
-   * Gives all clients the latest ring. A client that missed several changes may know no node any
-   * more that could tell it.
+   * Gives the latest ring to all clients. A client that missed several membership changes may no
+   * longer know any node that could update it.
    */
   tellClients(): void {
     const { ring } = this;
     for (const client of this.clients) client.updateRing(ring);
   }
 
-  /** Ends all nodes, with every message under way, as the death of the process does that has them. */
+  /** Crashes all nodes and drops all messages in flight, as if the host process had died. */
   killProcess(): void {
     this.host.together(() => {
       for (const { index } of this.threads) this.killThread(index);
@@ -566,9 +609,10 @@ export class World {
   }
 
   /**
-   * Ends all nodes of a thread, with what waits for them.
+   * Crashes all nodes on a thread, and drops the messages that are queued for them.
    *
-   * @param willRestart The client of the host's process is told that they will be back soon.
+   * @param willRestart If true, the client in the host process is told that the nodes will be back
+   * soon.
    */
   killThread(thread: number, willRestart = false): void {
     this.host.together(() => {
@@ -579,18 +623,18 @@ export class World {
     this.mail.loseSentTo(thread);
   }
 
-  /** Starts those of its nodes that are down. */
+  /** Restarts the nodes on a thread that are down. */
   restartThread(thread: number): void {
     for (const node of this.nodesOfThread(thread)) if (!this.isUp(node)) this.restart(node);
   }
 
-  /** Mail and timers wait, as in a long collection of garbage. */
+  /** Suspends the node's messages and timers, like a long GC pause. */
   pause(node: ActorAddress): void {
     this.threadWith(node).runner.pause(node);
     this.memory.setPaused(node, true);
   }
 
-  /** Ends {@link pause}. */
+  /** Resumes a node that was suspended by {@link pause}. */
   resume(node: ActorAddress): void {
     const thread = this.threadWith(node);
     thread.runner.resume(node);
@@ -599,27 +643,33 @@ export class World {
   }
 
   /**
-   * Sets a node's wall clock ahead or back, or stops it. It stays so over restarts, because it is
-   * the machine's clock.
+   * Skews or freezes a node's wall clock. The setting survives restarts, because the clock belongs
+   * to the simulated machine.
    */
   setClock(node: ActorAddress, clock: NodeClock): void {
     this.host.machine(node).setClock(clock, this.wallMs);
   }
 
-  /** From now on each turn of a thread takes this long; 0 ends it. */
+  /**
+   * Slows a thread down, so that each of its turns (one batch of messages and timers) takes
+   * `turnMs` milliseconds. Pass 0 to restore normal speed.
+   */
   slowThread(thread: number, turnMs: number): void {
     this.threads[thread]!.turnMs = turnMs;
   }
 
   /**
-   * Each sync of a node takes this much longer on average; 0 ends it. A disk whose syncs take no
-   * time at all is slow from its node's next start on.
+   * Adds an average of `syncMs` milliseconds to each fsync of a node. Pass 0 to remove the delay.
+   * If fsyncs took no time before, the delay applies only after the node's next start.
    */
   slowDisk(node: ActorAddress, syncMs: number): void {
     this.host.machine(node).slowSyncMs = syncMs;
   }
 
-  /** Ends all faults of links, threads, disks and clocks. Nodes that are down stay so. */
+  /**
+   * Removes all injected faults from links, threads, disks and clocks, and resumes paused nodes.
+   * Nodes that are down stay down.
+   */
   heal(): void {
     this.applyNetwork({ type: 'heal' });
     for (const thread of this.threads) thread.turnMs = 0;
@@ -633,13 +683,19 @@ export class World {
     }
   }
 
-  /** Lets a message arrive past the links: one that nobody sent, or that has arrived before. */
+  /**
+   * Delivers a message directly, bypassing the network links. Use it to forge or replay a message.
+   */
   inject({ source, target, message }: Envelope): void {
     this.mail.forward(source, target, message);
     this.mail.deliverLocally();
   }
 
-  /** Changes the links. @throws {RingletError} RINGLET_FAULT_SPEC */
+  /**
+   * Applies a command to the simulated network, such as a partition or a change of link settings.
+   *
+   * @throws {RingletError} RINGLET_FAULT_SPEC
+   */
   applyNetwork(command: NetworkCommandOptions): void {
     const resolved = resolveCommand(command, this.host.machineCount);
     this.network.apply(resolved, this.nowMs, this.mail.forward);

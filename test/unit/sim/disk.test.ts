@@ -495,7 +495,7 @@ test('a simulated store whose session ended with an error is suspect, and begins
   const again = openDisk(disk, { isSuspect: true, hasPeers: false });
   t.deepEqual(again.openReport, {
     status: 'suspect',
-    detail: 'its last session ended with an I/O error',
+    detail: 'the previous run ended with an I/O error',
   });
   t.not(again.incarnation, store.incarnation);
   t.deepEqual(keysFound(again), numbersTo(4));

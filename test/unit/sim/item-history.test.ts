@@ -47,7 +47,7 @@ test('a change that did not find the one before it has lost it', (t) => {
   const first = tell(history, { found: [null], writes: [tea], ticket: 1, ms: [0, 10] });
   tell(history, { found: [first], writes: [tea], ticket: 2, ms: [5, 20] });
   tell(history, { found: [first], writes: [tea], ticket: 3, ms: [5, 20] });
-  t.is(judged(history), 'o2 did not find o1, the change before it');
+  t.is(judged(history), 'o2 did not read o1, the write that preceded it');
 });
 
 test('who begins after a change has ended finds it', (t) => {
@@ -56,7 +56,10 @@ test('who begins after a change has ended finds it', (t) => {
     const first = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
     tell(history, { writes: [tea], ticket: 2, ms: [11, 20] });
     tell(history, { found: [first], ms: isLater ? [21, 22] : [19, 22] });
-    t.is(judged(history), isLater ? 'o2 began after o1 had ended, and comes before it' : null);
+    t.is(
+      judged(history),
+      isLater ? 'o2 started after o1 had completed, but is ordered before it' : null,
+    );
   }
 });
 
@@ -68,7 +71,10 @@ test('an item may be gone without a trace only if somebody has deleted it', (t) 
     tell(history, { ...write, deletes: isDeleted ? [tea] : [], ms: [15, 25] });
     // The delete is collected while this read is under way.
     tell(history, { found: [null], ms: [20, 30] });
-    t.is(judged(history), isDeleted ? null : 'o2 began after o0 had ended, and comes before it');
+    t.is(
+      judged(history),
+      isDeleted ? null : 'o2 started after o0 had completed, but is ordered before it',
+    );
   }
 });
 
@@ -80,7 +86,10 @@ test('a write in doubt that somebody has found must stay, unless that one failed
     const reader = tell(history, { ms: [21, 30], outcome });
     reader.found = [{ ticket: 2, writer: open.id }];
     tell(history, { found: [first], writes: [tea], ticket: 3, ms: [25, 40] });
-    t.is(judged(history), outcome === 'done' ? 'o3 did not find o1, the change before it' : null);
+    t.is(
+      judged(history),
+      outcome === 'done' ? 'o3 did not read o1, the write that preceded it' : null,
+    );
   }
 });
 
@@ -88,7 +97,7 @@ test('what failed for certain is never found', (t) => {
   const history = new ItemHistory();
   const failed = tell(history, { writes: [tea], ticket: 1, ms: [0, 10], outcome: 'failed' });
   tell(history, { found: [failed], ms: [11, 12] });
-  t.is(judged(history), 'o1 found o0, which failed for certain');
+  t.is(judged(history), 'o1 read o0, which failed with a definite error');
 });
 
 test('nobody finds a part of a transaction', (t) => {
@@ -97,7 +106,7 @@ test('nobody finds a part of a transaction', (t) => {
   const before = tell(history, { keys, writes: keys, ticket: 1, ms: [0, 10] });
   const after = tell(history, { keys, writes: keys, ticket: 2, ms: [11, 20] });
   tell(history, { keys, found: [after, before], ms: [12, 19] });
-  t.is(judged(history), 'o2 found a part of the transaction o1');
+  t.is(judged(history), 'o2 read only part of the transaction o1');
 });
 
 test('items may change one by one while somebody reads both', (t) => {
@@ -110,7 +119,7 @@ test('items may change one by one while somebody reads both', (t) => {
     tell(history, { ...oneByOne, writes: isTogether ? keys : [milk], ticket: 3 });
     const last = tell(history, { ...oneByOne, ticket: 4 });
     tell(history, { keys, found: [before, last], ms: [12, 19] });
-    t.is(judged(history), isTogether ? 'o4 found a part of the transaction o2' : null);
+    t.is(judged(history), isTogether ? 'o4 read only part of the transaction o2' : null);
   }
 });
 
@@ -122,7 +131,7 @@ test('a write that a dead process has begun is found by the first reader of the 
     const lost = tell(history, { ...cutOff, found: [old], ticket: 2 });
     tell(history, { found: [firstFinds ? lost : old], ms: [21, 22], life: 1 });
     tell(history, { found: [lost], ms: [23, 24], life: 1 });
-    const problem = 'o3 found o1, o2 did not, and nobody wrote in between';
+    const problem = 'o3 read o1 and o2 did not, although there was no write in between';
     t.is(judged(history), firstFinds ? null : problem);
   }
 });
@@ -133,7 +142,7 @@ test('a delete that a dead process has begun does not take effect later either',
   tell(history, { found: [old], writes: [tea], deletes: [tea], ms: [11, 20], outcome: 'open' });
   tell(history, { found: [old], ms: [21, 22], life: 1 });
   tell(history, { found: [null], ms: [23, 24], life: 1 });
-  t.is(judged(history), 'o3 found nothing, o2 did not, and nobody wrote in between');
+  t.is(judged(history), 'o3 read nothing and o2 did not, although there was no write in between');
 });
 
 test('a change in doubt may take effect as long as its process lives', (t) => {

@@ -846,16 +846,16 @@ test('the story of a lost write', (t) => {
   const { checker, key, message, story } = trial.violations[0]!;
   t.is(checker, 'I1 lost write');
   t.is(key, 'k');
-  t.is(message, 'w0 was acknowledged and is gone at rest: there is w9');
+  t.is(message, 'w0 was acknowledged but is missing after recovery: the replicas hold w9');
   t.deepEqual(story, [
-    '1.000 ms  w0 begins in session 7: a put of 1 bytes after nothing',
+    '1.000 ms  w0 starts in session 7: a put of 1 bytes, with nothing in its context',
     '2.000 ms  w0 is committed as a.3f:1',
     '3.000 ms  w0 is acknowledged',
-    '4.000 ms  w3 begins: a put of 1 bytes after nothing',
-    '5.000 ms  w3 ends, and may have happened',
-    '7.000 ms  a read in session 8 that began at 6.000 ms sees w0',
-    '9.000 ms  a read without promise that began at 8.000 ms fails',
-    '10.000 ms  w9 begins: a delete after nothing',
+    '4.000 ms  w3 starts: a put of 1 bytes, with nothing in its context',
+    '5.000 ms  w3 fails, but may have been applied',
+    '7.000 ms  a read in session 8 that started at 6.000 ms returns w0',
+    '9.000 ms  a read with no consistency guarantee that started at 8.000 ms fails',
+    '10.000 ms  w9 starts: a delete, with nothing in its context',
     '11.000 ms  w9 is committed as b.10:2',
   ]);
 });
@@ -870,7 +870,7 @@ test('a story keeps the newest events and the lives of the writes in question', 
   t.deepEqual(
     story.slice(0, 3).map((line) => line.replace(/.* ms {2}/, '')),
     [
-      'w0 begins: a put of 1 bytes after nothing',
+      'w0 starts: a put of 1 bytes, with nothing in its context',
       'w0 is committed as a.3f:1',
       'w0 is acknowledged',
     ],

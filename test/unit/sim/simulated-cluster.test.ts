@@ -71,7 +71,9 @@ test('a bucket that is opened with a greater N says so, and finds all once each 
   cluster.events.on('copies', ({ bucket, reason }) => told.push(`${bucket} ${reason}`));
   t.is(await foundCount(narrow), keys.length);
   t.true((await foundCount(wide)) < keys.length);
-  t.deepEqual(told, ['b written with N=1, opened with N=5: read each key once with r=5']);
+  t.deepEqual(told, [
+    'b the bucket was opened with N=5, but some of its keys were written with N=1 and reads may miss them. Read each key once with r=5 to add the missing replicas.',
+  ]);
 
   const move = async () => {
     for await (const key of wide.keys({ r: 5 })) await wide.get(key, { r: 5 });
@@ -225,11 +227,11 @@ test('callers go on at the instant at which their request ends, however deep the
 test('a promise that nothing will end is given up, one that takes too long as well', async (t) => {
   const { cluster, bucket } = open({ requestTimeoutMs: 5_000 });
   const never = new Promise<void>(() => {});
-  const waitsForNothing = { code: 'RINGLET_TIMEOUT', message: /waits for nothing/ } as const;
+  const waitsForNothing = { code: 'RINGLET_TIMEOUT', message: /outside the simulation/ } as const;
   await t.throwsAsync(cluster.settle(never), waitsForNothing);
   for (const id of cluster.nodeIds) cluster.node(id).pause();
   const startMs = cluster.nowMs;
-  const inTime = { code: 'RINGLET_TIMEOUT', message: /not ended in time/ } as const;
+  const inTime = { code: 'RINGLET_TIMEOUT', message: /did not settle within/ } as const;
   await t.throwsAsync(cluster.settle(bucket.get('k'), 100), inTime);
   t.is(cluster.nowMs, startMs + 100);
 });
@@ -239,7 +241,10 @@ test('quiet is when nothing is under way, and not before', async (t) => {
   await cluster.runUntilQuiet();
   const startMs = cluster.nowMs;
   const request = bucket.put('k', 'v', { w: 1 });
-  await t.throwsAsync(cluster.runUntilQuiet(20), { code: 'RINGLET_TIMEOUT', message: /not quiet/ });
+  await t.throwsAsync(cluster.runUntilQuiet(20), {
+    code: 'RINGLET_TIMEOUT',
+    message: /did not become idle within 20 ms/,
+  });
   await cluster.runUntilQuiet();
   await request;
   t.deepEqual(copies('k'), ['v', 'v', 'v']);
@@ -279,7 +284,7 @@ test('a paused node does nothing and forgets nothing', async (t) => {
   await cluster.settle(request);
   t.is(cluster.nowMs, 4_000);
   node.crash();
-  t.throws(() => node.pause(), { code: 'RINGLET_FAULT_SPEC', message: /node a is down/ });
+  t.throws(() => node.pause(), { code: 'RINGLET_FAULT_SPEC', message: /Node a is down/ });
 });
 
 test('what the others were told of a node in an earlier life does not reach the next', async (t) => {
@@ -697,5 +702,5 @@ test('what was changed behind its back cannot be forked', async (t) => {
   await put('k', 'v');
   cluster.world.crash(cluster.world.nodes[0]!);
   await cluster.run(1);
-  t.throws(() => cluster.fork(), { message: /behind its back|every instant/ });
+  t.throws(() => cluster.fork(), { message: /was changed directly|every instant/ });
 });

@@ -366,7 +366,10 @@ test('what an actor must not touch stops it, and that is a failure of the run', 
   cluster.get('k', { r: 1 });
   cluster.run(10);
   t.is(cluster.world.failures.length, 1);
-  t.regex(String(cluster.world.failures[0]!.error), /Math\.random is not decided by the seed/);
+  t.regex(
+    String(cluster.world.failures[0]!.error),
+    /Math\.random is not allowed inside the simulation/,
+  );
 });
 
 test('a probe reaches the actors', (t) => {
