@@ -212,17 +212,29 @@ interface AwayArguments {
 
 const values = readArguments<AwayArguments>(
   new Command('npm run bench:away --')
-    .description('How long until a node that was away, or lost its files, has everything again?')
-    .option('--keys <count>', 'number of keys', whole(10, 100_000_000), 200_000)
-    .option('--rate <count>', 'requests per second meanwhile', whole(1, 1_000_000), 500)
-    .option('--seconds <count>', 'duration of the phases before and after', positive(3600), 30)
-    .addOption(
-      new Option('--node <what>', 'measure only one case (default: both)').choices([
-        'away',
-        'wiped',
-      ]),
+    .description(
+      'Measure how long a node takes to catch up after downtime or after losing its files, and how the repair affects request latency.',
     )
-    .option('--json', 'print one JSON object and nothing else'),
+    .option('--keys <count>', 'number of keys', whole(10, 100_000_000), 200_000)
+    .option(
+      '--rate <count>',
+      'requests per second during the measurement',
+      whole(1, 1_000_000),
+      500,
+    )
+    .option(
+      '--seconds <count>',
+      'seconds to measure before the outage and after the repair',
+      positive(3600),
+      30,
+    )
+    .addOption(
+      new Option(
+        '--node <case>',
+        'measure only a node that restarts with its files (away) or without them (wiped); by default, measure both',
+      ).choices(['away', 'wiped']),
+    )
+    .option('--json', 'print the result as one JSON object'),
 );
 
 const results: (AwayResult & { readonly ratio: number })[] = [];
@@ -238,11 +250,12 @@ for (const node of values.node === undefined ? ['away', 'wiped'] : [values.node]
   results.push({ ...result, ratio });
   if (values.json) continue;
   console.log(
-    `${result.node}: lacked ${result.lackedCount} copies (${result.hintCount} hints), ` +
-      `all equal after ${result.seconds} s, ${result.keysPerSecond} keys/s; ` +
-      `diverged ${result.verified.divergedCount}, hints left ${result.verified.hintCount}`,
+    `The node restarted ${node === 'wiped' ? 'without' : 'with'} its files and was missing ${result.lackedCount} keys (${result.hintCount} hints). ` +
+      `The repair took ${result.seconds} s (${result.keysPerSecond} keys/s) ` +
+      `and left ${result.verified.divergedCount} divergent keys and ${result.verified.hintCount} hints.`,
   );
+  console.log('Request latency before, during and after the repair, in ms:');
   console.table({ before, during, after });
-  console.log(`p99.9 during the repair: ${ratio} of that before (goal 1.5)`);
+  console.log(`p99.9 latency during the repair: ${ratio}× the latency before (goal: at most 1.5×)`);
 }
 if (values.json) console.log(JSON.stringify({ results, nodeVersion: process.version }));

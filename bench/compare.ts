@@ -6,6 +6,7 @@
  * of four standard deviations.
  */
 import { Command } from 'commander';
+import { exitStatuses } from '../lib/cli/help.ts';
 import { createOutput, formatTable, plural, round } from '../lib/cli/terminal/output.ts';
 import { runCommand } from './harness/command.ts';
 import {
@@ -76,9 +77,12 @@ function rangeOf(values: readonly number[]): number {
 function remarksOn(before: readonly Result[], after: readonly Result[]): string[] {
   const list = (results: readonly Result[], name: keyof Environment) =>
     [...new Set(results.map((result) => result[name]))].join(', ');
+  const labels = { node: 'Node.js version', cpu: 'CPU model', cores: 'number of cores' };
   return (['node', 'cpu', 'cores'] as const).flatMap((name) => {
     const [old, now] = [list(before, name), list(after, name)];
-    return old === now ? [] : [`not the same ${name}: ${old}; ${now}`];
+    return old === now
+      ? []
+      : [`The ${labels[name]} differs between the files: ${old} (old), ${now} (new).`];
   });
 }
 
@@ -89,39 +93,48 @@ function compare(oldFile: string, newFile: string, { json = false }: { json?: bo
   const remarks = remarksOn(before, after);
   const table = differences.map(({ what, metric, before, after, ratio, verdict }) => [
     what,
-    metric,
+    metrics[metric].label,
     formatFigure(before),
     formatFigure(after),
     ratio === null ? '' : ratio.toFixed(3),
     verdict,
   ]);
-  if (differences.length === 0) remarks.push('the files have nothing in common');
+  if (differences.length === 0)
+    remarks.push(
+      'The files have no measurement in common. Run both benchmarks with the same options.',
+    );
   else
-    for (const line of formatTable([['', '', 'old', 'new', 'ratio', ''], ...table]))
+    for (const line of formatTable([
+      ['benchmark', 'metric', 'old', 'new', 'new/old', 'result'],
+      ...table,
+    ]))
       output.say(line);
   const clear = differences.filter(({ verdict }) => verdict === 'better' || verdict === 'worse');
   output.say();
-  output.say(`${plural(clear.length, 'difference')} beyond the noise of the trials`);
+  output.say(`${plural(clear.length, 'difference')} larger than the noise between trials`);
   for (const { what, metric, ratio, verdict } of clear) {
-    output.say(`  ${verdict}: ${what}, ${metric}${ratio === null ? '' : ` x ${ratio}`}`);
+    output.say(
+      `  ${verdict}: ${what}, ${metrics[metric].label}${ratio === null ? '' : `, ${ratio}× the old value`}`,
+    );
   }
   for (const remark of remarks) output.say(remark);
   output.result({ differences, remarks });
 }
 
 const help = `
-A difference is beyond the noise if the medians are farther apart than the
-ranges of both sets of trials together.
+A figure is reported as better or worse only if its two medians differ by more
+than the sum of the two ranges (maximum minus minimum of the trials). Smaller
+differences count as noise. Each file needs at least two trials.
 
-Exit status: 0 compared, whatever the result, 2 bad input.`;
+${exitStatuses({ 0: 'the files were compared, even if a figure is worse', 1: 'an unexpected error occurred', 130: null })}`;
 
 if (import.meta.main) {
   await runCommand(() =>
     new Command('npm run bench:compare --')
-      .description('Compare two files of `npm run bench -- --out`.')
-      .argument('<old>', 'a file of results')
-      .argument('<new>', 'a later one')
-      .option('--json', 'print one JSON object and nothing else')
+      .description('Compare two result files written by `npm run bench -- --out`.')
+      .argument('<old>', 'the baseline results')
+      .argument('<new>', 'the results to compare with the baseline')
+      .option('--json', 'print the result as one JSON object')
       .addHelpText('after', help)
       .action(compare),
   );

@@ -1,7 +1,8 @@
 /**
- * `npm run bench:document FILE...`: puts what a user wants to know into `docs/benchmark.md`, out of what
- * `npm run bench -- --json` and `npm run bench:peers -- --json` printed, so that no figure is copied by hand. A run may be made in parts (`--only`): of several
- * files of one command, the later ones have the last word on what they have measured.
+ * `npm run bench:document FILE...`: writes the comparison tables of `docs/benchmark-results.md` from
+ * the output of `npm run bench -- --json` and `npm run bench:peers -- --json`, so that no figure is
+ * copied by hand. A run may be split into parts with `--only`. If several files have the same
+ * figure, the last one wins.
  */
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,107 +10,138 @@ import { Command } from 'commander';
 import { InputError } from '../lib/cli/terminal/exit.ts';
 import { messageOf } from '../lib/errors.ts';
 import { runCommand } from './harness/command.ts';
-import { type GoalCheck, goalTable } from './harness/goals.ts';
+import type { GoalCheck } from './harness/goals.ts';
+import { formatFigure } from './harness/measurement.ts';
 import type { Environment } from './harness/results.ts';
-import { webGoals } from './web/parts.ts';
 
-/** The part of the commands' objects that is used here. */
+const PAGE = 'docs/benchmark-results.md';
+
+/** A goal as it appears in JSON, where `null` means that it was not measured. */
+type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null };
+
+/** The part of the commands' JSON output that is used here. */
 interface Report extends Environment {
-  readonly goals: readonly (Omit<GoalCheck, 'value'> & { readonly value: number | null })[];
+  readonly goals: readonly ReportedGoal[];
   /** Only `bench:peers` has them. */
   readonly rounds?: number;
   readonly trials?: number;
 }
 
-/** The figures for somebody who chooses a store. The commands themselves print all figures, with the project's goals. */
-const wanted: readonly string[] = [
-  ...webGoals.map(({ what }) => what),
-  "puts, over SQLite's upserts: durability full",
-  "puts, over SQLite's upserts: durability normal",
-  "gets, over SQLite's point gets",
-  'a put alone, durability normal, ms',
-  'a get alone, ms',
-  'opening 5 nodes, ms',
-  'memory of a process with an empty cluster, MB',
-  'processor time at rest, % of a core',
-  'puts, over lmdb',
-  'puts, over etcd, 3 members',
-  'gets, over Redis, 1 server',
-  "DynamoDB's API: puts, over dynalite over HTTP",
-  "DynamoDB's API: gets, over dynalite over HTTP",
+/** A reported goal, with the number of trials in its run. */
+type Figure = ReportedGoal & { readonly trials: number | undefined };
+
+/** A row of a table in the document. */
+interface TableRow {
+  readonly label: string;
+  /** The text that follows each number. */
+  readonly unit: string;
+  /** The goals to show. Puts have two: in a process's first seconds, and warmed up. */
+  readonly names: readonly string[];
+}
+
+const row = (label: string, unit: string, ...names: string[]): TableRow => ({ label, unit, names });
+
+const web = 'CPU time per web request';
+const sqlite = '× SQLite';
+
+/** The figures that help a reader choose a store. The commands themselves print many more. */
+const wanted: readonly TableRow[] = [
+  row(`${web}, durability \`normal\``, sqlite, 'web.normal'),
+  row(`${web}, durability \`full\``, sqlite, 'web.full'),
+  row(`${web}, durability \`normal\`, two processes`, sqlite, 'web.sharedNormal'),
+  row(`${web}, durability \`full\`, two processes`, sqlite, 'web.sharedFull'),
+  row('Put throughput, durability `full`', sqlite, 'ratio.put', 'steady.ratio.put'),
+  row('Put throughput, durability `normal`', sqlite, 'ratio.putNormal', 'steady.ratio.putNormal'),
+  row('Get throughput', sqlite, 'ratio.get'),
+  row('Put latency (p50), one request in flight, durability `normal`', ' ms', 'oneInFlightMs.put'),
+  row('Get latency (p50), one request in flight', ' ms', 'oneInFlightMs.get'),
+  row('Time to open a new cluster of 5 nodes', ' ms', 'openMs.nodes5'),
+  row('CPU usage of an idle cluster', '% of a core', 'host.restPercent'),
+  row('Memory (RSS) of a process with an empty cluster', ' MB', 'host.processMegabytes'),
+  row('Put throughput vs. etcd with 3 members', '× etcd', 'ratio.etcd.put', 'steadyRatio.etcd.put'),
+  row('Get throughput vs. one Redis server', '× Redis', 'ratio.redis.get'),
+  row('Put throughput vs. LMDB', '× LMDB', 'ratio.lmdb.put', 'steadyRatio.lmdb.put'),
+  row('`PutItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.put'),
+  row('`GetItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.get'),
 ];
 
 const placeOf = ({ rounds }: Report) => (rounds === undefined ? 'bench' : 'peers');
 
-/** Joins the reports of one command. */
-function join(one: Report, other: Report): Report {
-  const idOf = ({ name, state }: Report['goals'][number]) => `${name} ${state}`;
-  const goals = new Map(one.goals.map((goal) => [idOf(goal), goal]));
-  for (const goal of other.goals) {
-    if (goal.value !== null || !goals.has(idOf(goal))) goals.set(idOf(goal), goal);
-  }
-  const commits = new Set([...one.commit.split(', '), other.commit]);
-  return { ...one, commit: [...commits].join(', '), goals: [...goals.values()] };
-}
-
 /**
- * Replaces the figures of commands, which stand between `<!-- measured: NAME -->` and `<!-- end -->`.
+ * Replaces the table of each command, which is between `<!-- measured: NAME -->` and `<!-- end -->`.
  *
- * @throws {InputError} if the document has no such place
+ * @throws {InputError} if the document has no such block
  */
 export function withFigures(
   document: string,
   reports: readonly Report[],
-  told: readonly string[] = wanted,
+  rows: readonly TableRow[] = wanted,
 ): string {
-  const commands = Map.groupBy(reports, placeOf).values();
-  return [...commands]
-    .map((parts) => parts.reduce(join))
-    .map((report) => ({ ...report, goals: report.goals.filter(({ what }) => told.includes(what)) }))
-    .reduce(withReport, document);
+  return [...Map.groupBy(reports, placeOf)].reduce((text, [name, parts]) => {
+    const place = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
+    if (!place.test(text)) {
+      throw new InputError(
+        `${PAGE} has no "<!-- measured: ${name} -->" block. Add that line, followed by "<!-- end -->".`,
+      );
+    }
+    const block = [describe(parts), '', ...markdownTable(figuresOf(parts), rows)].join('\n');
+    return text.replace(place, (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`);
+  }, document);
 }
 
-function withReport(document: string, report: Report): string {
-  const name = placeOf(report);
-  const place = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
-  if (!place.test(document)) throw new InputError(`the document has no place for ${name}`);
-  const text = [describe(report), ...markdownTable(report)].join('\n');
-  return document.replace(place, (_, begin: string, end: string) => `${begin}\n${text}\n\n${end}`);
+/** Merges the reports of one command. A later figure replaces an earlier one if it was measured. */
+function figuresOf(reports: readonly Report[]): Figure[] {
+  const figures = new Map<string, Figure>();
+  for (const { goals, rounds, trials = rounds } of reports) {
+    for (const goal of goals) {
+      const id = `${goal.name} ${goal.state}`;
+      if (goal.value !== null || !figures.has(id)) figures.set(id, { ...goal, trials });
+    }
+  }
+  return [...figures.values()];
 }
 
-function describe({ commit, node, cpu, cores, rounds, trials = rounds }: Report): string {
-  return `Commit ${commit}, ${cores} cores (${cpu}), Node.js ${node}, medians of ${trials}:\n`;
+function describe(reports: readonly Report[]): string {
+  const { node, cpu, cores } = reports[0]!;
+  const commits = [...new Set(reports.map(({ commit }) => commit))];
+  const code = `${commits.length === 1 ? 'commit' : 'commits'} ${commits.join(', ')}`;
+  return `Measured at ${code} on ${cores} cores (${cpu}) with Node.js ${node}.`;
 }
 
-/** Goals that are measured in a process's first seconds and warmed up share a row. */
-function markdownTable({ goals }: Report): string[] {
-  const checks = goals.map(({ state: _, ...goal }) => ({
-    ...goal,
-    value: goal.value ?? Number.NaN,
-  }));
-  const [head, ...lines] = goalTable(checks).map((cells) => cells.slice(0, 2));
-  const rows = [...Map.groupBy(lines, ([what]) => what).values()].map((states) =>
-    head!.map((_, column) => [...new Set(states.map((cells) => cells[column]!))].join(' / ')),
-  );
-  return [head!, ...rows].map((cells) => `| ${cells.join(' | ')} |`).toSpliced(1, 0, '|-|-|');
+function markdownTable(figures: readonly Figure[], rows: readonly TableRow[]): string[] {
+  const lines = rows.flatMap(({ label, unit, names }) => {
+    const own = figures.filter(({ name }) => names.includes(name));
+    if (own.length === 0) return [];
+    const measured = own.filter(({ value }) => value !== null);
+    const results = measured.map(
+      ({ value, state }) => `${formatFigure(value!)}${unit}${state ? ` (${state})` : ''}`,
+    );
+    const better = own[0]!.isAtLeast ? 'higher' : 'lower';
+    const trials = [...new Set(measured.map((figure) => figure.trials))].join(', ');
+    return `| ${label} | ${results.join(', ') || 'not measured'} | ${better} | ${trials} |`;
+  });
+  return ['| Measurement | Result | Better if | Trials |', '|-|-|-|-|', ...lines];
 }
 
 function readReport(file: string): Report {
+  const advice = 'Pass the --json output of `npm run -s bench` or `npm run -s bench:peers`.';
   try {
     const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report;
     if (Array.isArray(report.goals) && report.goals.length > 0) return report;
   } catch (error) {
-    throw new InputError(`cannot read ${file}: ${messageOf(error)}`);
+    throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${advice}`);
   }
-  throw new InputError(`${file} has no goals: it must be the output of a whole run with --json`);
+  throw new InputError(
+    `The file ${file} has no goals. ${advice} Do not use --scale or --suite macro for that run.`,
+  );
 }
 
 if (import.meta.main) {
-  const document = fileURLToPath(new URL('../docs/benchmark.md', import.meta.url));
+  const document = fileURLToPath(new URL(`../${PAGE}`, import.meta.url));
   await runCommand(() =>
     new Command('npm run bench:document --')
-      .description('Put measured figures into docs/benchmark.md.')
-      .argument('<files...>', 'what `bench` and `bench:peers` printed with --json')
+      .description(`Update the comparison tables in ${PAGE}.`)
+      .argument('<files...>', 'files with the --json output of `bench` or `bench:peers`')
       .action((files: readonly string[]) => {
         const text = withFigures(fs.readFileSync(document, 'utf8'), files.map(readReport));
         fs.writeFileSync(document, text);

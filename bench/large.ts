@@ -67,25 +67,25 @@ async function measure({ count, megabytes, rounds }: LargeOptions): Promise<Larg
 }
 
 const command = new Command('npm run bench:large --')
-  .description('Measure small puts in a store that holds large values.')
+  .description('Measure how much large stored values slow down small puts.')
   .option('--count <count>', 'number of large values', whole(1, 10_000), 30)
-  .option('--megabytes <count>', 'size of a large value, in MiB', whole(1, 8), 8)
+  .option('--megabytes <count>', 'size of each large value, in MiB', whole(1, 8), 8)
   .option(
     '--rounds <count>',
     'number of rounds, each with 1,000 small puts per cluster',
     whole(1, 1000),
     5,
   )
-  .option('--json', 'print the figures as one JSON object');
+  .option('--json', 'print the result as one JSON object');
 
 const options = readArguments<LargeOptions>(command);
 const result = await measure(options);
 if (options.json === true) console.log(JSON.stringify(result));
 else {
   const { emptySeconds, largeSeconds, ratio } = result;
-  console.log(`1,000 small puts in an empty store:    ${emptySeconds.toFixed(2)} s`);
+  console.log(`1,000 small puts in an empty store: ${emptySeconds.toFixed(2)} s`);
   console.log(
-    `beside ${options.count} values of ${options.megabytes} MiB:            ${largeSeconds.toFixed(2)} s`,
+    `1,000 small puts in a store with ${options.count} values of ${options.megabytes} MiB: ${largeSeconds.toFixed(2)} s`,
   );
-  console.log(`${ratio.toFixed(2)} times as long; the goal is at most ${RATIO_MAX}`);
+  console.log(`Slowdown: ${ratio.toFixed(2)}× (goal: at most ${RATIO_MAX}×)`);
 }

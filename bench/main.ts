@@ -6,6 +6,7 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../lib/base/address.ts';
+import { exitStatuses } from '../lib/cli/help.ts';
 import { ExitStatus, InputError } from '../lib/cli/terminal/exit.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
 import { createOutput, formatTable, type Output } from '../lib/cli/terminal/output.ts';
@@ -52,34 +53,47 @@ interface BenchArguments extends Picked {
 const LOADS_DEFAULT = [50, 80];
 
 const help = `
-The standard suite compares the cluster with SQLite alone and with other sizes
-of the cluster, and shows goals beside the figures. It takes about twenty
-minutes on two idle cores. Each figure is the median of the trials.
+The standard suite compares a cluster with plain SQLite and with clusters of
+other sizes, and prints each figure next to the project's goal for it. It takes
+about 20 minutes on two idle cores. Each figure is the median of the trials.
 
---only runs a part of it: sqlite, a cluster with durability full or normal, and
-so on. host is what a cluster costs the program that embeds it: at rest, at 500
-and 2,000 requests a second beside SQLite and lmdb, its memory and its start.
-rest and rates are parts of host. growth writes 3 million values. jobs compares
-the job queue with one that is written by hand on SQLite, disks puts on two
-disks with those on one. web is a web server with sessions, a limit and a cart,
-on maps and on SQLite, in one process and in two.
+Parts of the standard suite, for --only:
+  web      a web server with sessions, a rate limit and a cart, on maps and on
+           SQLite, in one process and in two
+  sqlite   puts and gets on plain SQLite, the baseline for full and normal
+  full     puts and gets on a cluster with durability full
+  normal   puts and gets on a cluster with durability normal
+  maps     map updates, indexes, scans, watches, transactions and bulk inserts
+  open     startup time with 5 and 100 nodes
+  nodes    throughput with 100 nodes relative to 6
+  keys     throughput with 1 and 5 million keys relative to 100,000
+  sim      speed of the simulator
+  buffer   tail latency of writes with the Dynamo paper's object buffer
+  memory   memory per key and per process
+  host     overhead for the application: rest, rates, process memory and startup
+  rest     CPU usage of an idle cluster
+  rates    CPU time at 500 and 2,000 requests/s, compared with SQLite and LMDB
+  growth   bytes written per put as the data grows (writes 3 million values)
+  jobs     the job queue, compared with a minimal queue on SQLite
+  disks    puts on two disks relative to one
 
-The macro suite measures whole clusters. Its settings take lists, such as
---in-flight 16,256 --workload a,b, and all combinations are measured. Without
-any setting each one is varied by itself. The defaults are
+The macro suite measures clusters with the settings that you choose. Its options
+take comma-separated values, such as --in-flight 16,256 --workload a,b, and it
+measures every combination. If you give no settings, it varies one at a time,
+starting from these defaults:
   ${formatSettings(base)}
 
-Workloads: a to f are those of YCSB. put, get and mixed choose all keys equally
-often. memory measures bytes per key and per node instead of speed.
+The workloads a to f are the YCSB core workloads. put, get and mixed choose keys
+uniformly. memory measures bytes per key and per node instead of speed.
 
+Examples:
   npm run -s bench -- --json > result.json
   npm run bench -- --only sqlite,full --trials 1
   npm run bench -- --suite macro --workload put,get --nodes 3,100 --out new.jsonl
   npm run bench:report new.jsonl
   npm run bench:compare old.jsonl new.jsonl
 
-Exit status: 0 done, whether or not the goals are met, 1 a trial failed,
-2 bad input, 130 interrupted.`;
+${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
 
 /** Creates a parser for lists that are separated by commas. */
 function listOf<T>(parse: (text: string) => T): (text: string) => readonly T[] {
@@ -89,60 +103,65 @@ function listOf<T>(parse: (text: string) => T): (text: string) => readonly T[] {
 function oneOf(names: readonly string[]): (text: string) => string {
   return (text) => {
     if (names.includes(text)) return text;
-    throw new InvalidArgumentError(`Expected some of ${names.join(', ')}.`);
+    throw new InvalidArgumentError(`Expected one or more of ${names.join(', ')}.`);
   };
 }
 
 /** The settings of the macro suite. */
 const macroOptions = [
-  new Option('--workload <names>', 'workloads, see below').argParser(
+  new Option('--workload <names>', 'workloads to run (see below)').argParser(
     listOf(oneOf([...usualValues.workload, 'mixed'])),
   ),
-  new Option('--value-bytes <counts>', 'size of a value').argParser(listOf(whole(9, 1_048_576))),
-  new Option('--in-flight <counts>', 'requests under way at a time').argParser(
+  new Option('--value-bytes <counts>', 'value size in bytes').argParser(
+    listOf(whole(9, 1_048_576)),
+  ),
+  new Option('--in-flight <counts>', 'number of concurrent requests').argParser(
     listOf(whole(1, 8192)),
   ),
   new Option('--keys <counts>', 'number of keys').argParser(listOf(whole(10, 100_000_000))),
   new Option('--nodes <counts>', 'number of nodes').argParser(listOf(whole(3, NODE_COUNT_MAX))),
-  new Option('--threads <counts>', 'threads that the nodes share').argParser(
+  new Option('--threads <counts>', 'number of threads that run the nodes').argParser(
     listOf(whole(1, THREAD_COUNT_MAX)),
   ),
   new Option('--durability <modes>', 'full, normal or memory').argParser(
     listOf(oneOf(usualValues.durability)),
   ),
-  new Option('--link-ms <counts>', 'extra delay of each message between nodes').argParser(
-    listOf(whole(0, 10_000)),
-  ),
+  new Option(
+    '--link-ms <counts>',
+    'added latency of each message between nodes, in milliseconds',
+  ).argParser(listOf(whole(0, 10_000))),
   new Option(
     '--load <percents>',
-    'measure latency at these percentages of the peak rate (default: 50,80)',
+    'measure latency at these percentages of the peak throughput (default: 50,80)',
   ).argParser(listOf(whole(1, 100))),
 ];
 
 const standardOptions = [
-  new Option('--only <parts>', `some of ${partNames.join()}`).argParser(listOf(oneOf(partNames))),
+  new Option('--only <parts>', 'run only these comma-separated parts (see below)').argParser(
+    listOf(oneOf(partNames)),
+  ),
   new Option(
     '--large-keys <count>',
-    `number of keys for ratio.keys5M (default: ${LARGE_KEY_COUNT})`,
+    `number of keys in the largest data set, reported as ratio.keys5M (default: ${LARGE_KEY_COUNT})`,
   ).argParser(whole(200_000, 100_000_000)),
   new Option(
-    '--scale <share>',
-    'share of the data; below 1 only shows that the suite works',
+    '--scale <fraction>',
+    'use this fraction of the keys and nodes, as a smoke test',
   ).argParser(positive(1)),
 ];
 
 await runCommand((signal) => {
   const command = new Command('npm run bench --')
-    .description('Measure Ringlet.')
+    .description("Measure Ringlet's throughput, latency, CPU time and memory.")
     .addOption(
       new Option('--suite <name>', 'the suite to run')
         .choices(['standard', 'macro'])
         .default('standard'),
     )
-    .option('--json', 'print one JSON object and nothing else')
-    .option('--out <file>', 'append each measurement to a file, as a line of JSON')
-    .option('--trials <count>', 'how often each part is measured', whole(1, 100), 3)
-    .option('--seconds <count>', 'duration of each measured phase', positive(3600), 3);
+    .option('--json', 'print the result as one JSON object')
+    .option('--out <file>', 'append each measurement to this file as a line of JSON')
+    .option('--trials <count>', 'number of times to measure each part', whole(1, 100), 3)
+    .option('--seconds <count>', 'duration of each measured phase, in seconds', positive(3600), 3);
   for (const option of standardOptions) command.addOption(option.helpGroup('Standard suite:'));
   for (const option of macroOptions) command.addOption(option.helpGroup('Macro suite:'));
   return command.addHelpText('after', help).action((given: BenchArguments) => bench(given, signal));
@@ -175,7 +194,9 @@ function refuse(options: readonly Option[], given: BenchArguments): void {
   const stray = options.find((option) => option.attributeName() in given);
   if (stray === undefined) return;
   const other = given.suite === 'macro' ? 'standard' : 'macro';
-  throw new InputError(`${stray.long} belongs to --suite ${other}`);
+  throw new InputError(
+    `${stray.long} applies only to --suite ${other}. Select that suite, or omit the option.`,
+  );
 }
 
 type Run = (parts: readonly Part[]) => Promise<SuiteRun>;
@@ -244,7 +265,7 @@ function summarizeRow({ name, settings, figures }: Row) {
 
 function sayRows(rows: readonly Row[], output: Output): void {
   for (const line of formatTable(rowTable(rows))) output.say(line);
-  output.say(`Unless stated otherwise: ${formatSettings(commonSettings(rows))}`);
+  output.say(`Settings, unless a row says otherwise: ${formatSettings(commonSettings(rows))}`);
 }
 
 /** A table of medians, without empty columns. */
@@ -256,7 +277,7 @@ function rowTable(rows: readonly Row[]): string[][] {
   const cell = (values: readonly number[] | undefined) =>
     values === undefined ? '' : formatFigure(median(values));
   return [
-    ['', ...names],
+    ['', ...names.map((metric) => metrics[metric].label)],
     ...rows.map(({ figures }, index) => [
       labels[index]!,
       ...names.map((metric) => cell(figures[metric])),

@@ -15,7 +15,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { Command, Option } from 'commander';
 import { Prng } from '../lib/base/prng.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
-import { formatCount, round } from '../lib/cli/terminal/output.ts';
+import { formatCount, plural, round } from '../lib/cli/terminal/output.ts';
 import { ApiClient } from '../lib/serve/move/api-client.ts';
 import type { Item } from '../lib/serve/move/items.ts';
 import type { TableProgress } from '../lib/serve/move/progress-file.ts';
@@ -43,18 +43,35 @@ interface MoveArguments {
 
 const given = readArguments<MoveArguments>(
   new Command('npm run bench:move --')
-    .description('Does a table arrive if the command that moves it is killed while items change?')
-    .option('--maps', 'move ten maps of a folder instead')
+    .description(
+      'Migrate a table to another server and back with `ringlet move`, while writing to the source and killing the command repeatedly. Then check that all three servers have the same items.',
+    )
+    .option('--maps', 'migrate ten maps of a data directory instead of a table')
     .option('--items <count>', 'number of items', whole(1, 10_000_000), 100_000)
-    .option('--kills <count>', 'how often the command is killed on each way', whole(0, 100), 3)
-    .option('--rate <count>', 'writes per second meanwhile', whole(1, 100_000), 100)
+    .option(
+      '--kills <count>',
+      'number of times to kill the command in each direction',
+      whole(0, 100),
+      3,
+    )
+    .option(
+      '--rate <count>',
+      'writes per second to the source during the migration',
+      whole(1, 100_000),
+      100,
+    )
     .addOption(
-      new Option('--through <server>', 'the server in the middle')
+      new Option('--through <server>', 'the intermediate server')
         .choices(['ringlet', 'dynalite'])
         .default('dynalite'),
     )
-    .option('--seed <number>', 'decides the writes and when to kill', whole(0, 2 ** 32), 1)
-    .option('--json', 'print one JSON object and nothing else'),
+    .option(
+      '--seed <number>',
+      'random seed for the writes and the kill times',
+      whole(0, 2 ** 32),
+      1,
+    )
+    .option('--json', 'print the result as one JSON object'),
 );
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-move-'));
@@ -186,8 +203,8 @@ const result = {
 if (given.json) console.log(JSON.stringify(result));
 else {
   console.log(
-    `${formatCount(first.size)} items: to ${given.through} in ${result.awaySeconds} s while ${formatCount(writeCount)} writes went on, ` +
-      `back in ${result.backSeconds} s; killed ${killCount} times; all are ${isEqual ? 'equal' : 'NOT EQUAL'}`,
+    `Migrated ${formatCount(first.size)} items to ${given.through} in ${result.awaySeconds} s with ${formatCount(writeCount)} concurrent writes, ` +
+      `and back in ${result.backSeconds} s. The command was killed ${plural(killCount, 'time')}. The three data sets are ${isEqual ? 'identical' : 'NOT IDENTICAL'}.`,
   );
 }
 process.exit(isEqual ? 0 : 1);

@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import { Command } from 'commander';
 import { type Axis, drawChart, type Point, type Series } from '../lib/cli/charts/line-chart.ts';
 import { Markup, markup } from '../lib/cli/charts/markup.ts';
+import { exitStatuses } from '../lib/cli/help.ts';
 import { InputError } from '../lib/cli/terminal/exit.ts';
 import { messageOf } from '../lib/errors.ts';
 import { runCommand } from './harness/command.ts';
@@ -63,7 +64,7 @@ export function drawReport(results: readonly Result[]): string {
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>Ringlet: benchmarks</title>
+<title>Ringlet benchmark report</title>
 <style>
 :root { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif }
 body { margin: 2em auto; max-width: 100em; padding: 0 1em }
@@ -73,8 +74,8 @@ td, th { padding: 0.2em 0.8em; text-align: right; border-bottom: 1px solid #8884
 td { white-space: nowrap }
 td:first-child { text-align: left }
 </style>
-<h1>Ringlet: benchmarks</h1>
-<p>Figures are medians of the trials, with their range.</p>
+<h1>Ringlet benchmark report</h1>
+<p>Each figure is the median of its trials, with the minimum and maximum in parentheses.</p>
 ${runs.map(drawRun)}
 <h2>Charts</h2>
 ${charts.map((chart) => new Markup(chart))}</html>
@@ -156,7 +157,7 @@ function drawCharts(
     const label = `${metrics[metric].label}${unit.name}`;
     charts.push(
       drawChart({
-        title: `${metrics[metric].label} over ${setting} (${title})`,
+        title: `${metrics[metric].label} by ${setting} (${title})`,
         x: axisOf(
           setting,
           all.map(([x]) => x),
@@ -210,7 +211,7 @@ function drawRows(rows: readonly Row[]): Markup {
     ]),
   ]);
   const common = formatSettings(commonSettings(rows));
-  return markup`${table}<p>Unless stated otherwise: ${common}</p>\n`;
+  return markup`${table}<p>Settings, unless a row says otherwise: ${common}</p>\n`;
 }
 
 function formatRange(values: readonly number[]): string {
@@ -233,18 +234,26 @@ function report(files: readonly string[], given: { readonly out?: string }): voi
   try {
     fs.writeFileSync(out, drawReport(results));
   } catch (error) {
-    throw new InputError(`cannot write ${out}: ${messageOf(error)}`);
+    throw new InputError(
+      `Cannot write ${out}: ${messageOf(error)}. Pass a writable file to --out.`,
+    );
   }
-  console.log(`wrote ${out}`);
+  console.log(`Wrote ${out}`);
 }
 
 if (import.meta.main) {
   await runCommand(() =>
     new Command('npm run bench:report --')
-      .description('Draw files of `npm run bench -- --out` as one HTML page.')
-      .argument('<files...>', 'files of results')
-      .option('--out <file>', 'the page (default: named after the first file)')
-      .addHelpText('after', '\nExit status: 0 written, 2 bad input.')
+      .description('Render benchmark results as one HTML page with tables and charts.')
+      .argument('<files...>', 'result files written by `npm run bench -- --out`')
+      .option(
+        '--out <file>',
+        'the HTML file to write (default: the first file with the extension .html)',
+      )
+      .addHelpText(
+        'after',
+        `\n${exitStatuses({ 0: 'the report was written', 1: 'an unexpected error occurred', 130: null })}`,
+      )
       .action(report),
   );
 }

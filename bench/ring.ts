@@ -56,7 +56,7 @@ const steps: Readonly<Record<string, (plan: RingPlan, ids: readonly string[]) =>
   'b is replaced by g': (plan) => plan.replace('b', 'g'),
   'a and d leave': (plan) => plan.leave('a').leave('d'),
   'all weights are doubled': (plan, ids) => ids.reduce((all, id) => all.setWeight(id, 2), plan),
-  "c's alone is doubled again": (plan) => plan.setWeight('c', 4),
+  'the weight of c is doubled again': (plan) => plan.setWeight('c', 4),
 };
 
 interface RingBenchOptions {
@@ -141,7 +141,9 @@ class RecordClient {
   private writeOf(key: string, value: string): number {
     const [ofKey, write] = value.split(' ', 2);
     if (ofKey === key && Number(write) < this.writeCount) return Number(write);
-    throw new Error(`${key} has a value that nobody wrote: ${value.slice(0, 64)}`);
+    throw new Error(
+      `The key ${key} has a value that was never written to it: ${value.slice(0, 64)}`,
+    );
   }
 
   /** Reads every key. @returns the acknowledged writes that are lost, as `key number` */
@@ -292,7 +294,9 @@ async function stagesOf(change: RingTransition): Promise<PhaseResult['stages']> 
     stages[stage] = round((stages[stage] ?? 0) + (nowMs - lastMs) / 1000, 2);
     lastMs = nowMs;
   }
-  throw new Error(`a change does not end: ${JSON.stringify(await change.progress())}`);
+  throw new Error(
+    `A membership change did not finish within ${STEP_MS_MAX / 60_000} minutes. Its progress: ${JSON.stringify(await change.progress())}`,
+  );
 }
 
 interface RingArguments {
@@ -306,13 +310,20 @@ interface RingArguments {
 
 const values = readArguments<RingArguments>(
   new Command('npm run bench:ring --')
-    .description('Change a ring step by step under load, and look for every acknowledged write.')
-    .option('--seconds <count>', 'duration of the phases before and after', positive(3600), 20)
+    .description(
+      'Add, replace, remove and reweight nodes under load, then check that no acknowledged write was lost.',
+    )
+    .option(
+      '--seconds <count>',
+      'seconds to measure before the first change and after the last',
+      positive(3600),
+      20,
+    )
     .option('--records <count>', 'number of records', whole(10, 100_000_000), 50_000)
     .option('--partitions <count>', 'number of partitions, a power of two', whole(8, 65_536), 256)
-    .option('--clients <count>', 'greatest number of requests under way', whole(1, 65_536), 64)
-    .option('--target <rate>', 'requests per second; 0: as many as possible', whole(0, 1e9), 500)
-    .option('--json', 'print one JSON object and nothing else'),
+    .option('--clients <count>', 'maximum number of requests in flight', whole(1, 65_536), 64)
+    .option('--target <rate>', 'requests per second, or 0 for no limit', whole(0, 1e9), 500)
+    .option('--json', 'print the result as one JSON object'),
 );
 const options: RingBenchOptions = {
   seconds: values.seconds,
@@ -337,7 +348,7 @@ try {
   try {
     const bench = new RingBench(cluster, options);
     const result = await bench.run(({ name, seconds, stages }) => {
-      output.remark(`${name}: ${seconds} s ${JSON.stringify(stages)}`);
+      output.remark(`${name}: ${seconds} s, seconds per stage: ${JSON.stringify(stages)}`);
     });
     const { phases, acknowledgedCount, lost, verified } = result;
     const { errorsByCode } = bench;
@@ -346,9 +357,10 @@ try {
     report(phases);
     output.say(
       `${formatCount(acknowledgedCount)} writes acknowledged, ${lost.length} lost; ${errorCount} errors; ` +
-        `${verified.divergedCount} keys whose copies differ`,
+        `${verified.divergedCount} keys with divergent replicas`,
     );
-    for (const write of lost.slice(0, 10)) output.say(`lost: ${write}`);
+    for (const write of lost.slice(0, 10))
+      output.say(`Lost write (key and write number): ${write}`);
     output.result({
       options,
       phases,
@@ -387,16 +399,17 @@ function report(phases: readonly PhaseResult[]): void {
   ]);
   const head = [
     'step',
-    's',
-    'records',
-    'MB',
-    'reads p50/p99/p99.9 ms',
-    'writes',
+    'seconds',
+    'records moved',
+    'MB moved',
+    'read p50/p99/p99.9 ms',
+    'write p50/p99/p99.9 ms',
     'errors',
-    'partitions',
+    'partitions per node',
   ];
   for (const line of formatTable([head, ...rows])) output.say(line);
   for (const { name, isBalanced, balance } of phases) {
-    if (!isBalanced) output.say(`out of balance after ${name}: ${JSON.stringify(balance)}`);
+    if (!isBalanced)
+      output.say(`The ring is unbalanced after the step "${name}": ${JSON.stringify(balance)}`);
   }
 }

@@ -94,10 +94,12 @@ interface TransferArguments {
 
 const values = readArguments<TransferArguments>(
   new Command('npm run bench:transfer --')
-    .description('How fast do records move to the new owner of nearly the whole ring?')
+    .description(
+      'Measure rebalancing throughput by transferring nearly all partitions from one node to another.',
+    )
     .option('--records <count>', 'number of records', whole(10, 100_000_000), 400_000)
     .option('--runs <count>', 'number of runs', whole(1, 100), 3)
-    .option('--json', 'print one JSON object and nothing else'),
+    .option('--json', 'print the result as one JSON object'),
 );
 
 const runs: TransferResult[] = [];
@@ -116,6 +118,6 @@ if (values.json) {
 } else {
   console.log(
     `${recordsPerSecond} records/s, ${megabytesPerSecond} MB/s, ` +
-      `${cpuMicrosPerRecord} µs of processor time for each`,
+      `${cpuMicrosPerRecord} µs of CPU time per record`,
   );
 }

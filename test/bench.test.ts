@@ -110,18 +110,22 @@ test.serial('points of the macro matrix run, and their results become a page', a
   t.is(rows.length, 2 * 2 + 1);
   t.regex(await run('report.ts', out), /macro\.html/);
   const page = fs.readFileSync(path.join(folder, 'macro.html'), 'utf8');
-  t.regex(page, /<table>[\s\S]*workload f[\s\S]*<svg[\s\S]*operations\/s over inFlight/);
+  t.regex(page, /<table>[\s\S]*workload f[\s\S]*<svg[\s\S]*ops\/s by inFlight/);
   t.notRegex(page, /(?:src|href)=|url\(|@import/);
-  t.regex(await run('compare.ts', out, out), /0 differences beyond the noise/);
+  t.regex(await run('compare.ts', out, out), /0 differences larger than the noise/);
 });
 
 test('nonsense is named, and nothing is measured', async (t) => {
   const cases: [string, string[], RegExp][] = [
-    ['main.ts', ['--keys', '10'], /--keys belongs to --suite macro/],
-    ['main.ts', ['--only', 'sqlite,x'], /Expected some of web, sqlite,/],
-    ['compare.ts', [path.join(folder, 'none'), 'x'], /cannot read .*none/],
-    ['report.ts', [import.meta.filename], /test\.ts:1 is no result/],
-    ['peers/main.ts', ['--peers', 'none'], /There is no peer 'none', but better-sqlite3, /],
+    ['main.ts', ['--keys', '10'], /--keys applies only to --suite macro/],
+    ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of web, sqlite,/],
+    ['compare.ts', [path.join(folder, 'none'), 'x'], /Cannot read .*none/],
+    ['report.ts', [import.meta.filename], /test\.ts:1 is not a benchmark result/],
+    [
+      'peers/main.ts',
+      ['--peers', 'none'],
+      /Unknown store 'none'\. Expected one or more of better-sqlite3, /,
+    ],
   ];
   for (const [file, parameters, message] of cases) {
     const { code, stderr } = await fail(file, ...parameters);
@@ -161,7 +165,7 @@ test('a page of several runs shows how figures changed', (t) => {
     ...resultsOf([300, 100, 200], '2026-02'),
     ...resultsOf([400], '2026-01'),
   ]);
-  t.regex(page, /operations\/s over run/);
+  t.regex(page, /ops\/s by run/);
   t.regex(page, /1: 2026-01[\s\S]*400[\s\S]*2: 2026-02[\s\S]*200 \(100–300\)/);
   t.true(page.includes('&lt;x&gt;') && !page.includes('<x>'));
 });
@@ -206,7 +210,10 @@ test('the processor time of requests does not count if they came later than they
   t.like(summarize(rows).host, { putMicros: Number.NaN, putNormalMicros: 100 });
   const remarks = remarksOnRows(rows);
   t.is(remarks.length, 1);
-  t.regex(remarks[0]!, /^put at a rate, cluster, durability full: only 1,800 of 2,000 a second/);
+  t.regex(
+    remarks[0]!,
+    /^put at a fixed rate, cluster, durability full: reached only 1,800 of 2,000 ops\/s/,
+  );
 });
 
 test('what a cluster costs its program is compared with the goals', (t) => {
@@ -265,36 +272,53 @@ test('measured goals get into the document, and nothing else of it changes', (t)
   const goal = { name: 'ratio.put', what: 'puts', atLeast: 1.5 } as const;
   const check = checkGoal({ ...goal, state: 'first seconds' }, 1.2);
   const warm = checkGoal({ ...goal, state: 'warmed up' }, 1.6);
+  const { state: _, ...stateless } = check;
   const absent = {
-    ...check,
+    ...stateless,
     name: 'ratio.get',
     what: 'gets',
     value: null,
+    isAtLeast: false,
     verdict: 'not measured',
   } as const;
   const place = (name: string) => `a\n<!-- measured: ${name} -->\nold\n<!-- end -->\nb\n`;
   const document = place('bench') + place('peers');
-  const told = ['puts', 'gets'];
-  const unasked = { ...check, what: 'lists' };
+  const told = [
+    { label: 'Puts', unit: '× SQLite', names: ['ratio.put'] },
+    { label: 'Gets', unit: ' ms', names: ['ratio.get'] },
+  ];
+  const unasked = { ...check, name: 'map.listMs' };
   const goals = [check, warm, absent, unasked];
   const filled = withFigures(document, [{ ...environment, trials: 3, goals }], told);
   t.true(filled.endsWith(`b\n${place('peers')}`));
-  t.regex(filled, /^a\n.*\n\nCommit c, 2 cores .* medians of 3:\n\n\| {2}\| measured \|/);
-  t.regex(filled, /\n\| puts \| 1.2 \/ 1.6 \|\n\| gets \| {2}\|\n\n/);
+  t.regex(
+    filled,
+    /^a\n.*\n\nMeasured at commit c on 2 cores .* v24\.\n\n\| Measurement \| Result \|/,
+  );
+  const rows = [
+    '| Puts | 1.2× SQLite (first seconds), 1.6× SQLite (warmed up) | higher | 3 |',
+    '| Gets | not measured | lower |  |',
+  ];
+  t.true(filled.includes(`|-|\n${rows.join('\n')}\n\n`));
   const part = {
     ...environment,
     commit: 'd',
+    trials: 1,
     goals: [
       { ...absent, value: 7 },
       { ...check, value: null },
     ],
   };
-  const whole = withFigures(document, [{ ...environment, goals: [check, absent] }, part], told);
-  t.regex(whole, /Commit c, d, .*\n\| puts \| 1.2 .*\n\| gets \| 7 /s);
+  const whole = withFigures(
+    document,
+    [{ ...environment, trials: 3, goals: [check, absent] }, part],
+    told,
+  );
+  t.regex(whole, /commits c, d on .*\n\| Puts \| 1.2× .* 3 \|\n\| Gets \| 7 ms \| lower \| 1 \|/s);
   const peers = withFigures(document, [{ ...environment, rounds: 2, goals: [check] }], told);
   t.true(peers.startsWith(place('bench')));
   t.throws(() => withFigures('', [{ ...environment, goals: [] }]), {
-    message: /no place for bench/,
+    message: /no "<!-- measured: bench -->" block/,
   });
 });
 
@@ -382,10 +406,10 @@ if (turn === 3)
       [script, '--peers', 'better-sqlite3,etcd', ...settings],
       { env: { ...process.env, PATH: '', ETCD: undefined } },
     );
-    t.regex(stderr, /^etcd is skipped: .*apt-get install etcd-server/);
+    t.regex(stderr, /^Skipping etcd\. .*apt-get install etcd-server/);
     const { ratio, goals, absent, rows } = JSON.parse(stdout);
     t.is(ratio.etcd, null);
-    t.regex(absent.etcd, /there is no etcd/);
+    t.regex(absent.etcd, /Cannot find etcd/);
     for (const { name, value, verdict } of goals) {
       t.is(verdict, 'not measured', name);
       t.is(value, null);

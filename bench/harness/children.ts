@@ -6,7 +6,7 @@ import { once } from 'node:events';
 export async function startChild(file: URL, setup: object): Promise<ChildProcess> {
   const child = fork(file, [JSON.stringify(setup)]);
   child.once('exit', (code, signal) => {
-    if (code !== 0) throw new Error(`a process of the trial has ended with ${code ?? signal}`);
+    if (code !== 0) throw new Error(`A child process of the trial exited with ${code ?? signal}`);
   });
   await once(child, 'message');
   return child;

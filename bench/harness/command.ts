@@ -29,9 +29,10 @@ export function readArguments<Given extends object>(command: Command): Given {
 function prepare(command: Command): Command {
   return command
     .configureOutput({
-      outputError: (text, write) => write(`bench: ${text.replace(/^error: /, '')}`),
+      outputError: (text, write) =>
+        write(`bench: ${text.replace(/^error: (.)/, (_, first: string) => first.toUpperCase())}`),
     })
-    .showHelpAfterError('(--help lists what there is)')
+    .showHelpAfterError('Use --help to see all options.')
     .allowExcessArguments(false)
     .exitOverride();
 }
@@ -50,6 +51,6 @@ export function positive(max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (text.trim() !== '' && value > 0 && value <= max) return value;
-    throw new InvalidArgumentError(`Expected a number above 0, up to ${max}.`);
+    throw new InvalidArgumentError(`Expected a number greater than 0 and at most ${max}.`);
   };
 }

@@ -33,9 +33,9 @@ export function checkGoal(goal: Goal, value: number): GoalCheck {
 /** The goals as a table with a head. */
 export function goalTable(goals: readonly GoalCheck[]): string[][] {
   return [
-    ['', 'measured', 'goal', ''],
+    ['figure', 'measured', 'goal', 'result'],
     ...goals.map(({ what, state, value, goal, isAtLeast, verdict }) => [
-      state === undefined ? what : `${what}, ${state}`,
+      state === undefined ? what : `${what} (${state})`,
       Number.isNaN(value) ? '' : formatFigure(value),
       `${isAtLeast ? 'at least' : 'at most'} ${formatFigure(goal)}`,
       verdict,

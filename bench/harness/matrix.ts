@@ -60,7 +60,7 @@ export function matrixPoints(picked: Picked): Point[] {
   for (const { nodes, threads } of distinct.values()) {
     if (threads <= nodes) continue;
     throw new InputError(
-      `${threads} threads for ${nodes} nodes: there can be one per node at most`,
+      `Cannot use ${threads} threads for ${nodes} nodes, because each thread needs at least one node. Lower --threads or raise --nodes.`,
     );
   }
   return [...distinct.values()];

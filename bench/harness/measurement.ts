@@ -12,28 +12,28 @@ interface Metric {
 }
 
 export const metrics = {
-  opsPerSecond: { label: 'operations/s', better: 'more' },
-  cpuMicros: { label: 'processor time, µs/operation', better: 'less' },
-  corePercent: { label: 'processor time, % of a core', better: 'less' },
-  wakes: { label: 'wakes of threads/s', better: 'less' },
-  mainWakes: { label: 'wakes of the main thread/s', better: 'less' },
-  workerWakes: { label: 'wakes of worker threads/s', better: 'less' },
-  poolWakes: { label: "wakes of libuv's pool/s", better: 'less' },
-  engineWakes: { label: "wakes of V8's threads/s", better: 'less' },
-  p50Ms: { label: 'p50, ms', better: 'less' },
-  p99Ms: { label: 'p99, ms', better: 'less' },
-  p999Ms: { label: 'p99.9, ms', better: 'less' },
-  openMs: { label: 'opening, ms', better: 'less' },
-  firstSetMs: { label: 'opening and first set, ms', better: 'less' },
-  loadSeconds: { label: 'loading, s', better: 'less' },
-  writtenBytes: { label: 'bytes written/operation', better: 'less' },
-  processMegabytes: { label: 'memory of the process, MB', better: 'less' },
-  bytesPerKey: { label: 'memory, bytes/key held', better: 'less' },
-  bytesPerNode: { label: 'memory, bytes/node', better: 'less' },
+  opsPerSecond: { label: 'ops/s', better: 'more' },
+  cpuMicros: { label: 'CPU µs/op', better: 'less' },
+  corePercent: { label: 'CPU % of a core', better: 'less' },
+  wakes: { label: 'total wakeups/s', better: 'less' },
+  mainWakes: { label: 'main thread wakeups/s', better: 'less' },
+  workerWakes: { label: 'worker wakeups/s', better: 'less' },
+  poolWakes: { label: 'libuv wakeups/s', better: 'less' },
+  engineWakes: { label: 'V8 wakeups/s', better: 'less' },
+  p50Ms: { label: 'p50 ms', better: 'less' },
+  p99Ms: { label: 'p99 ms', better: 'less' },
+  p999Ms: { label: 'p99.9 ms', better: 'less' },
+  openMs: { label: 'startup ms', better: 'less' },
+  firstSetMs: { label: 'startup + first set ms', better: 'less' },
+  loadSeconds: { label: 'load time s', better: 'less' },
+  writtenBytes: { label: 'bytes written/op', better: 'less' },
+  processMegabytes: { label: 'RSS MB', better: 'less' },
+  bytesPerKey: { label: 'memory bytes/key', better: 'less' },
+  bytesPerNode: { label: 'memory bytes/node', better: 'less' },
   writesPerSecond: { label: 'simulated writes/s', better: 'more' },
   messagesPerSecond: { label: 'simulated messages/s', better: 'more' },
   errorCount: { label: 'errors', better: 'less' },
-  othersShare: { label: 'of the machine, used by others', better: null },
+  othersShare: { label: 'CPU fraction of other processes', better: null },
 } as const satisfies Readonly<Record<string, Metric>>;
 export type MetricName = keyof typeof metrics;
 
@@ -99,6 +99,33 @@ export function commonSettings(rows: readonly Named[]): Settings {
   return common;
 }
 
+/** Display titles for rows. Their names cannot change, because they identify rows in stored results. */
+const rowTitles = new Map([
+  ['yardstick put', 'SQLite put'],
+  ['yardstick get', 'SQLite get'],
+  ['empty loop at the rate of a put', 'no-op loop at the put rate'],
+  ['empty loop at the rate of a get', 'no-op loop at the get rate'],
+  ['change', 'map update'],
+  ['put beside changes', 'put (baseline for map update)'],
+  ['change with an index', 'map update with an index'],
+  ['change beside changes with an index', 'map update without an index'],
+  ['change of one key', 'map update of one hot key'],
+  ['change read', 'watch event'],
+  ['list of a group', 'group scan'],
+  ['many new items', 'bulk insert'],
+  ['slowest writes', 'write tail latency'],
+  ['at rest', 'idle cluster'],
+  ['put at a rate', 'put at a fixed rate'],
+  ['get at a rate', 'get at a fixed rate'],
+  ['change at a rate', 'map update at a fixed rate'],
+  ['request at a rate', 'no-op at a fixed rate'],
+]);
+
+/** Returns the title under which a row is shown. */
+export function rowTitle(name: string): string {
+  return rowTitles.get(name) ?? name;
+}
+
 /** Names rows by their settings, without the {@link commonSettings}. */
 export function labelRows(rows: readonly Named[]): string[] {
   const common = commonSettings(rows);
@@ -106,7 +133,7 @@ export function labelRows(rows: readonly Named[]): string[] {
     const telling = Object.entries(settings).filter(
       ([setting, value]) => common[setting] !== value,
     );
-    return [name, formatSettings(Object.fromEntries(telling))].join(' ').trim();
+    return [rowTitle(name), formatSettings(Object.fromEntries(telling))].join(' ').trim();
   });
 }
 

@@ -74,7 +74,8 @@ export async function measurePhase<Operation>(
   const wakesPerSecond = wakes();
   const { operations, p50, p99, p999 } = latencies.total(seconds);
   const doneCount = operations - errorCount;
-  if (doneCount === 0) throw new Error(`every operation failed: ${messageOf(lastError)}`);
+  if (doneCount === 0)
+    throw new Error(`All operations failed. The last error was: ${messageOf(lastError)}`);
   return {
     opsPerSecond: Math.round(doneCount / seconds),
     cpuMicros: round((cpuSeconds * 1e6) / doneCount, 1),

@@ -28,7 +28,10 @@ export async function untilAtRest(cluster: RunningCluster<NodeStats>): Promise<v
   for (;;) {
     const backlog = await backlogOf(cluster);
     if (backlog.hintCount === 0 && backlog.owedCount === 0) return;
-    if (performance.now() > endMs) throw new Error(`not at rest: ${JSON.stringify(backlog)}`);
+    if (performance.now() > endMs)
+      throw new Error(
+        `The cluster did not finish its hinted handoff and anti-entropy in time. Remaining work: ${JSON.stringify(backlog)}`,
+      );
     await setTimeout(PAUSE_MS);
   }
 }

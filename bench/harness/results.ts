@@ -9,6 +9,8 @@ import { InputError } from '../../lib/cli/terminal/exit.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Measurement } from './measurement.ts';
 
+const RESULTS_ADVICE = 'Pass a file that `npm run bench -- --out FILE` wrote.';
+
 /** The code and the machine of a measurement. */
 export interface Environment {
   /** Ends with `+` if the sources had uncommitted changes. */
@@ -53,7 +55,9 @@ export function checkWritable(file: string): void {
   try {
     fs.appendFileSync(file, '');
   } catch (error) {
-    throw new InputError(`cannot write ${file}: ${messageOf(error)}`);
+    throw new InputError(
+      `Cannot write ${file}: ${messageOf(error)}. Pass a writable file to --out.`,
+    );
   }
 }
 
@@ -67,13 +71,13 @@ export function readResults(file: string): Result[] {
   try {
     text = fs.readFileSync(file, 'utf8');
   } catch (error) {
-    throw new InputError(`cannot read ${file}: ${messageOf(error)}`);
+    throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${RESULTS_ADVICE}`);
   }
   const lines = text.split('\n');
   const results = lines.flatMap((line, index) =>
     line.trim() === '' ? [] : [parseResult(line, `${file}:${index + 1}`)],
   );
-  if (results.length === 0) throw new InputError(`${file} has no results`);
+  if (results.length === 0) throw new InputError(`The file ${file} is empty. ${RESULTS_ADVICE}`);
   return results;
 }
 
@@ -84,7 +88,7 @@ function parseResult(line: string, where: string): Result {
   } catch {
     // The line is not JSON.
   }
-  throw new InputError(`${where} is no result of \`npm run bench -- --out\``);
+  throw new InputError(`${where} is not a benchmark result. ${RESULTS_ADVICE}`);
 }
 
 function isResult(value: Result | null): value is Result {

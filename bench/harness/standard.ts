@@ -93,7 +93,7 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
   const isSmoke = scale < 1;
   const bulk = (store: string): StandardPart => ({
     names: ['maps'],
-    label: `many new items, ${store}`,
+    label: `bulk insert, ${store}`,
     trial: { file: '../macro/bulk.ts', options: { store, items: scaled(MILLION / 10) } },
   });
   const opening = (names: readonly PartName[], nodeCount: number): StandardPart => ({
@@ -115,7 +115,7 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
     ...webParts(scaled, !isSmoke),
     {
       names: ['sqlite'],
-      label: 'SQLite alone',
+      label: 'plain SQLite',
       trial: { file: '../macro/yardstick.ts', options: { keys, seconds } },
     },
     { names: ['full'], label: 'cluster, durability full', trial: cluster('full', 'half-rate') },
@@ -320,87 +320,121 @@ function hasAll(row: Row, settings: Settings): boolean {
   return Object.entries(settings).every(([name, value]) => row.settings[name] === value);
 }
 
-const puts = "puts, over SQLite's upserts";
-const cpu = 'processor time of a put, µs';
-const half = 'p99.9 at half of the peak rate, ms';
-const loop = "p99.9 at half of the peak rate, over an empty loop's";
+const puts = 'put throughput relative to SQLite';
+const cpu = 'CPU time per put';
+const half = 'p99.9 latency at 50% load, ms';
+const loop = 'p99.9 latency at 50% load relative to a no-op loop';
 
 /** Each has the name of its figure in {@link Summary}. */
 const goals: readonly Goal[] = [
   ...webGoals,
-  { name: 'ratio.put', atLeast: 1.5, what: `${puts}: durability full`, state: 'first seconds' },
-  { name: 'steady.ratio.put', atLeast: 1.5, what: `${puts}: durability full`, state: 'warmed up' },
+  { name: 'ratio.put', atLeast: 1.5, what: `${puts}, durability full`, state: 'first seconds' },
+  { name: 'steady.ratio.put', atLeast: 1.5, what: `${puts}, durability full`, state: 'warmed up' },
   {
     name: 'ratio.putNormal',
     atLeast: 2.5,
-    what: `${puts}: durability normal`,
+    what: `${puts}, durability normal`,
     state: 'first seconds',
   },
   {
     name: 'steady.ratio.putNormal',
     atLeast: 2.5,
-    what: `${puts}: durability normal`,
+    what: `${puts}, durability normal`,
     state: 'warmed up',
   },
-  { name: 'ratio.get', atLeast: 1.7, what: "gets, over SQLite's point gets" },
-  { name: 'cpuMicros.put', atMost: 20, what: `${cpu}: durability full`, state: 'first seconds' },
-  { name: 'steady.cpuMicros.put', atMost: 20, what: `${cpu}: durability full`, state: 'warmed up' },
+  { name: 'ratio.get', atLeast: 1.7, what: 'get throughput relative to SQLite' },
+  {
+    name: 'cpuMicros.put',
+    atMost: 20,
+    what: `${cpu}, durability full, µs`,
+    state: 'first seconds',
+  },
+  {
+    name: 'steady.cpuMicros.put',
+    atMost: 20,
+    what: `${cpu}, durability full, µs`,
+    state: 'warmed up',
+  },
   {
     name: 'cpuMicros.putNormal',
     atMost: 15,
-    what: `${cpu}: durability normal`,
+    what: `${cpu}, durability normal, µs`,
     state: 'first seconds',
   },
   {
     name: 'steady.cpuMicros.putNormal',
     atMost: 15,
-    what: `${cpu}: durability normal`,
+    what: `${cpu}, durability normal, µs`,
     state: 'warmed up',
   },
-  { name: 'cpuMicros.get', atMost: 6, what: 'processor time of a get, µs' },
-  { name: 'oneInFlightMs.put', atMost: 0.12, what: 'a put alone, durability normal, ms' },
-  { name: 'oneInFlightMs.get', atMost: 0.1, what: 'a get alone, ms' },
-  { name: 'p999Ms.put', atMost: 10, what: `puts: ${half}` },
-  { name: 'p999Ms.get', atMost: 5, what: `gets: ${half}` },
-  { name: 'p999Ratio.put', atMost: 2, what: `puts: ${loop}` },
-  { name: 'p999Ratio.get', atMost: 2, what: `gets: ${loop}` },
-  { name: 'map.changeRatio', atLeast: 0.8, what: 'changes of a map, over puts' },
-  { name: 'map.hotChangesPerSecond', atLeast: 2000, what: 'changes of one key a second' },
-  { name: 'map.listMs', atMost: 1, what: 'listing a group of 100 items, ms' },
+  { name: 'cpuMicros.get', atMost: 6, what: 'CPU time per get, µs' },
+  {
+    name: 'oneInFlightMs.put',
+    atMost: 0.12,
+    what: 'put p50 latency with 1 in flight, durability normal, ms',
+  },
+  { name: 'oneInFlightMs.get', atMost: 0.1, what: 'get p50 latency with 1 in flight, ms' },
+  { name: 'p999Ms.put', atMost: 10, what: `put ${half}` },
+  { name: 'p999Ms.get', atMost: 5, what: `get ${half}` },
+  { name: 'p999Ratio.put', atMost: 2, what: `put ${loop}` },
+  { name: 'p999Ratio.get', atMost: 2, what: `get ${loop}` },
+  { name: 'map.changeRatio', atLeast: 0.8, what: 'map update throughput relative to puts' },
+  {
+    name: 'map.hotChangesPerSecond',
+    atLeast: 2000,
+    what: 'map update throughput on one hot key, ops/s',
+  },
+  { name: 'map.listMs', atMost: 1, what: 'time to scan a group of 100 items, ms' },
   {
     name: 'map.transactionRatio',
     atMost: 2,
-    what: 'time of a transaction of 4 keys, over a change',
+    what: 'latency of a 4-key transaction relative to one update',
   },
-  { name: 'map.indexRatio', atLeast: 0.5, what: 'changes with an index, over those without' },
+  {
+    name: 'map.indexRatio',
+    atLeast: 0.5,
+    what: 'map update throughput with an index relative to none',
+  },
   {
     name: 'map.readChangesPerSecond',
     atLeast: 100_000,
-    what: 'changes that one reader takes a second',
+    what: 'throughput of one watcher, events/s',
   },
   {
     name: 'map.bulkRatio',
     atMost: 10,
-    what: "processor time of an item of `setMany`, over one in lmdb's batch",
+    what: 'CPU time per `setMany` item relative to an LMDB batch',
   },
-  { name: 'ratio.keys1M', atLeast: 0.8, what: 'operations with 1 million keys, over 100,000' },
-  { name: 'ratio.keys5M', atLeast: 0.6, what: 'operations with 5 million keys, over 100,000' },
-  { name: 'loadSeconds', atMost: 240, what: 'loading 5 million keys, s' },
-  { name: 'ratio.nodes100', atLeast: 0.7, what: 'operations with 100 nodes, over 6' },
+  {
+    name: 'ratio.keys1M',
+    atLeast: 0.8,
+    what: 'throughput with 1 million keys relative to 100,000',
+  },
+  {
+    name: 'ratio.keys5M',
+    atLeast: 0.6,
+    what: 'throughput with 5 million keys relative to 100,000',
+  },
+  { name: 'loadSeconds', atMost: 240, what: 'time to load 5 million keys, s' },
+  { name: 'ratio.nodes100', atLeast: 0.7, what: 'throughput with 100 nodes relative to 6' },
   {
     name: 'ratio.bufferP999',
     atLeast: 2,
-    what: "p99.9 of direct writes, over an object buffer's",
+    what: 'p99.9 latency of direct writes relative to buffered writes',
   },
-  { name: 'openMs.nodes5', atMost: 300, what: 'opening 5 nodes, ms' },
-  { name: 'openMs.firstSet', atMost: 100, what: 'opening 5 nodes and a first `set`, ms' },
-  { name: 'openMs.nodes100', atMost: 3000, what: 'opening 100 nodes, ms' },
-  { name: 'memoryBytesPerKey', atMost: 16, what: 'memory per key held, bytes' },
-  { name: 'simulatorWritesPerSecond', atLeast: 20_000, what: '`ringlet sim`: writes a second' },
+  { name: 'openMs.nodes5', atMost: 300, what: 'time to open 5 nodes, ms' },
+  {
+    name: 'openMs.firstSet',
+    atMost: 100,
+    what: 'time to open 5 nodes and complete the first `set`, ms',
+  },
+  { name: 'openMs.nodes100', atMost: 3000, what: 'time to open 100 nodes, ms' },
+  { name: 'memoryBytesPerKey', atMost: 16, what: 'memory per stored key, bytes' },
+  { name: 'simulatorWritesPerSecond', atLeast: 20_000, what: '`ringlet sim` throughput, writes/s' },
   {
     name: 'simulatorMessagesPerSecond',
     atLeast: 200_000,
-    what: 'simulated messages per second and core',
+    what: 'simulator throughput per core, messages/s',
   },
   ...hostGoals,
   ...jobGoals,
@@ -425,7 +459,7 @@ function figureOf(summary: object, name: string): number {
   const figure = name
     .split('.')
     .reduce<unknown>((part, member) => (part as Record<string, unknown>)[member], summary);
-  if (typeof figure !== 'number') throw new Error(`there is no figure ${name}`);
+  if (typeof figure !== 'number') throw new Error(`The summary has no figure for the goal ${name}`);
   return figure;
 }
 
@@ -436,11 +470,13 @@ export function remarksOnOptions({ largeKeys, scale, only }: StandardOptions): s
   const hasStores = only === undefined || only.includes('host') || only.includes('rates');
   return [
     ...(hasStores ? remarksOnStores() : []),
-    ...(scale < 1 ? [`scale ${scale}: this only shows that the suite works`] : []),
+    ...(scale < 1
+      ? [`With --scale ${scale}, this run is only a smoke test. Do not rely on its figures.`]
+      : []),
     ...(keys === LARGE_KEY_COUNT || !isMeasured
       ? []
       : [
-          `keys5M was measured with ${formatCount(keys)} keys instead of ${formatCount(LARGE_KEY_COUNT)}`,
+          `ratio.keys5M was measured with ${formatCount(keys)} keys instead of ${formatCount(LARGE_KEY_COUNT)}.`,
         ]),
   ];
 }
@@ -453,7 +489,11 @@ export function remarksOnRows(rows: readonly Row[]): string[] {
   const errorCount = errors.reduce((sum, count) => sum + count, 0);
   return [
     ...remarksOnRates(rows),
-    ...(errorCount === 0 ? [] : [`${plural(errorCount, 'request')} failed`]),
-    ...(others < 10 ? [] : [`other programs took ${others} % of the machine's processor time`]),
+    ...(errorCount === 0 ? [] : [`${plural(errorCount, 'request')} failed.`]),
+    ...(others < 10
+      ? []
+      : [
+          `Other processes used ${others}% of the machine's CPU time, so the figures may be unreliable.`,
+        ]),
   ];
 }

@@ -21,7 +21,10 @@ export async function runAsTrial<Options>(
   run: (options: Options) => Promise<Measurement[]>,
 ): Promise<void> {
   const [text] = process.argv.slice(2);
-  if (text === undefined) throw new Error('a trial is started by `npm run bench`');
+  if (text === undefined)
+    throw new Error(
+      'This file is a benchmark trial and cannot be run directly. Use `npm run bench`.',
+    );
   try {
     console.log(JSON.stringify(await run(JSON.parse(text) as Options)));
   } catch (error) {

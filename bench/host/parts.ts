@@ -5,7 +5,13 @@
 
 import { formatCount, round } from '../../lib/cli/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
-import { type MetricName, median, type Row, type Settings } from '../harness/measurement.ts';
+import {
+  type MetricName,
+  median,
+  type Row,
+  rowTitle,
+  type Settings,
+} from '../harness/measurement.ts';
 import type { Part } from '../harness/suite.ts';
 import { hasClients } from '../peers/presence.ts';
 import type { StoreName } from './stores.ts';
@@ -41,7 +47,7 @@ export function hostParts({ seconds, scaled, isBuilt }: HostOptions): HostPart[]
     operations: readonly string[],
   ): HostPart => ({
     names: ['host', 'rates'],
-    label: `${store} at a rate, durability ${durability}`,
+    label: `fixed request rate, ${store === 'nothing' ? 'no store' : store}, durability ${durability}`,
     // There are many phases, so each is short.
     trial: {
       file: '../host/rates.ts',
@@ -53,7 +59,7 @@ export function hostParts({ seconds, scaled, isBuilt }: HostOptions): HostPart[]
     // One long phase instead of several: a cluster needs some seconds to settle, and then does little and seldom.
     once({
       names: ['host', 'rest'],
-      label: 'at rest',
+      label: 'idle cluster',
       trial: {
         file: '../host/rest.ts',
         options: { keys, seconds: seconds * 4, settleSeconds: seconds * 4 },
@@ -68,7 +74,7 @@ export function hostParts({ seconds, scaled, isBuilt }: HostOptions): HostPart[]
     ...(hasLmdb() ? [once(rates('lmdb', 'normal', ['put', 'get']))] : []),
     once({
       names: ['host', 'memory'],
-      label: 'memory of a process',
+      label: 'process memory',
       trial: {
         file: '../host/memory.ts',
         options: { itemCounts: ITEM_COUNTS.map(scaled), settleSeconds: seconds / 3, isBuilt },
@@ -93,7 +99,7 @@ function hasLmdb(): boolean {
 export function remarksOnStores(): string[] {
   if (hasLmdb()) return [];
   return [
-    'lmdb is not measured: it is missing; `npm ci --ignore-scripts` in bench/peers installs it',
+    'LMDB was skipped because it is not installed. Run `npm ci --ignore-scripts` in bench/peers to install it.',
   ];
 }
 
@@ -106,9 +112,9 @@ export function remarksOnRates(rows: readonly Row[]): string[] {
     const { perSecond, store, durability } = settings;
     const reached = median(figures.opsPerSecond ?? []);
     if (perSecond === undefined || reached >= Number(perSecond) * RATE_SHARE_MIN) return [];
-    const counts = `${formatCount(reached)} of ${formatCount(Number(perSecond))} a second`;
+    const counts = `${formatCount(reached)} of ${formatCount(Number(perSecond))} ops/s`;
     return [
-      `${name}, ${store}, durability ${durability}: only ${counts}, so its figures do not count`,
+      `${rowTitle(name)}, ${store}, durability ${durability}: reached only ${counts}, so its figures are not valid.`,
     ];
   });
 }
@@ -148,21 +154,21 @@ export function summarizeHost(
   };
 }
 
-const put = 'processor time of a put at 2,000 a second, µs';
+const put = 'CPU time per put at 2,000 ops/s';
 
 export const hostGoals: readonly Goal[] = [
-  { name: 'host.restPercent', atMost: 0.2, what: 'processor time at rest, % of a core' },
-  { name: 'host.putMicros', atMost: 150, what: `${put}: durability full` },
-  { name: 'host.putNormalMicros', atMost: 90, what: `${put}: durability normal` },
-  { name: 'host.twoDisks', atMost: 1, what: 'processor time of a put on two disks, over one' },
+  { name: 'host.restPercent', atMost: 0.2, what: 'idle CPU usage, % of a core' },
+  { name: 'host.putMicros', atMost: 150, what: `${put}, durability full, µs` },
+  { name: 'host.putNormalMicros', atMost: 90, what: `${put}, durability normal, µs` },
+  { name: 'host.twoDisks', atMost: 1, what: 'CPU time per put on two disks relative to one' },
   {
     name: 'host.processMegabytes',
     atMost: 95,
-    what: 'memory of a process with an empty cluster, MB',
+    what: 'process memory (RSS) with an empty cluster, MB',
   },
   {
     name: 'host.growth',
     atMost: 2,
-    what: 'bytes written for a put with 1.25 million keys, over 250,000',
+    what: 'bytes written per put with 1.25 million keys relative to 250,000',
   },
 ];

@@ -85,17 +85,21 @@ export function summarizeJobs(
   };
 }
 
-const job = "processor time of a job, over SQLite's";
+const job = 'CPU time per job relative to SQLite';
 
 export const jobGoals: readonly Goal[] = [
-  { name: 'jobs.processes1.inFlight1', atMost: 2, what: `${job}: one at a time` },
-  { name: 'jobs.processes1.inFlight50', atMost: 1, what: `${job}: 50 at a time` },
-  { name: 'jobs.processes4.inFlight1', atMost: 2, what: `${job}: 4 processes, each one at a time` },
-  { name: 'jobs.processes4.inFlight50', atMost: 1, what: `${job}: 4 processes, each 50 at a time` },
+  { name: 'jobs.processes1.inFlight1', atMost: 2, what: `${job}, concurrency 1` },
+  { name: 'jobs.processes1.inFlight50', atMost: 1, what: `${job}, concurrency 50` },
+  { name: 'jobs.processes4.inFlight1', atMost: 2, what: `${job}, 4 processes with concurrency 1` },
+  {
+    name: 'jobs.processes4.inFlight50',
+    atMost: 1,
+    what: `${job}, 4 processes with concurrency 50`,
+  },
   // The aim is 1. The rest allows for noise.
   {
     name: 'jobs.backlogRatio',
     atMost: 1.2,
-    what: 'processor time of a job with 100,000 waiting, over 100',
+    what: 'CPU time per job with a backlog of 100,000 relative to 100',
   },
 ];

@@ -31,6 +31,7 @@ export class BucketClient {
 
   async get(operation: number): Promise<void> {
     const entry = await this.bucket.get(keyAt(this.dataset, operation));
-    if (entry.siblings.length === 0) throw new Error('a key is missing');
+    if (entry.siblings.length === 0)
+      throw new Error('A get did not find a key that the benchmark had loaded');
   }
 }

@@ -58,7 +58,8 @@ await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
   const list = async () => {
     let count = 0;
     for await (const _ of map.entries({ group: 'group' })) count++;
-    if (count !== GROUP_SIZE) throw new Error(`${count} items instead of ${GROUP_SIZE}`);
+    if (count !== GROUP_SIZE)
+      throw new Error(`The group scan returned ${count} items instead of ${GROUP_SIZE}`);
   };
 
   await performAll(numbers(0, keys), (index) => client.load(index));

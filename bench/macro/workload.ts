@@ -65,11 +65,13 @@ async function perform(operation: Operation, bucket: Bucket<Uint8Array>): Promis
   if (kind === 'SCAN') {
     let count = 0;
     for await (const _ of bucket.entries({ gte: key, limit })) count++;
-    if (count === 0) throw new Error(`${key} is missing`);
+    if (count === 0)
+      throw new Error(`The benchmark loaded the key ${key}, but a read did not find it`);
     return;
   }
   const { siblings, context } = await bucket.get(key);
-  if (siblings.length === 0) throw new Error(`${key} is missing`);
+  if (siblings.length === 0)
+    throw new Error(`The benchmark loaded the key ${key}, but a read did not find it`);
   if (kind === 'READ-MODIFY-WRITE') await bucket.put(key, value, { context });
 }
 

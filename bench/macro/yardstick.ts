@@ -45,7 +45,8 @@ function measure(
   };
   for (let from = 0; from < dataset.keys.length; from += BATCH) load(from);
   const read = (operation: number) => {
-    if (select.get(keyAt(dataset, operation)) === undefined) throw new Error('a key is missing');
+    if (select.get(keyAt(dataset, operation)) === undefined)
+      throw new Error('SQLite did not find a key that the benchmark had loaded');
   };
   const put = repeat(seconds, (operation) => {
     const startMs = performance.now();

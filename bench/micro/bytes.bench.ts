@@ -13,7 +13,7 @@ for (const length of [8, 12, 16, 24, 64]) {
   const text = 'k'.repeat(length);
   const native = Buffer.from(target.buffer);
   await measure(
-    `a binary string of ${length} bytes`,
+    `Writing and reading a binary string of ${length} bytes`,
     {
       'write in a loop': () => repeat(COUNT, () => writeInLoop(text)),
       'Buffer.write': () => repeat(COUNT, () => native.write(text, 0, length, 'latin1')),

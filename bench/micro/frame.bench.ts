@@ -40,7 +40,7 @@ const replyFrame = pack(reply);
 const quiet = { deliver() {}, malformed() {} };
 
 await measure(
-  `messages in frames of ${COUNT}`,
+  `Packing and reading frames of ${COUNT} messages, per message`,
   {
     'pack ReplicaPut': () => pack(put),
     'read ReplicaPut': () => new FrameReader(putFrame).deliver(quiet),

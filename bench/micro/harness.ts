@@ -29,7 +29,10 @@ export async function measure(
   }
   await bench.run();
   const rows = bench.tasks.map(({ name, result }) => {
-    if (result.state !== 'completed') throw new Error(`${name} did not complete: ${result.state}`);
+    if (result.state !== 'completed')
+      throw new Error(
+        `The microbenchmark "${name}" did not complete. Its state is: ${result.state}`,
+      );
     const { latency } = result;
     const nanos = (milliseconds: number) => Math.round((milliseconds * 1e6) / callsPerStep);
     return { step: name, 'median ns': nanos(latency.p50), 'p99 ns': nanos(latency.p99) };

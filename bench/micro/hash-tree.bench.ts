@@ -51,22 +51,22 @@ const trees = build(createTrees());
 const digest = new Uint32Array(2);
 
 await measure(
-  'records of 100 bytes, keys of 18',
+  'Maintaining hash trees with 18-byte keys and 100-byte records, per record',
   {
     digest: () => {
       for (const key of keys) hashEntry(digest, key, before);
       return digest[0];
     },
-    'a put that replaces a record': () => {
+    'put that replaces a record': () => {
       for (const key of keys) trees.onChange(PARTITION, key, before, after);
       return trees;
     },
-    'a put while there are no trees': () => {
+    'put before any tree is built': () => {
       const none = createTrees();
       for (const key of keys) none.onChange(PARTITION, key, null, after);
       return none;
     },
-    'a record that is scanned': () => build(trees),
+    'building the trees from a scan': () => build(trees),
   },
   COUNT,
 );
@@ -75,7 +75,7 @@ const tree = new HashTree();
 for (const key of keys) tree.toggle(key, before);
 const leaves = tree.leaves();
 
-await measure('one tree', {
+await measure('Operations on one hash tree', {
   'root after a change': () => {
     tree.toggle(keys[0]!, before);
     return tree.root;

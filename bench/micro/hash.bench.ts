@@ -15,13 +15,15 @@ function sumOf(hash: (key: string) => number): number {
 }
 
 await measure(
-  'hash of a record key of 18 bytes',
+  'Hashing an 18-byte record key',
   {
     'hashString, 32 bits': () => sumOf((key) => hashString(key, 1)),
-    'hashKeyHigh, the half that places the key': () => sumOf((key) => hashKeyHigh(key, seed)),
+    'hashKeyHigh, the half that selects the partition': () =>
+      sumOf((key) => hashKeyHigh(key, seed)),
     'hashKey, both halves': () => sumOf((key) => hashKey(key, seed).low),
-    'crc32 of Node.js, no hash for keys': () => sumOf((key) => crc32(key)),
-    'MD5 of Node.js, as the paper': () => sumOf((key) => crypto.hash('md5', key, 'buffer')[0]!),
+    'Node.js crc32 (unsuitable for keys)': () => sumOf((key) => crc32(key)),
+    'Node.js MD5 (as in the Dynamo paper)': () =>
+      sumOf((key) => crypto.hash('md5', key, 'buffer')[0]!),
   },
   COUNT,
 );

@@ -5,8 +5,8 @@ import { readArguments } from '../harness/command.ts';
 
 readArguments(
   new Command('npm run bench:micro --')
-    .description('Time small steps, one question after the other.')
-    .option('--smoke', 'a few times each, only to see that they work'),
+    .description('Run all microbenchmarks, and print the time per call in nanoseconds.')
+    .option('--smoke', 'run only a few iterations of each, as a smoke test'),
 );
 
 const files = fs.readdirSync(import.meta.dirname).filter((name) => name.endsWith('.bench.ts'));

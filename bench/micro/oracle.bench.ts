@@ -113,9 +113,9 @@ const workload = new Workload();
 const operations = Array.from({ length: OPERATION_COUNT }, () => workload.next());
 
 await measure(
-  'the oracle, per operation',
+  "The simulator's consistency oracle, per operation",
   {
-    'a get or a put': () => {
+    'check a get or a put': () => {
       const judge = new Judge();
       for (const operation of operations) judge.take(operation);
       return judge.oracle.lostWrites;

@@ -59,7 +59,7 @@ try {
   const [full, normal] = [open('full', 'full'), open('normal', 'normal')];
   for (const count of [1, 16, 64, 256]) {
     await measure(
-      `a turn of ${count} puts of 150 bytes, per put`,
+      `Committing 150-byte puts in batches of ${count}, per put`,
       {
         'durability full': () => turn(full, count),
         'durability normal': () => turn(normal, count),
@@ -68,11 +68,11 @@ try {
     );
   }
   for (let done = 0; done < KEY_COUNT; done += 256) turn(normal, 256);
-  await measure('a get', { 'from the buffer': () => getMany(normal, 100) }, 100);
+  await measure('Store reads, per get', { 'from the buffer': () => getMany(normal, 100) }, 100);
   full.close();
   normal.close();
   const reopened = open('normal', 'normal');
-  await measure('a get', { 'from the table': () => getMany(reopened, 100) }, 100);
+  await measure('Store reads, per get', { 'from the table': () => getMany(reopened, 100) }, 100);
   reopened.close();
 } finally {
   fs.rmSync(folder, { recursive: true });

@@ -51,11 +51,11 @@ function carry(count: number): void {
 
 /** The time for one message. `npm run bench` shows it as a rate. */
 export const [messageNanos] = await measure(
-  'a message between nodes of a simulated world, with all that it causes',
+  'Delivering and handling one message between simulated nodes',
   { message: () => carry(MESSAGES_PER_STEP) },
   MESSAGES_PER_STEP,
 );
 
-await measure('a simulated second of five idle nodes', {
+await measure('Simulating one second of five idle nodes', {
   second: () => idle.runUntil(idle.nowMs + 1000),
 });

@@ -56,7 +56,7 @@ export class KilledMoves {
       let remarks = '';
       child.stderr!.on('data', (chunk) => {
         remarks += chunk;
-        if (remarks.includes('Stop the programs that write')) onCopied();
+        if (remarks.includes('Stop the applications that write')) onCopied();
       });
       const exited = once(child, 'close') as Promise<[number | null]>;
       const [share] = killShares;
@@ -64,7 +64,7 @@ export class KilledMoves {
       const [status] = await exited;
       const wasKilled = await killed;
       if (status === 0) return (performance.now() - startMs) / 1000;
-      if (!wasKilled) throw new Error(`the move has failed: ${remarks}`);
+      if (!wasKilled) throw new Error(`\`ringlet move\` failed: ${remarks}`);
       killShares.shift();
       this.killCount++;
     }

@@ -70,7 +70,10 @@ export function clientOf<Key>(
       store.put(keys[indexAt(dataset, operation)]!, valueAt({ values }, operation)),
     get: async (operation) => {
       const value = await store.get(keys[indexAt(dataset, operation)]!);
-      if (value?.length !== valueSize) throw new Error('a key is missing, or its value is damaged');
+      if (value?.length !== valueSize)
+        throw new Error(
+          'A get returned no value, or a value of the wrong length, for a loaded key',
+        );
     },
   };
 }

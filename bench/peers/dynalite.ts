@@ -35,7 +35,7 @@ async function createTable(db: DynamoDb): Promise<void> {
   });
   await untilItWorks(async () => {
     const { Table } = await db.describeTable({ TableName: TABLE });
-    if (Table.TableStatus !== 'ACTIVE') throw new Error('the table does not become active');
+    if (Table.TableStatus !== 'ACTIVE') throw new Error('The dynalite table is not active yet');
   });
 }
 

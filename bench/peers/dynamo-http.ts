@@ -36,7 +36,8 @@ await runAsTrial(async ({ keys, seconds, server }: HttpOptions) => {
   const send = async (request: Buffer, expected: string) => {
     const connection = connections.pop()!;
     const body = await connection.send(request).finally(() => connections.push(connection));
-    if (!body.startsWith(expected)) throw new Error(`expected ${expected}, got ${body}`);
+    if (!body.startsWith(expected))
+      throw new Error(`Expected a response that starts with ${expected}, but got ${body}`);
   };
   const names = textKeysOf(dataset);
   await send(createTableRequest(TABLE), '{"TableDescription"');

@@ -85,7 +85,7 @@ export class Connection {
     this.socket = net.connect(port, '127.0.0.1').setNoDelay(true);
     this.socket.on('data', (chunk) => this.onData(chunk.toString('latin1')));
     this.socket.on('error', (error) => this.fail(error));
-    this.socket.on('close', () => this.fail(new Error('the server hung up')));
+    this.socket.on('close', () => this.fail(new Error('The server closed the connection')));
   }
 
   opened(): Promise<unknown> {

@@ -70,7 +70,7 @@ async function connectToLeader({ Etcd3 }: EtcdModule, members: readonly Member[]
     if (leader === header.member_id) return etcd;
     etcd.close();
   }
-  throw new Error('no member leads');
+  throw new Error('The etcd cluster has no leader');
 }
 
 await runAsTrial(async ({ keys, seconds }: PeerOptions) => {

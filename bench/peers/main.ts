@@ -30,31 +30,43 @@ interface PeersArguments {
 }
 
 const help = `
-Servers are found on the PATH, or by the variables ETCD, REDIS_SERVER and
-NATS_SERVER. They run on loopback with temporary folders. A store whose server
-is missing is skipped, with a hint how to install it. Clients are npm packages,
-which are installed in bench/peers if they are missing.`;
+The stores run one at a time on this machine, with the same keys and values.
+Each figure is the median of the rounds.
+
+Server executables are looked up on the PATH. To use others, set ETCD,
+REDIS_SERVER or NATS_SERVER to their paths. Servers listen on the loopback
+interface and use temporary directories. If a server is not installed, its store
+is skipped, and the command prints how to install it. Missing client libraries
+are installed from npm into bench/peers.`;
 
 function parsePeers(text: string): string[] {
   const names = text.split(',');
   const unknown = names.find((name) => !Object.hasOwn(peers, name));
   if (unknown === undefined) return [...new Set(names)];
   const known = Object.keys(peers).join(', ');
-  throw new InvalidArgumentError(`There is no peer '${unknown}', but ${known}.`);
+  throw new InvalidArgumentError(`Unknown store '${unknown}'. Expected one or more of ${known}.`);
 }
 
 function parseArguments(): PeersArguments {
   const command = new Command('npm run bench:peers --')
-    .description('Compare Ringlet with other stores.')
+    .description("Compare Ringlet's throughput, latency and CPU time with those of other stores.")
     .addOption(
-      new Option('--peers <names>', `some of ${Object.keys(peers).join()}`)
+      new Option(
+        '--peers <names>',
+        `comma-separated stores to compare with: ${Object.keys(peers).join(', ')}`,
+      )
         .argParser(parsePeers)
         .default(Object.keys(peers), 'all'),
     )
-    .option('--seconds <count>', 'duration of each workload in a round', positive(3600), 3)
+    .option(
+      '--seconds <count>',
+      'duration of each workload in a round, in seconds',
+      positive(3600),
+      3,
+    )
     .option('--rounds <count>', 'number of rounds', whole(1, 100), 3)
     .option('--keys <count>', 'number of keys', whole(1000, 10_000_000), KEY_COUNT)
-    .option('--json', 'print one JSON object and nothing else', false)
+    .option('--json', 'print the result as one JSON object', false)
     .addHelpText('after', help);
   return readArguments(command);
 }
@@ -86,7 +98,7 @@ for (let number = 1; number <= rounds; number++) {
       if (!json) output.remark(`round ${number} of ${rounds}: ${name}`);
     } catch (error) {
       if (signal.aborted) process.exit(ExitStatus.Interrupted);
-      output.remark(`round ${number} of ${rounds}: ${name} has failed: ${reasonOf(error)}`);
+      output.remark(`round ${number} of ${rounds}: ${name} failed: ${reasonOf(error)}`);
       process.exitCode = ExitStatus.Failed;
     }
   }
@@ -98,13 +110,14 @@ const steadyRatio = ratiosOf(rows, true);
 const goals = [...checkRatios(ratio, steadyRatio), ...checkServe(rows), ...checkTesting(rows)];
 const cores = os.availableParallelism();
 for (const line of [...rowTable(rows), '', ...formatTable(goalTable(goals)), '']) output.say(line);
-for (const [name, reason] of absent) output.say(`${name} is absent: ${reason}`);
+for (const [name, reason] of absent) output.say(`Skipped ${name}. ${reason}`);
 for (const { name, workload, failedCount } of rows) {
-  if (failedCount > 0) output.say(`${name}, ${workload}: ${plural(failedCount, 'failure')}`);
+  if (failedCount > 0)
+    output.say(`${name}, ${workload}: ${plural(failedCount, 'failed operation')}`);
 }
 output.say(
-  `${formatCount(keys)} keys of 16 bytes, values of 100 bytes, ${IN_FLIGHT} operations under way; medians of ${plural(rounds, 'round')}. ` +
-    `${plural(cores, 'core')}, load average before the start ${loadAverage!.toFixed(1)}.`,
+  `Measured with ${formatCount(keys)} keys of 16 bytes, values of 100 bytes and up to ${IN_FLIGHT} operations in flight. Figures are medians of ${plural(rounds, 'round')}. ` +
+    `The machine has ${plural(cores, 'core')}, and its load average before the run was ${loadAverage!.toFixed(1)}.`,
 );
 output.result({
   ratio,

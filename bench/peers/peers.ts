@@ -25,7 +25,7 @@ const ringletNormal: RingletStore = {
   file: import.meta.resolve('../macro/cluster.ts'),
   options: { durability: 'normal' },
   copies: 3,
-  durability: 'written on 2 of 3',
+  durability: 'written to 2 of 3 replicas, before fsync',
 };
 
 const ringletFull: RingletStore = {
@@ -33,21 +33,21 @@ const ringletFull: RingletStore = {
   file: import.meta.resolve('../macro/cluster.ts'),
   options: { durability: 'full' },
   copies: 3,
-  durability: 'synced on 2 of 3',
+  durability: 'fsynced on 2 of 3 replicas',
 };
 
 const sqlite: Store = {
   name: 'better-sqlite3, one thread',
   file: import.meta.resolve('../macro/yardstick.ts'),
   copies: 1,
-  durability: 'synced, 256 writes at a time',
+  durability: 'fsynced, in transactions of 256 writes',
 };
 
 const etcd: Store = {
   name: 'etcd, 3 members',
   file: import.meta.resolve('./etcd.ts'),
   copies: 3,
-  durability: 'synced on 2 of 3',
+  durability: 'fsynced on 2 of 3 replicas',
 };
 
 const redis: Store = {
@@ -63,7 +63,7 @@ const redisWait: Store = {
   file: import.meta.resolve('./redis.ts'),
   options: { variant: 'no' },
   copies: 3,
-  durability: 'in memory on 2 of 3',
+  durability: 'in memory on 2 of 3 replicas',
 };
 
 const redisWaitEverysec: Store = {
@@ -71,43 +71,43 @@ const redisWaitEverysec: Store = {
   file: import.meta.resolve('./redis.ts'),
   options: { variant: 'everysec' },
   copies: 3,
-  durability: 'in memory on 2 of 3, synced every second',
+  durability: 'in memory on 2 of 3 replicas, with an fsync every second',
 };
 
 const nats: Store = {
   name: 'NATS JetStream KV, 3 servers',
   file: import.meta.resolve('./nats.ts'),
   copies: 3,
-  durability: 'written on 2 of 3',
+  durability: 'written to 2 of 3 replicas, before fsync',
 };
 
 const dynalite: Store = {
   name: 'dynalite',
   file: import.meta.resolve('./dynalite.ts'),
   copies: 1,
-  durability: 'written',
+  durability: 'written, before fsync',
 };
 
 const lmdb: Store = {
   name: 'lmdb',
   file: import.meta.resolve('./lmdb.ts'),
   copies: 1,
-  durability: 'written',
+  durability: 'written, before fsync',
 };
 
 const classicLevel: Store = {
   name: 'classic-level',
   file: import.meta.resolve('./classic-level.ts'),
   copies: 1,
-  durability: 'written',
+  durability: 'written, before fsync',
 };
 
 const dynamoHttp: RingletStore = {
-  name: "DynamoDB's API",
+  name: 'Ringlet, DynamoDB API',
   file: import.meta.resolve('./dynamo-http.ts'),
   options: { server: 'ringlet', durability: 'memory' },
   copies: 3,
-  durability: 'in memory on 2 of 3',
+  durability: 'in memory on 2 of 3 replicas',
 };
 
 const dynaliteHttp: Store = {
@@ -119,7 +119,7 @@ const dynaliteHttp: Store = {
 };
 
 const plainHttp: Store = {
-  name: 'node:http, JSON and a checksum',
+  name: 'plain node:http server',
   file: import.meta.resolve('./dynamo-http.ts'),
   options: { server: 'plain' },
   copies: 1,
@@ -131,11 +131,11 @@ const testingSuite: Store = {
   file: import.meta.resolve('./dynamo-suite.ts'),
   options: { server: 'testing' },
   copies: 3,
-  durability: 'in memory on 2 of 3',
+  durability: 'in memory on 2 of 3 replicas',
 };
 
 const dynaliteSuite: Store = {
-  name: 'dynalite for tests',
+  name: 'dynalite in a test suite',
   file: import.meta.resolve('./dynamo-suite.ts'),
   options: { server: 'dynalite' },
   copies: 1,
@@ -143,11 +143,11 @@ const dynaliteSuite: Store = {
 };
 
 const redisProtocol: RingletStore = {
-  name: "Redis's protocol",
+  name: 'Ringlet, Redis protocol',
   file: import.meta.resolve('./redis-benchmark.ts'),
   options: { server: 'ringlet', durability: 'memory' },
   copies: 3,
-  durability: 'in memory on 2 of 3',
+  durability: 'in memory on 2 of 3 replicas',
 };
 
 const redisBenchmark: Store = {
@@ -243,8 +243,8 @@ export const testingLimits = {
   other: dynaliteSuite,
   /** Processor time of a workload, over that of the other store. */
   cpuRatios: {
-    table: { what: 'a table with 20 items, made and deleted', atMost: 1.5 },
-    'indexed-put': { what: 'a put with two global indexes', atMost: 1.5 },
+    table: { what: 'create, fill and delete a table of 20 items', atMost: 1.5 },
+    'indexed-put': { what: 'put an item with two global indexes', atMost: 1.5 },
   },
   /** From the import until the first table is there. */
   openMs: 200,

@@ -22,13 +22,16 @@ export function findAbsent(
   }
   const lackClients = () => names.filter((name) => !absent.has(name) && !hasClients(name));
   if (lackClients().length > 0) {
-    remark('Installing the clients of the peers: npm ci in bench/peers');
+    remark('Installing the client libraries of the other stores with `npm ci` in bench/peers.');
     installClients();
   }
   for (const name of lackClients()) {
-    absent.set(name, 'its client could not be installed; try npm ci in bench/peers');
+    absent.set(
+      name,
+      'Its client library could not be installed. Run `npm ci` in bench/peers to see why.',
+    );
   }
-  for (const [name, problem] of absent) remark(`${name} is skipped: ${problem}`);
+  for (const [name, problem] of absent) remark(`Skipping ${name}. ${problem}`);
   return absent;
 }
 
@@ -37,8 +40,9 @@ function serverProblem({ server }: Peer): string | null {
   const { program, debianPackage } = server;
   const variable = variableOf(program);
   const named = process.env[variable];
-  if (named !== undefined) return `${variable} names ${named}, which is not a program`;
-  return `there is no ${program}; apt-get install ${debianPackage}, or name its file in ${variable}`;
+  if (named !== undefined)
+    return `${variable} is set to ${named}, which is not an executable file. Correct or unset it.`;
+  return `Cannot find ${program}. Run \`apt-get install ${debianPackage}\`, or set ${variable} to its path.`;
 }
 
 /** Whether the npm packages of a peer are installed. */

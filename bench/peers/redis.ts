@@ -82,7 +82,7 @@ class ReplicatedWriter {
     const replies = await pipeline.wait(1, WAIT_MS_MAX).exec();
     for (const [error] of replies) if (error !== null) throw error;
     const [, replicaCount] = replies.at(-1)!;
-    if (replicaCount === 0) throw new Error('no replica has confirmed a write');
+    if (replicaCount === 0) throw new Error('No Redis replica acknowledged a write in time');
   }
 }
 
@@ -95,7 +95,7 @@ await runAsTrial(async ({ keys, seconds, variant }: RedisOptions) => {
   const redis = new Redis({ host: '127.0.0.1', port: ports[0], enableAutoPipelining: true });
   await untilItWorks(async () => {
     const online = (await redis.info('replication')).match(/state=online/g) ?? [];
-    if (online.length < ports.length - 1) throw new Error('a replica does not come online');
+    if (online.length < ports.length - 1) throw new Error('A Redis replica did not come online');
   });
   const writer = isSingle ? null : new ReplicatedWriter(redis);
   const client = clientOf(dataset, textKeysOf(dataset), {

@@ -99,7 +99,7 @@ export function checkRatios(ratio: Ratios, steady: Ratios): GoalCheck[] {
       const isPlain = server !== undefined || durability === 'full';
       const own = isPlain ? '' : ` (durability ${durability})`;
       const prefix = server === undefined ? '' : `${ringlet.name}: `;
-      const what = `${prefix}${workload}s, over ${store.name}${own}`;
+      const what = `${prefix}${workload} throughput${own} relative to ${store.name}`;
       const check = (ratios: Ratios, kind: string, state?: GoalCheck['state']) => {
         const name = `${kind}.${peer}.${part}`;
         const subject = state === undefined ? { name, what } : { name, what, state };
@@ -118,8 +118,8 @@ export function checkServe(rows: readonly Row[]): GoalCheck[] {
     rows.find((row) => row.name === name && row.workload === 'get');
   const own = rowOf(store);
   const microsOf = (row: Row | undefined) => row?.cpuMicrosPerOp ?? Number.NaN;
-  const beyond = `${store.name}: processor time of a get beyond ${plain.name}, µs`;
-  const start = `${store.name}: start until the first table is there, beyond ${plain.name}, ms`;
+  const beyond = `${store.name}: CPU time per get in excess of a ${plain.name}, µs`;
+  const start = `${store.name}: time from start to first table in excess of a ${plain.name}, ms`;
   return [
     checkGoal(
       { name: 'serve.getMicros', what: beyond, atMost: getMicros },
@@ -144,10 +144,10 @@ export function checkTesting(rows: readonly Row[]): GoalCheck[] {
   const ratios = Object.entries(cpuRatios).map(([workload, { what, atMost }]) => {
     const microsOf = (of: Store) => rowOf(of, workload)?.cpuMicrosPerOp ?? Number.NaN;
     const name = `testing.${workload}`;
-    const subject = `${store.name}: processor time of ${what}, over ${other.name}`;
+    const subject = `${store.name}: CPU time to ${what}, relative to ${other.name}`;
     return checkGoal({ name, what: subject, atMost }, round(microsOf(store) / microsOf(other), 2));
   });
-  const start = `${store.name}: import until the first table is there, ms`;
+  const start = `${store.name}: time from import to first table, ms`;
   return [
     ...ratios,
     checkGoal(
@@ -159,7 +159,15 @@ export function checkTesting(rows: readonly Row[]): GoalCheck[] {
 
 /** The rows as a table. */
 export function rowTable(rows: readonly Row[]): string[] {
-  const head = ['', '', 'ops/s', 'least to most', 'p50/p99/p99.9 ms', 'CPU µs/op', 'copies'];
+  const head = [
+    'store',
+    'workload',
+    'ops/s',
+    'min to max',
+    'p50/p99/p99.9 ms',
+    'CPU µs/op',
+    'replicas',
+  ];
   const lines = rows.map((row) => [
     row.name,
     row.isSteady ? `${row.workload}, warmed up` : row.workload,
@@ -170,7 +178,7 @@ export function rowTable(rows: readonly Row[]): string[] {
     String(row.copies),
   ]);
   // `formatTable` would align the last column to the right, but it is text.
-  const durabilities = ['an answered write is', ...rows.map(({ durability }) => durability)];
+  const durabilities = ['an acknowledged write is', ...rows.map(({ durability }) => durability)];
   return formatTable([head, ...lines]).map((line, index) => `${line}  ${durabilities[index]}`);
 }
 

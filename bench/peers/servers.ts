@@ -33,13 +33,16 @@ export async function startServer(
   const log = path.join(folder, `${port}.log`);
   const output = fs.openSync(log, 'a');
   const file = findProgram(program);
-  if (file === null) throw new Error(`there is no ${program}`);
+  if (file === null)
+    throw new Error(
+      `Cannot find ${program}. Install it, or set ${variableOf(program)} to its path.`,
+    );
   const server = spawn(file, parameters, { cwd: folder, stdio: ['ignore', output, output] });
   fs.closeSync(output);
   process.prependListener('exit', () => server.kill('SIGKILL'));
   server.on('exit', () => {
     const lastLine = fs.readFileSync(log, 'utf8').trim().split('\n').at(-1);
-    throw new Error(`${file} has ended: ${lastLine || 'it did not say why'}`);
+    throw new Error(`The server ${file} exited unexpectedly: ${lastLine || 'its log is empty'}`);
   });
   await once(server, 'spawn');
   // The server must not keep this process alive.

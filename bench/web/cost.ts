@@ -60,5 +60,6 @@ async function request(port: number, number: number): Promise<void> {
   };
   const sent = http.get({ host: '127.0.0.1', port, path: `/${number % 10}`, headers, agent });
   const [response] = (await once(sent, 'response')) as [http.IncomingMessage];
-  if (JSON.parse(await text(response)).cart.length === 0) throw new Error('the cart is empty');
+  if (JSON.parse(await text(response)).cart.length === 0)
+    throw new Error('The web server responded with an empty cart after an item was added');
 }

@@ -54,5 +54,5 @@ export function summarizeWeb(
 export const webGoals: readonly Goal[] = cases.map((one) => ({
   name: `web.${one.name}`,
   atMost: one.atMost,
-  what: `processor time of a web request, over SQLite's: ${describe(one)}`,
+  what: `CPU time per web request relative to SQLite, ${describe(one)}`,
 }));

@@ -103,7 +103,9 @@ function hunt(workerData: Hunt): Promise<HuntResult> {
   return new Promise((resolve, reject) => {
     worker.once('message', resolve);
     worker.once('error', reject);
-    worker.once('exit', () => reject(new Error('the thread ended without a result')));
+    worker.once('exit', () =>
+      reject(new Error('The worker thread that runs the simulator exited without a result')),
+    );
   });
 }
 

@@ -9,16 +9,26 @@ import { gallery } from './gallery.ts';
 import { huntMutants, huntSound, type Outcome } from './hunt.ts';
 import type { Mutant } from './mutant.ts';
 
+const help = `
+Exit status:
+  0    every mutant was detected by one of its expected checkers
+  1    a mutant survived or was detected only by another checker, the unmodified
+       code violated an invariant, or the arguments are invalid`;
+
 const command = new Command('npm run mutants --')
-  .description('Put known bugs back, one at a time, and see whether the simulator finds them.')
-  .argument('[ids...]', 'those of test/mutants/gallery.ts; all if none is named')
-  .option('--json', 'print one JSON object and nothing else')
+  .description(
+    'Run mutation tests: inject known bugs one at a time, and check that the simulator detects each.',
+  )
+  .argument('[ids...]', 'IDs of mutants in test/mutants/gallery.ts (default: all)')
+  .option('--json', 'print the result as one JSON object')
+  .addHelpText('after', help)
   .parse();
 const options = command.opts<{ json?: true }>();
 
 const outcomes = await huntMutants(chooseMutants(command.args), (outcome) => {
   const { mutant, found } = outcome;
-  if (!options.json) console.error(`${mutant.id}: ${found?.message ?? 'survives'}`);
+  if (!options.json)
+    console.error(`${mutant.id}: ${found?.message ?? 'survived (no checker detected the bug)'}`);
 });
 const findings = await huntSound(outcomes);
 
@@ -29,7 +39,8 @@ if (options.json) {
   const lines = formatTable([head, ...outcomes.map(toRow)]);
   const bugs = ['bug', ...outcomes.map(({ mutant }) => mutant.bug)];
   for (const [index, line] of lines.entries()) console.log(`${line}  ${bugs[index]}`);
-  for (const found of findings) console.log(`in the sound code: ${JSON.stringify(found)}`);
+  for (const found of findings)
+    console.log(`Violation in the unmodified code: ${JSON.stringify(found)}`);
 }
 const isGood = findings.length === 0 && outcomes.every(({ isCaught }) => isCaught);
 process.exitCode = isGood ? 0 : 1;
@@ -37,17 +48,18 @@ process.exitCode = isGood ? 0 : 1;
 /** All, or those that are named. */
 function chooseMutants(names: readonly string[]): readonly Mutant[] {
   for (const name of names) {
-    if (!gallery.some(({ id }) => id === name)) command.error(`there is no mutant ${name}`);
+    if (!gallery.some(({ id }) => id === name))
+      command.error(`Unknown mutant '${name}'. Use an ID from test/mutants/gallery.ts.`);
   }
   return names.length === 0 ? gallery : gallery.filter(({ id }) => names.includes(id));
 }
 
 function toRow({ mutant, seedCount, found, isCaught, wallMs }: Outcome): string[] {
-  const remark = isCaught ? '' : ` (made for ${mutant.checkers.join(', ')})`;
+  const remark = isCaught ? '' : ` (expected ${mutant.checkers.join(', ')})`;
   return [
     mutant.id,
     String(seedCount),
-    found === null ? 'SURVIVES' : `${found.checker}${remark}`,
+    found === null ? 'SURVIVED' : `${found.checker}${remark}`,
     String(found?.step ?? ''),
     (wallMs / 1000).toFixed(1),
   ];

@@ -13,7 +13,7 @@ export interface PackageCheck {
 }
 
 const typesAdvice =
-  'declarations must need no options of the application: see the references at the head of lib/index.ts';
+  'The type declarations must compile without extra compiler options. Check the references at the top of lib/index.ts.';
 
 /** Compiles applications; the JavaScript that comes of it is what {@link moduleChecks} run. */
 export const typeCheck: PackageCheck = {
@@ -31,7 +31,7 @@ export const typeCheck: PackageCheck = {
 
 export const publintCheck: PackageCheck = {
   title: 'publint',
-  advice: 'correct package.json; publint.dev/rules explains each finding',
+  advice: 'Fix package.json. publint.dev/rules explains each finding.',
   check: async (run, tarball) => {
     const { stdout } = await run(tool('publint'), 'run', tarball);
     assert.match(stdout, /All good!/);
@@ -41,7 +41,7 @@ export const publintCheck: PackageCheck = {
 /** One of the programs that the package brings. */
 export const exampleCheck: PackageCheck = {
   title: 'an example runs',
-  advice: 'see `dist/examples` in build.js',
+  advice: 'Check `dist/examples` in build.js.',
   check: async (run) => {
     const { stdout } = await run('node', 'node_modules/ringlet/dist/examples/worker.js');
     assert.equal(stdout, '144\n');
@@ -56,7 +56,8 @@ export const moduleChecks: readonly PackageCheck[] = [
   exampleCheck,
   {
     title: 'an ES module writes and reads',
-    advice: 'see `exports` in package.json; `npm run build` and run `dist/` by hand',
+    advice:
+      'Check `exports` in package.json. To debug, run `npm run build` and import `dist/` directly.',
     check: async (run) => {
       expectOnly(await run('node', 'module.mjs'), 'book\ncup vase\nRINGLET_CLOSED\n');
     },
@@ -64,23 +65,24 @@ export const moduleChecks: readonly PackageCheck[] = [
   {
     title: 'a CommonJS module writes and reads',
     advice:
-      'what lib/index.ts imports must not `await` outside of functions: Node.js cannot require that',
+      'Remove any top-level `await` from the modules that lib/index.ts imports, because `require()` cannot load them.',
     check: async (run) => {
       expectOnly(await run('node', 'commonjs.cjs'), 'milk\ncup vase\n');
     },
   },
   {
-    title: 'a copy of the files that its code names works: Next.js makes such copies for Docker',
+    title:
+      'the package works with only its statically referenced files, as in a Next.js Docker build',
     advice:
-      'write the address of a module as `new URL(TEXT, import.meta.url)`: see `esbuild` in build.js',
+      'Refer to modules as `new URL(STRING_LITERAL, import.meta.url)`. See `esbuild` in build.js.',
     check: async (run) => {
       expectOnly(await run('node', 'named-files.mjs'), 'works\n');
     },
   },
   {
-    title:
-      'a program and its threads load few files, and no module of Node.js that they do not need',
-    advice: 'see `bundle` in build.js; who imports the module that is named? Each costs memory',
+    title: 'an application and its threads load few files and no unneeded Node.js modules',
+    advice:
+      'Each loaded module costs memory. Find the import of the reported module, and check `bundle` in build.js.',
     check: async (run) => {
       const { stdout } = await run('node', '--import=./loads.mjs', 'one-thread.mjs');
       assert.equal(stdout, 'thread: few files\nprogram: few files\n');
@@ -88,7 +90,7 @@ export const moduleChecks: readonly PackageCheck[] = [
   },
 ];
 
-const commandAdvice = 'see `bin` in package.json and lib/cli/main.ts';
+const commandAdvice = 'Check `bin` in package.json, and lib/cli/main.ts.';
 
 /** The command, on any Node.js that is new enough. */
 export const commandChecks: readonly PackageCheck[] = [
@@ -133,8 +135,8 @@ export const runnerChecks: readonly PackageCheck[] = [
   runnerCheck('Jest', 'npx', '--no', 'jest', '--', '--rootDir=runners/jest'),
   runnerCheck('Vitest', 'npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'),
   {
-    title: 'npx ringlet try knows what the requests of Vitest met',
-    advice: 'see lib/serve/tried/tried-tests.ts',
+    title: 'npx ringlet try records the requests of a Vitest run',
+    advice: 'Check lib/serve/tried/tried-tests.ts.',
     check: async (run) => {
       const tests = ['npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'];
       const options = ['--only=slow-links', '--json', '--', ...tests];
@@ -145,7 +147,7 @@ export const runnerChecks: readonly PackageCheck[] = [
   runnerCheck('node:test', 'node', '--import=ringlet/testing', '--test', 'runners/node.test.mjs'),
   {
     title: 'the example with the AWS SDK runs',
-    advice: 'see `dist/examples` in build.js',
+    advice: 'Check `dist/examples` in build.js.',
     check: async (run) => {
       expectOnly(await run('node', 'node_modules/ringlet/dist/examples/retries.js'), '55\n50\n');
     },
@@ -154,8 +156,8 @@ export const runnerChecks: readonly PackageCheck[] = [
 
 function runnerCheck(name: string, ...command: [string, ...string[]]): PackageCheck {
   return {
-    title: `${name} has a server, and empty tables for each test`,
-    advice: 'see lib/serve/testing.ts, and `buildTestServer` in build.js',
+    title: `ringlet/testing starts a server in ${name} and empties the tables for each test`,
+    advice: 'Check lib/serve/testing.ts, and `buildTestServer` in build.js.',
     check: async (run) => {
       const { stdout, stderr } = await run(...command);
       assert.match(stdout + stderr, /Tests:? +2 passed|pass 2/);
@@ -176,13 +178,14 @@ export const otherChecks: readonly PackageCheck[] = [
     check: compile('--module', 'commonjs', '--noEmit', 'commonjs.cts'),
   },
   {
-    title: 'TypeScript: node16, which lets no CommonJS module require an ES module',
-    advice: 'see `require` in the `exports` of package.json, and `dist/commonjs` in build.js',
+    title: 'TypeScript: node16, in which CommonJS cannot require an ES module',
+    advice:
+      'Check the `require` conditions in the `exports` of package.json, and `dist/commonjs` in build.js.',
     check: compile('--module', 'node16', '--noEmit', 'commonjs.cts'),
   },
   {
-    title: 'TypeScript: moduleResolution node, which knows no `exports`',
-    advice: 'see `typesVersions` in package.json',
+    title: 'TypeScript: moduleResolution node, which ignores `exports`',
+    advice: 'Check `typesVersions` in package.json.',
     check: compile(
       ...['--module', 'commonjs', '--moduleResolution', 'node10', '--ignoreDeprecations', '6.0'],
       ...['--noEmit', 'commonjs.cts'],
@@ -190,13 +193,13 @@ export const otherChecks: readonly PackageCheck[] = [
   },
   {
     title: 'TypeScript: the simulator in a browser',
-    advice: 'lib/simulator.ts and what it imports must not name types of Node.js',
+    advice: 'Remove Node.js types from lib/simulator.ts and the modules that it imports.',
     check: compile('--module', 'preserve', '--lib', 'es2024,dom', '--noEmit', 'browser.mts'),
   },
   {
     title: 'attw',
     advice:
-      'correct `exports` and `types` in package.json, or add an exception with its reason here',
+      'Fix `exports` and `types` in package.json, or add a justified exception in test/package/checks.ts.',
     check: async (run, tarball) => {
       await run(tool('attw'), tarball);
     },
@@ -205,8 +208,8 @@ export const otherChecks: readonly PackageCheck[] = [
 
 /** Without this nothing else works. */
 export const nativeCheck: PackageCheck = {
-  title: 'better-sqlite3 has a binary for it',
-  advice: 'look for a newer better-sqlite3, or leave this Node.js out and say so in the README',
+  title: 'better-sqlite3 has a binary for this Node.js version',
+  advice: 'Upgrade better-sqlite3, or drop this Node.js version and say so in the README.',
   check: async (run) => {
     await run('node', '--eval', "new (require('better-sqlite3'))(':memory:').close()");
   },
@@ -214,11 +217,12 @@ export const nativeCheck: PackageCheck = {
 
 /** All that a Node.js which is too old has to do. */
 export const refusalCheck: PackageCheck = {
-  title: 'is refused in words',
-  advice: 'see lib/base/node-version.ts: nothing may load better-sqlite3 before it was asked',
+  title: 'this unsupported Node.js version is rejected with a clear error',
+  advice:
+    'Make sure that nothing loads better-sqlite3 before the check in lib/base/node-version.ts has run.',
   check: async (run) => {
     await assert.rejects(run('node', 'module.mjs'), /RINGLET_NODE_VERSION/);
-    await assert.rejects(run('npx', '--no', 'ringlet', '--', 'start'), /ringlet needs Node\.js /);
+    await assert.rejects(run('npx', '--no', 'ringlet', '--', 'start'), /Ringlet needs Node\.js /);
   },
 };
 

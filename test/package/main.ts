@@ -25,11 +25,19 @@ import {
 import { installPackage, packProject } from './packed.ts';
 import { createRun, type Run } from './run.ts';
 
-const usage = `npm run check:package -- [--node 22,24,26]
+const usage = `Usage: npm run check:package -- [--node 22,24,26]
 
-Packs the package, installs it into an empty project and uses it there.
-It is installed from a git URL too, as it was committed.
-  --node LIST  versions of Node.js, as npm's package \`node\` has them; by default the present one`;
+Pack the package, install it into an empty project, and check that it works
+there. Then install the last commit from its git URL, and check that too.
+
+Options:
+  --node <versions>  comma-separated Node.js versions to test, installed from the
+                     npm package \`node\` (default: the running version)
+  -h, --help         show this help
+
+Exit status:
+  0    all checks passed
+  1    a check failed`;
 
 const { values } = parseArgs({
   options: { node: { type: 'string' }, help: { type: 'boolean', short: 'h', default: false } },
@@ -60,7 +68,7 @@ async function checkPackage(folder: string, versions: readonly string[]): Promis
   const run = createRun(consumer, { signal });
   const warnings = unexpectedWarnings(await installPackage(tarball, consumer, run));
   for (const warning of warnings)
-    console.log(`FAILED  npm install is to warn of nothing: ${warning}`);
+    console.log(`FAILED  npm install printed an unexpected warning: ${warning}`);
   const { stdout: tree } = await run('npm', 'ls', '--all', '--omit=dev');
   console.log(tree.replace(/^.*UNMET OPTIONAL.*\n/gm, '').trim());
 
@@ -78,12 +86,12 @@ async function checkPackage(folder: string, versions: readonly string[]): Promis
 
 /** The last commit, installed from its git URL: npm makes a package of a clone. */
 async function checkGitInstall(folder: string): Promise<boolean> {
-  console.log('From a git URL');
+  console.log('Installation from a git URL');
   fs.mkdirSync(folder);
   fs.writeFileSync(path.join(folder, 'package.json'), '{ "name": "from-git", "private": true }\n');
   const install: PackageCheck = {
     title: 'npm install',
-    advice: 'see `prepare` in package.json; only what is committed counts',
+    advice: 'Check the `prepare` script in package.json. This check sees only committed files.',
     check: async (run) => {
       await run('npm', 'install', '--no-audit', '--no-fund', `git+${pathToFileURL(projectFolder)}`);
     },
@@ -116,7 +124,7 @@ async function runChecks(
     } catch (error) {
       signal.throwIfAborted();
       isGood = false;
-      console.log(`  FAILED  ${title}: ${advice}\n${(error as Error).message}`);
+      console.log(`  FAILED  ${title}. ${advice}\n${(error as Error).message}`);
     }
   }
   return isGood;
@@ -134,7 +142,7 @@ async function installNode(version: string, folder: string): Promise<string | nu
   } catch (error) {
     signal.throwIfAborted();
     console.log(
-      `Node.js ${version}\n  FAILED  npm does not bring it: name one that \`npm view node versions\` lists`,
+      `Node.js ${version}\n  FAILED  npm could not install this version. Choose one that \`npm view node versions\` lists.`,
     );
     console.log((error as Error).message);
     return null;

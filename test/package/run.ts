@@ -54,7 +54,7 @@ export function createRun(folder: string, options: RunOptions = {}): Run {
       });
     } catch (error) {
       const { stdout = '', stderr = '', message, killed } = error as ExecFileException;
-      const reason = killed === true ? 'It was ended: it took too long.' : '';
+      const reason = killed === true ? 'The command timed out and was killed.' : '';
       throw new Error([message, reason, stdout, stderr].join('\n').trim(), { cause: error });
     }
   };

@@ -24,10 +24,16 @@ interface PageOptions {
   readonly rounds: number;
 }
 
-const command = new Command('bench:page')
-  .option('--nodes <number>', 'nodes', whole(1, 1000), 50)
-  .option('--rate <number>', 'requests a second', whole(1, 1_000_000), 5000)
-  .option('--rounds <number>', 'rounds with and without the page', whole(1, 100), 5);
+const command = new Command('npm run bench:page --')
+  .description("Measure the web UI's effect on throughput, and its longest frame time.")
+  .option('--nodes <number>', 'number of nodes', whole(1, 1000), 50)
+  .option('--rate <number>', 'requests per second', whole(1, 1_000_000), 5000)
+  .option(
+    '--rounds <number>',
+    'number of rounds, each with and without the web UI',
+    whole(1, 100),
+    5,
+  );
 const { nodes, rate, rounds } = readArguments<PageOptions>(command);
 
 await using cluster = await Cluster.open({ nodes, threads: 1, seed: 1 });
@@ -54,10 +60,10 @@ try {
   }
   const ratio = median(results.map(({ without, beside }) => beside / without));
   const frameMs = median(results.map(({ longestFrameMs }) => longestFrameMs));
-  console.log(`requests a second without the page: ${results.map(({ without }) => without)}`);
-  console.log(`beside the page: ${results.map(({ beside }) => beside)}`);
+  console.log(`Requests/s without the web UI: ${results.map(({ without }) => without).join(', ')}`);
+  console.log(`Requests/s with the web UI: ${results.map(({ beside }) => beside).join(', ')}`);
   console.log(
-    `ratio ${ratio.toFixed(3)} (at least ${RATIO_MIN}); longest frame ${frameMs.toFixed(0)} ms`,
+    `Relative throughput with the web UI: ${ratio.toFixed(3)} (goal: at least ${RATIO_MIN}). Longest frame: ${frameMs.toFixed(0)} ms.`,
   );
   if (ratio < RATIO_MIN) process.exitCode = 1;
 } finally {
