@@ -30,7 +30,7 @@ export function executeCommand(scenario: Scenario, line: string): void {
   const { words, options } = splitOptions(rest);
   const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (command === undefined) {
-    throw new Error(`unknown command \`${name}\`${suggestion(name, Object.keys(commands))}`);
+    throw new Error(withSuggestion(`unknown command \`${name}\``, name, Object.keys(commands)));
   }
   const { usage } = command;
   if (words.length < command.words[0] || words.length > command.words[1]) {
@@ -40,7 +40,7 @@ export function executeCommand(scenario: Scenario, line: string): void {
   for (const option of Object.keys(options)) {
     if (known === 'any' || known.includes(option)) continue;
     throw new Error(
-      `unknown option \`${option}\`${suggestion(option, known)}; usage: ${name} ${usage}`,
+      `${withSuggestion(`unknown option \`${option}\``, option, known)} Usage: ${name} ${usage}`,
     );
   }
   command.run(scenario, words, options);
@@ -286,7 +286,11 @@ function counterOf({ world }: Scenario, node: ActorAddress, name: string): strin
   const counters: Readonly<Record<string, number>> = { ...world.node(node).counters };
   const value = counters[name];
   if (value !== undefined) return String(value);
-  throw new Error(`there is no counter ${name}${suggestion(name, Object.keys(counters))}`);
+  throw new Error(withSuggestion(`there is no counter ${name}`, name, Object.keys(counters)));
+}
+
+function withSuggestion(problem: string, name: string, known: readonly string[]): string {
+  return `${problem}. ${suggestion(name, known)}`.trimEnd();
 }
 
 const commands: Readonly<Record<string, Command>> = {

@@ -377,7 +377,7 @@ class ToyStore {
       lastWriterWins,
       report: ({ checker, message }) => {
         const [, subject] = message.match(/\bw(\d+)\b/) ?? [];
-        const id = message.includes('given to no write') ? null : Number(subject);
+        const id = message.includes('does not belong to any write') ? null : Number(subject);
         this.violations.push(violationName(checker, id));
       },
     });

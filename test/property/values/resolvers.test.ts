@@ -83,11 +83,11 @@ test('a field that differs and has no resolver is a conflict', (t) => {
   });
   t.throws(() => resolve([old, { ...old, title: 'y' }], 'k'), {
     code: 'RINGLET_CONFLICT',
-    message: /differ in "title"/,
+    message: /differ in the field "title"/,
   });
   t.throws(() => resolvers.fields({ a: 'union' } as never), {
     code: 'RINGLET_OPTION_INVALID',
-    message: /"a": got "union", expected a resolver/,
+    message: /"a": got "union", expected a function/,
   });
 });
 
@@ -98,7 +98,7 @@ test('siblings of another kind than the resolver is for are a conflict', (t) => 
     sibling: unknown,
     expected: string,
   ][] = [
-    [union, { a: 1 }, 'lists'],
+    [union, { a: 1 }, 'arrays'],
     [fields<object>({}), null, 'objects'],
     [latest<Page>('savedMs'), [1], 'objects'],
   ];
@@ -106,7 +106,7 @@ test('siblings of another kind than the resolver is for are a conflict', (t) => 
     const siblings = [sibling, 5] as never[];
     t.throws(() => resolve(siblings, 'k'), {
       code: 'RINGLET_CONFLICT',
-      message: new RegExp(`the siblings are not all ${expected}`),
+      message: new RegExp(`the resolver needs ${expected}, but`),
     });
   }
 });

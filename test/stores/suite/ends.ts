@@ -85,14 +85,18 @@ export function testEnds(test: Suite): void {
 
   test('an end that cannot be meant is refused', async (t, { both }) => {
     const [map] = both<number>();
-    const message = /^expiresMs: got .*, expected null, or milliseconds since 1970/;
+    const message = /^Invalid expiresMs: got .*, expected null, or a Unix time in milliseconds/;
     for (const expiresMs of [Math.floor(Date.now() / 1000), Number.NaN, '2030', new Date()]) {
       const write = map.set('a', 1, { expiresMs: expiresMs as number });
       await t.throwsAsync(write, { ...invalid, message });
     }
     const two = { ttlMs: 1000, expiresMs: Date.now() + 1000 };
-    await t.throwsAsync(map.set('a', 1, two), { message: /nothing beside `expiresMs`/ });
-    t.throws(() => withExpiry(1, two), { message: /nothing beside `expiresMs`/ });
-    t.throws(() => withExpiry(1, { ttl: 1 } as never), { message: /did you mean `ttlMs`/ });
+    await t.throwsAsync(map.set('a', 1, two), {
+      message: /`ttlMs` and `expiresMs` cannot be used together/,
+    });
+    t.throws(() => withExpiry(1, two), {
+      message: /`ttlMs` and `expiresMs` cannot be used together/,
+    });
+    t.throws(() => withExpiry(1, { ttl: 1 } as never), { message: /Did you mean `ttlMs`/ });
   });
 }

@@ -67,7 +67,7 @@ export function testIndexChanges(test: Suite): void {
     t.false(await plain.removeIndex('i'));
     // The map that has declared it does not bring it back.
     await map.set('z', { a: 0, b: 3 });
-    await t.throwsAsync(map.count({ index: 'i' }), { message: /the map has no index "i"/ });
+    await t.throwsAsync(map.count({ index: 'i' }), { message: /The map has no index "i"/ });
     t.deepEqual(await map.indexNames(), ['kept']);
     t.is(await found(other.map(name, { indexes: { i: 'b' } }), { index: 'i' }), 'y x z');
     t.is(await found(map, { index: 'kept' }), 'z x y');
@@ -81,7 +81,7 @@ export function testIndexChanges(test: Suite): void {
         if (key === 'x') await theirs.removeIndex('a');
       }
     };
-    await t.throwsAsync(list(), { message: /the map has no index "a"/ });
+    await t.throwsAsync(list(), { message: /index "a" was removed while the query was running/ });
     await t.notThrowsAsync(mine.set('z', { a: {} }));
   });
 }

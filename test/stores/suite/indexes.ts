@@ -112,10 +112,18 @@ export function testIndexes(test: Suite): void {
     const { one, name, traits } = stores;
     const map = one.map<unknown>(name, { indexes: { a: 'a.b', all: ['x', 'y'] } });
     const cases: [unknown, string, RegExp][] = [
-      [{ a: { b: {} } }, 'RINGLET_VALUE_TYPE', /^value: index "a": a\.b is Object/],
-      [{ a: { b: [1, [2]] } }, 'RINGLET_VALUE_TYPE', /a\.b is Array/],
-      [{ a: { b: 'x'.repeat(2000) } }, 'RINGLET_KEY_TOO_LARGE', /^value: index "a": a\.b: /],
-      [{ x: upTo(11), y: upTo(11) }, 'RINGLET_VALUE_TYPE', /121 entries, max 100/],
+      [{ a: { b: {} } }, 'RINGLET_VALUE_TYPE', /field "a\.b" for index "a" .*this Object value/],
+      [{ a: { b: [1, [2]] } }, 'RINGLET_VALUE_TYPE', /field "a\.b" .*this Array value/],
+      [
+        { a: { b: 'x'.repeat(2000) } },
+        'RINGLET_KEY_TOO_LARGE',
+        /field "a\.b" for index "a" .*2000 characters/,
+      ],
+      [
+        { x: upTo(11), y: upTo(11) },
+        'RINGLET_VALUE_TYPE',
+        /121 entries in index .*, but the limit is 100/,
+      ],
     ];
     for (const [value, code, message] of cases) {
       await t.throwsAsync(
@@ -142,12 +150,12 @@ export function testIndexes(test: Suite): void {
       t.throws(() => one.map(name, { indexes: { a: paths as string } }), invalid);
     }
     const cases: [object, RegExp][] = [
-      [{ index: 'alll' }, /did you mean `all`/],
-      [{ index: 'a', equals: [1, 2] }, /has 1 fields/],
-      [{ index: 'a', equals: 1, gt: 2 }, /has 1 fields/],
+      [{ index: 'alll' }, /Did you mean `all`/],
+      [{ index: 'a', equals: [1, 2] }, /more fields than index "a" has \(a\.b\)/],
+      [{ index: 'a', equals: 1, gt: 2 }, /more fields than index "a" has \(a\.b\)/],
       // A variable that is not set must not list all items.
-      [{ index: 'a', equals: undefined }, /^equals: got undefined, expected a value/],
-      [{ index: 'a', prefix: 7 }, /prefix: got 7, expected text or bytes/],
+      [{ index: 'a', equals: undefined }, /`equals` is undefined\. Pass a value/],
+      [{ index: 'a', prefix: 7 }, /prefix: got 7, expected a string or a Uint8Array/],
     ];
     for (const [query, message] of cases) {
       await t.throwsAsync(map.count(query as IndexQuery), { ...invalid, message });
@@ -155,7 +163,7 @@ export function testIndexes(test: Suite): void {
     const ofGroup = map.count({ index: 'a', group: 'g' } as IndexQuery);
     await t.throwsAsync(ofGroup, { code: 'RINGLET_OPTION_UNKNOWN' });
     const rival = other.map<unknown>(name, { indexes: { a: 'b' } });
-    const refused = { ...invalid, message: /has it with the fields \["a\.b"\]/ };
+    const refused = { ...invalid, message: /already exists with the fields \["a\.b"\]/ };
     await t.throwsAsync(rival.count({ index: 'a' }), refused);
     await t.throwsAsync(rival.set('k', 1), refused);
   });

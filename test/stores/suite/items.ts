@@ -128,9 +128,12 @@ export function testItems(test: Suite): void {
       t.is(await one.transaction([[jobs, 'job']], refuse).catch((error) => error), refusal);
     }
     const empty = jobs.update('job', (() => {}) as never);
-    await t.throwsAsync(empty, { message: /returned nothing/ });
+    await t.throwsAsync(empty, { message: /returned undefined/ });
     const slow = jobs.update('job', (async () => ({ owner: 'bob' })) as never);
-    await t.throwsAsync(slow, { message: /returned a promise/ });
+    await t.throwsAsync(slow, {
+      message:
+        'update(): the callback must be synchronous, but it returned a Promise. Do the asynchronous work first, then call update() with a synchronous callback.',
+    });
     t.like(await jobs.entry('job'), { value: { owner: 'ann' }, version });
   });
 
@@ -154,7 +157,7 @@ export function testItems(test: Suite): void {
     await map.update('a', keep, { withEntry: true });
     t.deepEqual(found, [entry, entry]);
 
-    const message = /^with(Entry|Entries): got 1, expected true or false/;
+    const message = /^Invalid with(Entry|Entries): got 1, expected true or false/;
     await t.throwsAsync(map.update('a', increase, { withEntry: 1 as never }), { message });
     const wrong = one.transaction(items, increaseAll, { withEntries: 1 as never });
     await t.throwsAsync(wrong, { message });
@@ -226,7 +229,9 @@ export function testItems(test: Suite): void {
     const stored: ItemKey[] = [];
     for (const [key, wholeBytes] of cases) {
       if (wholeBytes > traits.wholeKeyBytesMax) {
-        const message = new RegExp(`${wholeBytes} bytes, max ${traits.wholeKeyBytesMax}`);
+        const message = new RegExp(
+          `${wholeBytes} bytes, and the limit .* is ${traits.wholeKeyBytesMax}`,
+        );
         await t.throwsAsync(mine.set(key, 1), { ...tooLarge, message });
       } else if (await mine.add(key, 1)) stored.push(key);
     }

@@ -51,7 +51,7 @@ export function testManyItems(test: Suite): void {
     await t.throwsAsync(map.setMany(null as never), { name: 'TypeError' });
     await t.throwsAsync(map.setMany(['ab'] as never), {
       ...invalid,
-      message: /^entries\[0\]: entry: got "ab", expected \[key, value\]/,
+      message: /^entries\[0\]: Invalid entry: got "ab", expected a \[key, value\]/,
     });
   });
 

@@ -108,7 +108,7 @@ export function testTransactions(test: Suite): void {
     const countMax = stores.traits.transactionItemCountMax;
     const write = (count: number) =>
       stores.one.transaction(itemsOf(mine, upTo(count).map(keyAt)), () => upTo(count));
-    const message = new RegExp(`^items: got ${countMax + 1}, .*${countMax}`);
+    const message = new RegExp(`(got|has) ${countMax + 1} items, .*${countMax}`);
     await t.throwsAsync(write(countMax + 1), { ...invalid, message });
     await t.throwsAsync(write(0), invalid);
     await write(countMax);
@@ -140,13 +140,20 @@ export function testTransactions(test: Suite): void {
     const spare = await stores.openSpare();
     t.teardown(() => spare.close());
     const cases: [RegExp, unknown, (() => unknown)?][] = [
-      [/items\[0\]: got "a", expected \[map, key\]/, ['a']],
-      [/items\[1\]: got \["counts", "b"\], expected \[map, key\]/, [two[0], ['counts', 'b']]],
-      [/items\[2\]: it is the same item as items\[1\]/, [...two, [counts, 'b']]],
-      [/items\[1\]: its map is of another cluster/, [two[0], [spare.map(name), 'b']]],
-      [/it returned a list of 1, expected a list of 2/, two, () => [1]],
-      [/it returned undefined, expected a list of 2/, two, () => {}],
-      [/^values\[1\]: value: NaN has no JSON/, two, () => [1, Number.NaN]],
+      [/items\[0\]: Invalid transaction item: got "a", expected a \[map, key\]/, ['a']],
+      [
+        /items\[1\]: Invalid transaction item: got \["counts", "b"\], expected a \[map, key\]/,
+        [two[0], ['counts', 'b']],
+      ],
+      [/items\[2\] is the same item as items\[1\]/, [...two, [counts, 'b']]],
+      [/the map of items\[1\] belongs to another cluster/, [two[0], [spare.map(name), 'b']]],
+      [
+        /an array of length 2, but it returned an array of length 1\. Return one value for each item, [^.]*\. [^.]* to delete it\.$/,
+        two,
+        () => [1],
+      ],
+      [/an array of length 2, but it returned undefined/, two, () => {}],
+      [/^values\[1\]: Cannot encode value as JSON: it is NaN/, two, () => [1, Number.NaN]],
     ];
     for (const [message, items, change] of cases) {
       await t.throwsAsync(one.transaction(items as never, change as never), { message });

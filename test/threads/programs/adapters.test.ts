@@ -140,7 +140,7 @@ test('Keyv: namespaces of one store are apart', async (t) => {
   const error = await t.throwsAsync<RingletError>(store.clear(), {
     code: 'RINGLET_OPTION_INVALID',
   });
-  t.regex(error?.message ?? '', /namespaces three, four,/);
+  t.regex(error?.message ?? '', /namespaces share this store \(three, four\)/);
   t.is(await two.get('k'), 2);
   await store.clear('two');
   t.is(await two.get('k'), undefined);
@@ -179,7 +179,10 @@ test('Keyv: a store of several versions loses nothing in silence', async (t) => 
   t.deepEqual(await five.setMany([{ key: 'k', value: 5 }]), [true]);
   t.deepEqual([await six.get('k'), await five.get('k')], [1, 5]);
   t.deepEqual(await six.setMany([{ key: 'k', value: 2 }]), [false]);
-  t.regex(errors.join(), /namespaces five, and the key "six::k" .* its own RingletStore/);
+  t.regex(
+    errors.join(),
+    /the key "six::k" .* namespaces \(five\)\. Create a separate RingletStore/,
+  );
 });
 
 test('Keyv: disconnecting does not close the cluster, and an error of many writes is indefinite', async (t) => {

@@ -156,7 +156,10 @@ test('a port is for one client, which goes on when another one asks for it', asy
   const port = await host.openClientPort();
   using client = await connect(port);
   const code = 'RINGLET_OPTION_INVALID';
-  await t.throwsAsync(connect(port), { code, message: /^port: got one that was used before/ });
+  await t.throwsAsync(connect(port), {
+    code,
+    message: /^Invalid port: got a port that was already used/,
+  });
   t.is(await outcomeOf(client.bucket('b', { codec: string }).put('k', 'v')), 'ok');
 });
 

@@ -123,7 +123,7 @@ test('items of maps come back with their groups and times', async (t) => {
   await others.delete('bob');
   t.deepEqual(await linesOf(target), lines);
   const wrong = target.map('orders', {}).get(['ann', '7']);
-  await t.throwsAsync(wrong, { message: /cannot read the value of the key \["ann", "7"\]/ });
+  await t.throwsAsync(wrong, { message: /cannot decode the value of key \["ann", "7"\]/ });
   const later = lines.map((line) => line.replace(/"expiresMs":\d/, '"expiresMs":9'));
   t.deepEqual(await target.import(later), { writtenCount: 3, unchangedCount: 2, badCount: 0 });
   t.deepEqual(await linesOf(target), later);
@@ -136,7 +136,7 @@ test('a line that cannot be used ends an import, or is left out', async (t) => {
   const lines = [lineOf('a'), '', lineOf('b'), lineOf(''), '{', lineOf('c')];
 
   const error = await t.throwsAsync(cluster.import(lines), {
-    message: /^line 4: key: got 0 bytes/,
+    message: /^Line 4: The key is empty/,
   });
   t.true(isRingletError(error, 'RINGLET_LINE_INVALID'));
   const keys = await Promise.all(['a', 'b', 'c'].map((key) => notes.has(key)));
@@ -153,14 +153,16 @@ test('a line that cannot be used ends an import, or is left out', async (t) => {
     lastWriterWins: true,
     siblings: [{ json: 1 }, { json: 2 }],
   };
-  await t.throwsAsync(cluster.import([JSON.stringify(tooMany)]), { message: /at most 1/ });
-  await t.throwsAsync(cluster.import(lines[0] as never), { message: /^lines: got/ });
+  await t.throwsAsync(cluster.import([JSON.stringify(tooMany)]), { message: /the limit is 1\./ });
+  await t.throwsAsync(cluster.import(lines[0] as never), { message: /^Invalid lines: got/ });
   const signal = AbortSignal.abort();
   await t.throwsAsync(cluster.import(lines, { signal }), { name: 'AbortError' });
   await t.throwsAsync(linesOf(cluster, { buckets: [''] }), {
-    message: /^buckets\[0\]: bucket name/,
+    message: /^buckets\[0\]: Invalid bucket name/,
   });
-  await t.throwsAsync(linesOf(cluster, { maps: [''] }), { message: /^maps\[0\]: map name/ });
+  await t.throwsAsync(linesOf(cluster, { maps: [''] }), {
+    message: /^maps\[0\]: Invalid map name/,
+  });
 });
 
 test('in a ring that has grown, imported records reach a quorum of it', async (t) => {

@@ -16,6 +16,23 @@ test.serial('a bucket of the same name is something else', async (t) => {
   t.is(await cluster.map('users').get('bob'), undefined);
 });
 
+test.serial('only a bucket is advised to lower its quorum when nodes are down', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
+  const [map, bucket] = [cluster.map('users'), cluster.bucket('users')];
+  await cluster.node('b').kill();
+  await cluster.node('c').kill();
+  const code = 'RINGLET_UNAVAILABLE';
+  const message =
+    /too few nodes are up \(1 of 3\).* Wait for the nodes to recover or restart them\. /;
+  await t.throwsAsync(map.set('ann', 1), { code, message });
+  await t.throwsAsync(map.get('ann'), { code, message });
+  await t.throwsAsync(listOf(map.keys()), { code, message });
+  await t.throwsAsync(bucket.get('ann'), { code, message: /or lower the read quorum `r`/ });
+  await t.throwsAsync(listOf(bucket.keys()), { code, message: /or lower the read quorum `r`/ });
+  const put = bucket.put('ann', new Uint8Array(1));
+  await t.throwsAsync(put, { code, message: /or lower the write quorum `w`/ });
+});
+
 test.serial('a read after a write asks no node, unless a fault could meet it', async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
   const users = cluster.map<number>('users');
@@ -148,7 +165,7 @@ test.serial('a cluster that has begun with one node keeps its maps when it grows
   await using other = await Cluster.open({ dataDir, replication: { n: 2 } });
   const error = await t.throwsAsync(other.map('counts').get('k1'));
   t.like(error, { code: 'RINGLET_OPTION_N', definite: true });
-  t.regex(error.message, /the maps of this folder have 3 copies of each item, not 2/);
+  t.regex(error.message, /have a replication factor of 3, but `replication\.n` is 2/);
 });
 
 test.serial(

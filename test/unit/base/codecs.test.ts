@@ -34,23 +34,23 @@ function detached(): Uint8Array {
 }
 
 const badBytes: Record<string, [value: unknown, code: ErrorCode, message: RegExp]> = {
-  detached: [detached(), 'RINGLET_VALUE_BUFFER', /transferred away/],
+  detached: [detached(), 'RINGLET_VALUE_BUFFER', /detached, because it was transferred/],
   resizable: [
     new Uint8Array(new ArrayBuffer(8, { maxByteLength: 16 }), 0, 4),
     'RINGLET_VALUE_BUFFER',
-    /may be resized/,
+    /is resizable/,
   ],
-  shared: [new Uint8Array(new SharedArrayBuffer(8)), 'RINGLET_VALUE_BUFFER', /shared/],
+  shared: [new Uint8Array(new SharedArrayBuffer(8)), 'RINGLET_VALUE_BUFFER', /SharedArrayBuffer/],
   'shared and growing': [
     new Uint8Array(new SharedArrayBuffer(8, { maxByteLength: 16 })),
     'RINGLET_VALUE_BUFFER',
-    /shared/,
+    /SharedArrayBuffer/,
   ],
-  text: ['abc', 'RINGLET_VALUE_TYPE', /expected a Uint8Array; for text .* { codec: string }/],
-  null: [null, 'RINGLET_VALUE_TYPE', /got null/],
-  'a buffer alone': [new ArrayBuffer(8), 'RINGLET_VALUE_TYPE', /got ArrayBuffer/],
-  'larger numbers': [new Float64Array(1), 'RINGLET_VALUE_TYPE', /got Float64Array/],
-  'a proxy': [new Proxy(plain, {}), 'RINGLET_VALUE_TYPE', /got Object/],
+  text: ['abc', 'RINGLET_VALUE_TYPE', /needs a Uint8Array, .* `codec: string` for strings/],
+  null: [null, 'RINGLET_VALUE_TYPE', /of type null/],
+  'a buffer alone': [new ArrayBuffer(8), 'RINGLET_VALUE_TYPE', /of type ArrayBuffer/],
+  'larger numbers': [new Float64Array(1), 'RINGLET_VALUE_TYPE', /of type Float64Array/],
+  'a proxy': [new Proxy(plain, {}), 'RINGLET_VALUE_TYPE', /of type Object/],
 };
 
 for (const [title, [value, code, message]] of Object.entries(badBytes)) {
@@ -159,7 +159,7 @@ test.serial('JSON takes bigints that say how, as JSON.stringify does', (t) => {
   const row = { id: 90071992547409931n };
   t.throws(() => codec.encode(row), {
     code: 'RINGLET_VALUE_TYPE',
-    message: /^value\.id: a bigint/,
+    message: /^Cannot encode value\.id as JSON: it is a bigint/,
   });
   const prototype = BigInt.prototype as unknown as { toJSON?: () => unknown };
   t.teardown(() => delete prototype.toJSON);
@@ -194,31 +194,52 @@ class Hidden {
 }
 
 const badJson: Record<string, [value: unknown, message: RegExp]> = {
-  undefined: [undefined, /^value: undefined has no JSON/],
-  'a function': [() => 1, /^value: a function has no JSON/],
-  'a function within': [{ a: [{ b: () => 1 }] }, /^value\.a\[0\]\.b: a function/],
-  'a symbol': [[Symbol('s')], /^value\[0\]: a symbol/],
-  'a bigint': [{ n: 1n }, /^value\.n: a bigint/],
-  NaN: [[1, Number.NaN], /^value\[1\]: NaN/],
-  Infinity: [Infinity, /^value: Infinity/],
-  'undefined in a list': [[undefined], /^value\[0\]: undefined/],
-  'a hole in a list': [new Array(2), /^value\[0\]: undefined/],
+  undefined: [undefined, /^Cannot encode value as JSON: it is undefined\. Use null/],
+  'a function': [() => 1, /^Cannot encode value as JSON: it is a function\. Remove/],
+  'a function within': [
+    { a: [{ b: () => 1 }] },
+    /^Cannot encode value\.a\[0\]\.b as JSON: it is a function/,
+  ],
+  'a symbol': [[Symbol('s')], /^Cannot encode value\[0\] as JSON: it is a symbol/],
+  'a bigint': [{ n: 1n }, /^Cannot encode value\.n as JSON: it is a bigint/],
+  NaN: [[1, Number.NaN], /^Cannot encode value\[1\] as JSON: it is NaN/],
+  Infinity: [Infinity, /^Cannot encode value as JSON: it is Infinity/],
+  'undefined in a list': [[undefined], /^Cannot encode value\[0\] as JSON: it is undefined/],
+  'a hole in a list': [new Array(2), /^Cannot encode value\[0\] as JSON: it is undefined/],
   'a map': [
     { m: new Map() },
-    /^value\.m: an instance of Map would lose its content: .* `ringlet\/structured`/,
+    /^Cannot encode value\.m as JSON: it is an instance of Map, whose contents would be lost\. .* `ringlet\/structured`/,
   ],
   'a set': [new Set(), /an instance of Set/],
   bytes: [new Uint8Array(1), /an instance of Uint8Array/],
   'a class that hides all': [new Hidden(), /an instance of Hidden/],
-  'a promise': [{ a: Promise.resolve(1) }, /^value\.a: a promise has no JSON: `await` it/],
+  'a promise': [
+    { a: Promise.resolve(1) },
+    /^Cannot encode value\.a as JSON: it is a Promise\. Await it/,
+  ],
   'an error': [Object.assign(new Error('x'), { code: 'E' }), /an instance of Error/],
-  'an invalid date': [[new Date(Number.NaN)], /^value\[0\]: an invalid date/],
+  'an invalid date': [
+    [new Date(Number.NaN)],
+    /^Cannot encode value\[0\] as JSON: it is an invalid Date/,
+  ],
   'a class without a name': [new (class {})(), /an instance of Object/],
   'a boxed number': [new Number(1), /an instance of Number/],
-  'an odd name': [{ 'a b': { 'c\nd': 1n } }, /^value\["a b"\]\["c\\nd"\]: a bigint/],
-  'an endless name': [{ ['x'.repeat(10_000)]: 1n }, /^value\["x{40}"\]: a bigint/],
-  'toJSON to nothing': [{ a: { toJSON() {} } }, /^value\.a\.toJSON\(\): undefined/],
-  'toJSON to a bigint': [{ toJSON: () => 1n }, /^value\.toJSON\(\): a bigint/],
+  'an odd name': [
+    { 'a b': { 'c\nd': 1n } },
+    /^Cannot encode value\["a b"\]\["c\\nd"\] as JSON: it is a bigint/,
+  ],
+  'an endless name': [
+    { ['x'.repeat(10_000)]: 1n },
+    /^Cannot encode value\["x{40}"\] as JSON: it is a bigint/,
+  ],
+  'toJSON to nothing': [
+    { a: { toJSON() {} } },
+    /^Cannot encode value\.a\.toJSON\(\) as JSON: it is undefined/,
+  ],
+  'toJSON to a bigint': [
+    { toJSON: () => 1n },
+    /^Cannot encode value\.toJSON\(\) as JSON: it is a bigint/,
+  ],
 };
 
 for (const [title, [value, message]] of Object.entries(badJson)) {
@@ -240,7 +261,10 @@ test('JSON that is nested too deeply is refused', (t) => {
   t.throws(() => json().encode(nested(65)), { ...refusal, message: /deeper than 64/ });
   t.throws(() => json().encode(nested(20_000)), refusal);
   t.deepEqual(roundTrip(json({ depthMax: 1 }), [0]), [0]);
-  t.throws(() => json({ depthMax: 1 }).encode([[0]]), { ...refusal, message: /^value\[0\]: / });
+  t.throws(() => json({ depthMax: 1 }).encode([[0]]), {
+    ...refusal,
+    message: /^Cannot encode value\[0\] as JSON: it is /,
+  });
   t.deepEqual(roundTrip(json({ depthMax: 1000 }), nested(1000)), nested(1000));
 });
 

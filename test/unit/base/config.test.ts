@@ -171,16 +171,16 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ nodes: 0 }, invalid, /nodes: got 0, expected an integer from 1 to 1024/],
   [{ nodes: 1025 }, invalid, /nodes: got 1025/],
   [{ nodes: 2.5 }, invalid, /nodes: got 2\.5/],
-  [{ nodes: '3' }, invalid, /nodes: got "3", expected a number or a list of 1 to 1024 nodes/],
+  [{ nodes: '3' }, invalid, /nodes: got "3", expected a number or an array of 1 to 1024 nodes/],
   [{ nodes: [] }, invalid, /nodes: got an array/],
   [{ nodes: null }, invalid, /nodes: got null/],
-  [{ nodes: ['a'] }, invalid, /nodes: got "a", expected { id: "a" }/],
+  [{ nodes: ['a'] }, invalid, /nodes: got "a", expected an object such as { id: "a" }/],
   [{ nodes: [{ id: 'a', weight: 0 }] }, invalid, /weight: got 0, .* from 0\.01 to 100/],
   [{ nodes: [{ id: 'a', weight: 101 }] }, invalid, /weight: got 101/],
   [{ nodes: [{ id: 'a', weight: '1' }] }, invalid, /weight: got "1"/],
-  [{ nodes: [{ id: 'a', wieght: 1 }] }, 'RINGLET_OPTION_UNKNOWN', /did you mean `weight`/],
-  [{ nodes: [{ id: 'A' }] }, 'RINGLET_NODE_ID', /node id "A" is not \[a-z0-9-\]\{1,63\}/],
-  [{ nodes: [{ id: 'a' }, { id: 'a' }] }, 'RINGLET_NODE_ID', /"a" is given twice/],
+  [{ nodes: [{ id: 'a', wieght: 1 }] }, 'RINGLET_OPTION_UNKNOWN', /Did you mean `weight`/],
+  [{ nodes: [{ id: 'A' }] }, 'RINGLET_NODE_ID', /node ID: got "A", expected 1 to 63 lowercase/],
+  [{ nodes: [{ id: 'a' }, { id: 'a' }] }, 'RINGLET_NODE_ID', /"a" appears twice/],
   [{ threads: -1 }, invalid, /threads: got -1, expected an integer from 0 to 64/],
   [{ shared: 1 }, invalid, /shared: got 1/],
   [{ threads: 65 }, invalid, /threads: got 65/],
@@ -192,20 +192,20 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ replication: { n: 0 } }, 'RINGLET_OPTION_N', /n: got 0/],
   [{ replication: { n: 17 } }, 'RINGLET_OPTION_N', /n: got 17/],
   [{ replication: { r: 1.5 } }, 'RINGLET_OPTION_N', /r: got 1\.5/],
-  [{ replication: { r: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /R=4 > N=3/],
-  [{ replication: { w: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /W=4 > N=3/],
-  [{ replication: { n: 9, w: 6 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /R=2, W=6 > nodes=5/],
+  [{ replication: { r: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /r=4 is greater than .* n=3/],
+  [{ replication: { w: 4 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/],
+  [{ replication: { n: 9, w: 6 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /r=2 and w=6 .* nodes is 5/],
   [{ replication: { pr: -1 } }, 'RINGLET_OPTION_N', /pr: got -1, .* from 0 to 16/],
   [{ replication: { pw: '1' } }, 'RINGLET_OPTION_N', /pw: got "1"/],
-  [{ replication: { pr: 3 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /PR=3 > R=2/],
-  [{ replication: { w: 1, pw: 2 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /PW=2 > W=1/],
-  [{ replication: { dw: 3 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /DW=3 > W=2/],
+  [{ replication: { pr: 3 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /pr=3 is greater than .* r=2/],
+  [{ replication: { w: 1, pw: 2 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /pw=2 is greater than .* w=1/],
+  [{ replication: { dw: 3 } }, 'RINGLET_QUORUM_IMPOSSIBLE', /dw=3 is greater than .* w=2/],
   [{ replication: { dw: 0 } }, 'RINGLET_OPTION_N', /dw: got 0/],
   [{ replication: { strict: 1 } }, invalid, /strict: got 1, expected true or false/],
-  [{ replication: { q: 4 } }, 'RINGLET_OPTION_UNKNOWN', /unknown replication option "q"/],
+  [{ replication: { q: 4 } }, 'RINGLET_OPTION_UNKNOWN', /Unknown replication option "q"/],
   [{ durability: 'none' }, invalid, /durability: got "none", expected one of full, normal, memory/],
   [{ requestTimeoutMs: 0 }, 'RINGLET_OPTION_DEADLINE', /requestTimeoutMs: got 0/],
-  [{ requestTimeoutMs: 3_600_001 }, 'RINGLET_OPTION_DEADLINE', /at most 3600000 ms/],
+  [{ requestTimeoutMs: 3_600_001 }, 'RINGLET_OPTION_DEADLINE', /milliseconds .* at most 3600000/],
   [{ lockTimeoutMs: -1 }, 'RINGLET_OPTION_INVALID', /lockTimeoutMs: got -1/],
   [{ controlTimeoutMs: '1' }, 'RINGLET_OPTION_DEADLINE', /controlTimeoutMs: got "1"/],
   [{ seed: -1 }, invalid, /seed: got -1/],
@@ -214,27 +214,46 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ restartNodes: 'no' }, invalid, /restartNodes: got "no", expected true or false/],
   [{ readRepairSample: 1.1 }, invalid, /readRepairSample: got 1\.1, .* from 0 to 1/],
   [{ readRepairSample: Number.NaN }, invalid, /readRepairSample: got NaN/],
-  [{ hedgeAfterMs: 0 }, invalid, /hedgeAfterMs: got 0, expected auto or a number from 0\.1/],
+  [{ hedgeAfterMs: 0 }, invalid, /hedgeAfterMs: got 0, expected 'auto' or a number from 0\.1/],
   [{ hedgeAfterMs: 'never' }, invalid, /hedgeAfterMs: got "never"/],
   [{ dataDir: null }, invalid, /dataDir: got null, expected a path/],
   [{ background: 5 }, invalid, /background options: got 5/],
   [{ background: { probeMs: 0 } }, invalid, /background\.probeMs: got 0, expected a number from 1/],
-  [{ background: { probe: 1 } }, 'RINGLET_OPTION_UNKNOWN', /did you mean `probeMs`/],
+  [{ background: { probe: 1 } }, 'RINGLET_OPTION_UNKNOWN', /Did you mean `probeMs`/],
   [{ limits: 5 }, invalid, /limits: got 5/],
   [{ limits: { keyBytesMax: 65_537 } }, invalid, /limits\.keyBytesMax: .* from 1 to 65536/],
   [{ limits: { valueBytesMax: 2 ** 30 + 1 } }, invalid, /limits\.valueBytesMax: got 1073741825/],
   [{ limits: { threadHeapBytesMax: 2 ** 20 } }, invalid, /limits\.threadHeapBytesMax: .*33554432/],
-  [{ limits: { bufferCount: 1 } }, 'RINGLET_OPTION_UNKNOWN', /did you mean `bufferCountMax`/],
-  [{ durabilty: 'full' }, 'RINGLET_OPTION_UNKNOWN', /"durabilty", did you mean `durability`/],
-  [{ dir: './data' }, 'RINGLET_OPTION_UNKNOWN', /"dir", did you mean `dataDir`/],
-  [{ timeout: 5 }, 'RINGLET_OPTION_UNKNOWN', /"timeout", did you mean `requestTimeoutMs`/],
-  [{ quorum: 2 }, 'RINGLET_OPTION_UNKNOWN', /unknown option "quorum" \(/],
+  [{ limits: { bufferCount: 1 } }, 'RINGLET_OPTION_UNKNOWN', /Did you mean `bufferCountMax`/],
+  [{ durabilty: 'full' }, 'RINGLET_OPTION_UNKNOWN', /"durabilty"\. Did you mean `durability`/],
+  [{ dir: './data' }, 'RINGLET_OPTION_UNKNOWN', /"dir"\. Did you mean `dataDir`/],
+  [{ timeout: 5 }, 'RINGLET_OPTION_UNKNOWN', /"timeout"\. Did you mean `requestTimeoutMs`/],
+  [{ color: 2 }, 'RINGLET_OPTION_UNKNOWN', /^Unknown option "color"\. Valid names are: dataDir, /],
 ];
 
 for (const [index, [options, code, message]] of bad.entries()) {
   test(`refused, ${index}: ${JSON.stringify(options)}`, (t) => {
     const error = t.throws(() => resolve(options), { code, message });
     t.true(isRingletError(error) && error.definite);
+  });
+}
+
+const misplaced: readonly [options: object, suggested: string][] = [
+  [{ maxValueBytes: 1 }, '`limits.valueBytesMax`'],
+  [{ valueBytesMax: 1 }, '`limits.valueBytesMax`'],
+  [{ gossipMs: 1 }, '`background.gossipMs`'],
+  [{ w: 1 }, '`replication.w`'],
+  [{ consistency: 'strong' }, '`replication`'],
+  [{ quorum: 2 }, '`replication`'],
+  [{ limits: { maxValueBytes: 1 } }, '`valueBytesMax`'],
+  [{ limits: { gossipMs: 1 } }, '`background.gossipMs`'],
+  [{ background: { requestTimeoutMs: 1 } }, 'the top-level option `requestTimeoutMs`'],
+];
+
+for (const [options, suggested] of misplaced) {
+  test(`${JSON.stringify(options)} gets the suggestion ${suggested}`, (t) => {
+    const { message } = t.throws(() => resolve(options), { code: 'RINGLET_OPTION_UNKNOWN' });
+    t.true(message.endsWith(`. Did you mean ${suggested}?`), message);
   });
 }
 
@@ -245,7 +264,7 @@ test('every limit is a whole number from 1, or from 0 where that means none', (t
     const tooSmall = mayBeNone.some((other) => other === name) ? [] : [0];
     for (const value of [...tooSmall, -1, 1.5, Number.NaN, '1', null, 2 ** 53]) {
       const error = t.throws(() => resolve({ limits: { [name]: value } }), { code: invalid });
-      t.true(error?.message.startsWith(`limits.${name}: got `), error?.message);
+      t.true(error?.message.startsWith(`Invalid limits.${name}: got `), error?.message);
     }
   }
 });
@@ -316,7 +335,7 @@ const shown: readonly [value: unknown, text: string][] = [
   [-0.5, '-0.5'],
   [undefined, 'undefined'],
   [null, 'null'],
-  [[1], 'a list'],
+  [[1], 'an array'],
   [{ a: 1 }, 'an object'],
   [new Date(0), 'an object ("Date")'],
   [() => 'source', 'a function'],

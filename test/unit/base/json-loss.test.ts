@@ -35,9 +35,9 @@ const lost: [text: string, what: RegExp][] = [
   ['1E-400', /number 1E-400 /],
   ['3.14159265358979323846', /number 3\.14/],
   [`0.${'1'.repeat(10_000)}`, /number 0\.1+… /],
-  ['{"a":1,"a":2}', /^"a" is there twice/],
-  ['{"a" : 1, "\\u0061" : 2}', /^"a" is there twice/],
-  ['{"x":[{"b":{},"b":{}}]}', /^"b" is there twice/],
+  ['{"a":1,"a":2}', /^the property "a" appears twice/],
+  ['{"a" : 1, "\\u0061" : 2}', /^the property "a" appears twice/],
+  ['{"x":[{"b":{},"b":{}}]}', /^the property "b" appears twice/],
 ];
 
 test('json: what is kept', (t) => {

@@ -54,7 +54,7 @@ for (const key of [...atLimit, ...atLimit.map(utf8)]) {
   test(`the limit counts bytes: ${key.length} of ${typeof key} ${String(key).slice(0, 2)}`, (t) => {
     t.is(binaryKey(key, 1024).length, 1024);
     const error = t.throws(() => binaryKey(key, 1023), { code: 'RINGLET_KEY_TOO_LARGE' });
-    t.true(error?.message.includes('max 1023 bytes'));
+    t.true(error?.message.includes('the limit is 1023 bytes'));
   });
 }
 
@@ -66,13 +66,21 @@ test('bytes are taken as they are when the key is given', (t) => {
 });
 
 const bad: readonly [key: unknown, code: ErrorCode, message: RegExp][] = [
-  ['', 'RINGLET_KEY_EMPTY', /got 0 bytes, expected 1 to 1024/],
-  [new Uint8Array(), 'RINGLET_KEY_EMPTY', /got 0 bytes/],
+  ['', 'RINGLET_KEY_EMPTY', /is empty\. Pass a key of 1 to 1024 bytes/],
+  [new Uint8Array(), 'RINGLET_KEY_EMPTY', /is empty/],
   ['\ud83d', 'RINGLET_KEY_ENCODING', /lone surrogate/],
   ['a\udc00b', 'RINGLET_KEY_ENCODING', /lone surrogate/],
-  ['x'.repeat(1025), 'RINGLET_KEY_TOO_LARGE', /got 1025 characters, max 1024 bytes/],
-  ['é'.repeat(513), 'RINGLET_KEY_TOO_LARGE', /got 1026 bytes, max 1024 bytes/],
-  [new Uint8Array(1025), 'RINGLET_KEY_TOO_LARGE', /got 1025 bytes, max 1024 bytes/],
+  [
+    'x'.repeat(1025),
+    'RINGLET_KEY_TOO_LARGE',
+    /is 1025 characters long, but the limit is 1024 bytes/,
+  ],
+  ['é'.repeat(513), 'RINGLET_KEY_TOO_LARGE', /is 1026 bytes long, but the limit is 1024 bytes/],
+  [
+    new Uint8Array(1025),
+    'RINGLET_KEY_TOO_LARGE',
+    /is 1025 bytes long, but the limit is 1024 bytes/,
+  ],
   [undefined, 'RINGLET_KEY_TYPE', /got undefined, expected a string or a Uint8Array/],
   [null, 'RINGLET_KEY_TYPE', /got null/],
   [42, 'RINGLET_KEY_TYPE', /got number/],

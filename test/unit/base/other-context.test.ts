@@ -56,7 +56,10 @@ test('plain objects are told from instances, of whatever context', (t) => {
     code: 'RINGLET_VALUE_TYPE',
   });
   const shared = other<Uint8Array>('new Uint8Array(new SharedArrayBuffer(8))');
-  t.throws(() => bytes.encode(shared), { code: 'RINGLET_VALUE_BUFFER', message: /shared/ });
+  t.throws(() => bytes.encode(shared), {
+    code: 'RINGLET_VALUE_BUFFER',
+    message: /SharedArrayBuffer/,
+  });
 });
 
 test('errors and signals are known by what they are', (t) => {

@@ -233,7 +233,10 @@ test('a write can have a ttlMs of its own', async (t) => {
 test('a wrong ttlMs is refused before anything is sent', async (t) => {
   const { cluster, bucket } = createBucket();
   for (const ttlMs of [0, -1, Number.NaN, '1', null, Date.now()] as number[]) {
-    const expected = { code: 'RINGLET_OPTION_INVALID', message: /^ttlMs: got .*, or Infinity/ };
+    const expected = {
+      code: 'RINGLET_OPTION_INVALID',
+      message: /^Invalid ttlMs: got .*, or Infinity/,
+    };
     t.throws(() => cluster.bucket('b', { ttlMs }), expected);
     await t.throwsAsync(bucket.put('k', 'v', { ttlMs }), expected);
     await t.throwsAsync(
@@ -447,10 +450,17 @@ test('a value that its codec cannot read is an error of the read, with its cause
   await put('k', 'no JSON');
   const error = await t.throwsAsync(settle(cluster.bucket('b', { codec: json() }).get('k')), {
     code: 'RINGLET_VALUE_UNREADABLE',
-    message: /bucket "b": codec "json" cannot read the value of the key "k"/,
+    message: /codec "json" cannot decode the value of key "k" in bucket "b"/,
   });
   t.true(error?.cause instanceof SyntaxError);
   t.is((await get('k')).value, 'no JSON');
+});
+
+test('a replication option at the top level of a bucket gets a suggestion', (t) => {
+  const { cluster } = createBucket();
+  t.throws(() => cluster.bucket('b', { w: 1 } as never), {
+    message: 'Unknown bucket option "w". Did you mean `replication.w`?',
+  });
 });
 
 const brokenCodecs: Record<string, [encode: () => unknown, message: RegExp]> = {
@@ -458,7 +468,7 @@ const brokenCodecs: Record<string, [encode: () => unknown, message: RegExp]> = {
     () => {
       throw 'up';
     },
-    /codec "odd" cannot encode it/,
+    /codec "odd" threw an error while encoding/,
   ],
   'returns text': [() => 'text', /codec "odd" returned string/],
   'returns a promise': [() => Promise.resolve(), /codec "odd" returned Promise/],
@@ -525,7 +535,8 @@ test("a change that returns a promise is refused, and nothing comes of the promi
   }) as unknown as () => string;
   await t.throwsAsync(update('k', change), {
     code: 'RINGLET_VALUE_TYPE',
-    message: /^change: it returned a promise, expected the new value/,
+    message:
+      /^update\(\): the callback must be synchronous, but it returned a Promise\. Do the async/,
   });
 });
 
@@ -534,7 +545,7 @@ test('a change that returns nothing is refused, and the value stays', async (t) 
   await put('k', 'v');
   await t.throwsAsync(update('k', (() => {}) as unknown as () => string), {
     code: 'RINGLET_VALUE_TYPE',
-    message: /^change: it returned nothing, expected the new value/,
+    message: /^update\(\): the callback returned undefined\. Return the new value/,
   });
   t.is((await get('k')).value, 'v');
 });
@@ -547,7 +558,7 @@ test('a resolver that returns a promise or nothing is refused at the first read'
     const entry = await get('k');
     const expected = {
       code: 'RINGLET_OPTION_INVALID',
-      message: /^resolve: it returned (a promise|nothing)/,
+      message: /^The bucket's `resolve` function .*returned (a Promise|undefined)/,
     };
     t.throws(() => entry.value, expected);
     await t.throwsAsync(

@@ -71,7 +71,7 @@ test('if a key cannot be read the call fails, and names the place of the key', a
   const data = cluster.bucket('b', { codec: json() });
   await t.throwsAsync(settle(data.getMany(keysOf(3))), {
     code: 'RINGLET_VALUE_UNREADABLE',
-    message: /^keys\[1\]: bucket "b"/,
+    message: /^keys\[1\]: .* in bucket "b"/,
   });
 });
 
@@ -110,14 +110,18 @@ test('a batch with one bad argument sends nothing', async (t) => {
   const { bucket, settle } = createBucket();
   const good = { type: 'put', key: 'good', value: 'v' } as const;
   const bad: [operation: unknown, code: string, message: RegExp][] = [
-    [{ type: 'put', key: '', value: 'v' }, 'RINGLET_KEY_EMPTY', /^operations\[1\]: key/],
-    [{ type: 'put', key: 'k' }, 'RINGLET_VALUE_TYPE', /^operations\[1\]: value/],
+    [
+      { type: 'put', key: '', value: 'v' },
+      'RINGLET_KEY_EMPTY',
+      /^operations\[1\]: The key is empty/,
+    ],
+    [{ type: 'put', key: 'k' }, 'RINGLET_VALUE_TYPE', /^operations\[1\]: The `string` codec/],
     [{ type: 'del', key: 'k' }, 'RINGLET_OPTION_INVALID', /type: got "del".*put, delete/],
-    [{ type: 'put', key: 'k', valeu: 'v' }, 'RINGLET_OPTION_UNKNOWN', /did you mean `value`/],
+    [{ type: 'put', key: 'k', valeu: 'v' }, 'RINGLET_OPTION_UNKNOWN', /Did you mean `value`/],
     [{ type: 'delete', key: 'k', value: 'v' }, 'RINGLET_OPTION_UNKNOWN', /"value"/],
     [{ type: 'delete', key: 'k', context: 'x!' }, 'RINGLET_CONTEXT_INVALID', /operations\[1\]/],
     [null, 'RINGLET_OPTION_INVALID', /operations\[1\]: .*got null/],
-    [good, 'RINGLET_OPTION_INVALID', /operations\[1\]: it has the same key as operations\[0\]/],
+    [good, 'RINGLET_OPTION_INVALID', /operations\[1\] has the same key as operations\[0\]/],
   ];
   for (const [operation, code, message] of bad) {
     const request = settle(bucket.batch([good, operation as typeof good]));
@@ -145,7 +149,7 @@ test('a write with ifContext is refused if the key was written since', async (t)
   await settle(bucket.put('k', '1'));
   const { context } = await settle(bucket.get('k'));
   await settle(bucket.put('k', '2', { ifContext: context }));
-  const stale = { code: 'RINGLET_CONTEXT_STALE', message: /written after the read/ };
+  const stale = { code: 'RINGLET_CONTEXT_STALE', message: /modified after the read/ };
   await t.throwsAsync(settle(bucket.put('k', '3', { ifContext: context })), stale);
   await t.throwsAsync(settle(bucket.delete('k', { ifContext: context })), stale);
   t.deepEqual((await settle(bucket.get('k'))).siblings, ['2']);

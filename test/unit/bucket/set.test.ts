@@ -138,7 +138,7 @@ test('a set that cannot read fails with a definite error and writes nothing', as
   owner.crash();
   const error = await t.throwsAsync(settle(bucket.set('k', 'new')), {
     code: 'RINGLET_UNAVAILABLE',
-    message: /^set, reading first: /,
+    message: /^set\(\), while reading the key: /,
   });
   t.true(isRingletError(error) && error.definite);
   owner.restart();
@@ -151,7 +151,7 @@ test('a set whose copies are not acknowledged fails with an indefinite error', a
   await settle(bucket.set('k', 'old'));
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
   const request = settle(bucket.set('k', 'new', { timeoutMs: 100 }));
-  const error = await t.throwsAsync(request, { code: 'RINGLET_TIMEOUT', message: /^set: / });
+  const error = await t.throwsAsync(request, { code: 'RINGLET_TIMEOUT', message: /^set\(\): / });
   t.false(isRingletError(error) && error.definite);
 });
 

@@ -53,7 +53,9 @@ test('structured values of the first format can be read', (t) => {
     ['b', Buffer.from('hi')],
   ]);
   t.deepEqual(codec.decode(stored), expected);
-  t.throws(() => codec.decode(new TextEncoder().encode('{}')), { message: /did not write it/ });
+  t.throws(() => codec.decode(new TextEncoder().encode('{}')), {
+    message: /not written by the `structured` codec/,
+  });
 });
 
 class Hidden {
@@ -64,11 +66,14 @@ class Hidden {
 }
 
 const refused: Record<string, [value: unknown, message: RegExp]> = {
-  undefined: [undefined, /undefined is no value/],
+  undefined: [undefined, /it is undefined/],
   'a function': [{ f: () => 1 }, /could not be cloned/],
   'a promise': [[Promise.resolve()], /could not be cloned/],
-  'a class that hides all': [new Map([[1, [new Hidden()]]]), /an instance of Hidden would lose/],
-  'an address': [new URL('http://a.example'), /an instance of URL would lose/],
+  'a class that hides all': [
+    new Map([[1, [new Hidden()]]]),
+    /an instance of Hidden, whose contents would be lost/,
+  ],
+  'an address': [new URL('http://a.example'), /an instance of URL, whose contents would be lost/],
 };
 for (const [title, [value, message]] of Object.entries(refused)) {
   test(`structured values: ${title} is refused`, (t) => {

@@ -87,8 +87,8 @@ test('a sound checksum does not make a sound token', (t) => {
   for (const [changed, message] of [
     [bytes, null],
     [otherVersion, /version/],
-    [Buffer.concat([bytes, Buffer.alloc(1)]), /after the end/],
-    [bytes.subarray(0, -1), /cut off/],
+    [Buffer.concat([bytes, Buffer.alloc(1)]), /trailing bytes/],
+    [bytes.subarray(0, -1), /unexpected end of data/],
   ] as const) {
     changed.writeUInt32LE(hashBytes(changed, 0x746f6b65, 4));
     const decode = () => decodeContextToken(changed.toString('base64url'), keyHash, BYTES_MAX);

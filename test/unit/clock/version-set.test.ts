@@ -274,12 +274,12 @@ test('a set of one sibling is encoded compactly, and decoded without a copy', (t
 
 test('a malformed set is refused', (t) => {
   for (const [bytes, message] of [
-    [[], /cut off/],
+    [[], /unexpected end of data/],
     [[0x0f, 0, 0], /unknown format/],
     [[0x14, 0, 0], /unknown format/],
     [[0x12, 3, 0, 0], /nothing expires/],
     [[0x12, 3, 1, 5, 2, 1, 0, 0, 1, 0], /nothing expires/],
-    [[0x10, 3], /cut off/],
+    [[0x10, 3], /unexpected end of data/],
     [[0x10, 0, 0, 0], /without copies/],
     [[0x10, 3, 0, 0, 0], /after the end/],
     [[0x10, 3, 0, 1, 0, 0, 0], /unknown actor/],
@@ -288,7 +288,7 @@ test('a malformed set is refused', (t) => {
     [[0x10, 3, 1, 5, 2, 2, 0, 1, 0, 0, 1, 0], /siblings out of order/],
     [[0x10, 3, 2, 5, 2, 6, 2, 2, 1, 0, 0, 0, 0, 0], /siblings out of order/],
     [[0x11, 3, 1, 5, 2, 2, 0, 0, 0, 0, 1, 0], /more than one last writer/],
-    [[0x10, 3, 1, 5, 2, 1, 0, 0, 3, 9], /cut off/],
+    [[0x10, 3, 1, 5, 2, 1, 0, 0, 3, 9], /unexpected end of data/],
     [[0x10, 3, 1, 5, 0, 0], /zero/],
   ] as const) {
     t.throws(() => decodeVersionSet(Uint8Array.from(bytes)), {

@@ -124,7 +124,7 @@ test('a malformed vector is refused', (t) => {
     [encodeUnchecked(2, 1, 1, 1, 2), /out of order/],
     [encodeUnchecked(1, 1, 0), /zero/],
     [encodeUnchecked(VECTOR_COUNT_MAX + 1, ...tooMany), /too many/],
-    [encodeUnchecked(2, 1, 1), /cut off/],
+    [encodeUnchecked(2, 1, 1), /unexpected end of data/],
   ] as const) {
     t.throws(() => readVector(new ByteReader(bytes)), { instanceOf: MalformedError, message });
   }
