@@ -155,7 +155,7 @@ function tellEvent(event: CommandEvent, output: Output): void {
 
 const copyingReasons = {
   new: '',
-  second: " to the second of the backup's two alternating copies",
+  second: ' again, because the backup keeps two copies and updates them in turn',
   missed: ' again, because its log no longer has the commits that the backup needs',
 } as const;
 

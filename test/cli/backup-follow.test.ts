@@ -50,11 +50,14 @@ test('the command says why it does not follow', async (t) => {
   t.false(fs.existsSync(target));
   await followed.write({ green: 1 });
   const follower = await followed.follow();
-  await expect(2, /copy": another follower writes to it\n$/);
+  await expect(2, /copy": another backup process is writing to it\. Stop that process/);
   t.regex((await runBriefly(['inspect', target])).stderr, /Use ".*latest" instead/);
   follower.close();
   await followed.write({}, followed.latest);
-  await expect(1, /^ringlet: ".*copy.*": the copy was opened/);
+  await expect(
+    1,
+    /^ringlet: The continuous backup cannot use ".*copy.*": this backup has been opened as a cluster/,
+  );
 });
 
 test('after program and folder are destroyed under load the copy is of one moment', async (t) => {

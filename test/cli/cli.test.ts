@@ -66,14 +66,14 @@ const badInput: [args: string[], message: RegExp][] = [
   [['start', '--workers', '2'], /Did you mean `--threads`\?/],
   [['serve', '--reads-stale', '0.5'], /Did you mean `--stale-reads`\?/],
   [['serve', '--reads-stale=0.5'], /Did you mean `--stale-reads`\?/],
-  [['move', '--to', 'x', '--foo'], /'--foo'\. Run `ringlet move --help` to list the options\.$/m],
+  [['move', '--to', 'x', '--zzzz'], /'--zzzz'\. Run `ringlet move --help` to list the options\.$/m],
   [['replay', 'carts', 'x.csv', '--ui'], /Run `ringlet replay carts --help`/],
   [['bench', '--clinets', '3'], /Unknown option '--clinets'.*--clients/],
   [['bench', '--clients', '0'], /an integer from 1/],
   [['bench', '--nodes', '0'], /an integer from 1/],
   [['bench', '--nodes', '2', '--threads', '3'], /threads/],
   [['bench', '--replication', '3,2'], /3,2,2/],
-  [['bench', '--replication', '3,4,2'], /R=4 > N=3/],
+  [['bench', '--replication', '3,4,2'], /r=4 is greater than the replication factor n=3/],
   [['bench', '--durability', 'some'], /full, normal, memory/],
   [['bench', '-P', '/nowhere/workload'], /Cannot read the workload file/],
   [['bench', '-p', 'recordcount'], /name=value/],
@@ -117,7 +117,7 @@ test.serial('a Node.js that is too old gets one line', async (t) => {
     nodeOptions: ['--import', `data:text/javascript,${encodeURIComponent(old)}`],
   });
   t.is(status, 2);
-  t.regex(stderr, /^ringlet needs Node\.js [^\n]+ this is 20\.11\.0[^\n]+\n$/);
+  t.regex(stderr, /^Ringlet needs Node\.js [^\n]+ this is Node\.js 20\.11\.0[^\n]+\n$/);
   t.is(stdout, '');
 });
 

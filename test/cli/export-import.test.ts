@@ -111,6 +111,8 @@ test('what cannot be read or written is said before anything is made', async (t)
   t.deepEqual(fs.readdirSync(parent), ['file']);
 });
 
+const isHintWarning = (line: string) => line.includes('may be missing from the export');
+
 /**
  * Returns the keys and values in the export of a data directory. An export waits only a limited
  * time for hints to be delivered, and then warns. So this exports again until there is no warning.
@@ -123,7 +125,7 @@ async function exported(t: ExecutionContext, folder: string): Promise<Map<string
       await exportFolder(folder, file, { bucket: [] }, session);
       return { file, remarks: session.remarks };
     },
-    ({ remarks }) => !remarks.some((line) => line.includes('may be missing from the export')),
+    ({ remarks }) => !remarks.some(isHintWarning),
   );
   const lines = fs.readFileSync(file, 'utf8').trimEnd().split('\n');
   return new Map(lines.map((line) => JSON.parse(line)).map(({ key, text }) => [key, text]));
@@ -155,6 +157,38 @@ test.serial('what nodes hold for others is in the file too', async (t) => {
 
   // No replica node has these keys, so the export must wait for the hints to be delivered.
   t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, key])));
+});
+
+test.serial('an export does not begin while a node reports hints, unless it warns', async (t) => {
+  const dataDir = quickFolder(t);
+  const { cluster } = await openThreads(t, { dataDir, nodes: 1, ...patient });
+  await cluster.close();
+
+  // Real hints may be delivered before an export could miss them, so the first report has a fake one.
+  const { stats, export: exportLines } = Cluster.prototype;
+  const steps: string[] = [];
+  Cluster.prototype.stats = async function () {
+    const threads = await stats.call(this);
+    const hintCount = steps.length === 0 ? 1 : 0;
+    steps.push(hintCount === 0 ? 'no hints' : 'hints');
+    return threads.map((thread) => ({
+      ...thread,
+      nodes: thread.nodes.map((node) => ({ ...node, counters: { ...node.counters, hintCount } })),
+    }));
+  };
+  Cluster.prototype.export = function (options) {
+    steps.push('export');
+    return exportLines.call(this, options);
+  };
+  t.teardown(() => {
+    for (const name of ['stats', 'export']) Reflect.deleteProperty(Cluster.prototype, name);
+  });
+  const session = createSession();
+  await exportFolder(dataDir, path.join(quickFolder(t), 'lines.jsonl'), { bucket: [] }, session);
+  t.deepEqual(
+    steps,
+    session.remarks.some(isHintWarning) ? ['hints', 'export'] : ['hints', 'no hints', 'export'],
+  );
 });
 
 test.serial("tables become files for DynamoDB's import, also while they are served", async (t) => {

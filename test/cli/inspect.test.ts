@@ -52,9 +52,9 @@ const badInput: [args: () => string[], message: RegExp][] = [
   [() => [], /Missing required argument 'dir'/],
   [() => [clean, clean], /Too many arguments/],
   [() => [clean, '--jsno'], /Unknown option '--jsno'/],
-  [() => [''], /"": empty/],
+  [() => [''], /"": the path is empty/],
   [() => [path.join(folder, 'nowhere')], /nowhere.*no such file/],
-  [() => [path.join(clean, 'a.db')], /a\.db": not a directory/],
+  [() => [path.join(clean, 'a.db')], /a\.db": the path is not a directory/],
   [
     () => [path.join(clean, 'marks')],
     /marks" is not a Ringlet data directory\. Pass the directory .* `dataDir`/,
@@ -120,7 +120,7 @@ test.serial('a damaged folder', async (t) => {
   t.is(stderr, '');
   t.true(
     stdout.endsWith(
-      '\n\nb: damaged records: 1 (carts/cart%3A3 in partition 3)\nc: the file is gone\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
+      '\n\nb: corrupt records: 1 (carts/cart%3A3 in partition 3)\nc: the file is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
     ),
     stdout,
   );
@@ -128,14 +128,14 @@ test.serial('a damaged folder', async (t) => {
   t.false(stdout.includes('secret'));
 });
 
-test.serial('the report has the words of the guides', async (t) => {
+test.serial('the report uses the terms of the manual', async (t) => {
   const copy = copyOfClean('words');
   fs.rmSync(`${copy}/marks/a.mark`);
   const { stdout } = await runBriefly(['inspect', copy]);
-  t.notRegex(stdout, /\bboot\b|incarnation|\bmark\b/);
+  t.notRegex(stdout, /\b(?:folder|copies|identity|damaged)\b/);
   t.true(
     stdout.endsWith(
-      '\na: its file in marks/ is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
+      '\na: the high-water mark file, which records the last commit, is missing\nThe data directory has corrupt or missing data. See docs/troubleshooting.md.\n',
     ),
     stdout,
   );
@@ -149,7 +149,9 @@ test.serial('--json is one object', async (t) => {
   t.is(stderr, '');
   const report = JSON.parse(stdout);
   t.like(report, { verdict: 'damaged', ownerPid: null, cluster: { seed: 42 } });
-  t.deepEqual(report.problems, ['a: its high-water mark is missing']);
+  t.deepEqual(report.problems, [
+    'a: the high-water mark file, which records the last commit, is missing',
+  ]);
   t.is(report.nodes.length, 3);
   t.is(report.nodes[0].opening.status, 'rolled-back');
 });

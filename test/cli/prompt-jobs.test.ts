@@ -46,7 +46,7 @@ test.serial('jobs are shown and changed at the prompt, also from another process
   t.is(await run('job-remove mails "state=dead"'), '1 job removed');
   t.regex(
     await run(`job-cancel mails 'welcome ann' nobody`),
-    /^1 job cancell?ed\nCannot cancel nobody: /,
+    /^1 job canceled\nCannot cancel nobody: /,
   );
 
   const input = 'jobs\njob mails failed\njob-retry mails state=dead\n';

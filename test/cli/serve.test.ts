@@ -128,7 +128,7 @@ const badInput: [args: string[], message: RegExp][] = [
   [['--stale-reads', '2'], /--stale-reads.* number from 0 to 1/],
   [['--port', '70000'], /an integer from 0 to 65535/],
   [['--killed', 'z'], /no node "z"/],
-  [['--host', ''], /host: got "", expected an address/],
+  [['--host', ''], /host: got "", expected a host name or an IP address/],
   [['--request-timeout-ms', '0'], /requestTimeoutMs: got 0/],
   [['--control-timeout-ms', '0'], /controlTimeoutMs: got 0/],
 ];

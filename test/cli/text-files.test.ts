@@ -24,7 +24,7 @@ const workloads: [title: string, lines: string[], remark: string][] = [
   [
     'settings of a database',
     ['recordcount=50', 'operationcount=60', 'hosts=127.0.0.1', 'mongodb.url=x', 'maxscanrate=0'],
-    'ignored, not properties of a workload: hosts, mongodb.url, maxscanrate\n',
+    'ignoring properties that are not part of the YCSB core workload: hosts, mongodb.url, maxscanrate\n',
   ],
 ];
 
@@ -41,9 +41,13 @@ for (const [title, lines, remark] of workloads) {
 const noWorkloads: [title: string, content: string | Uint8Array, message: RegExp][] = [
   ['another class', 'workload=site.ycsb.workloads.TimeSeriesWorkload', /only CoreWorkload is/],
   ['a misspelt name', 'recordcuont=5', /Did you mean `recordcount`/],
-  ['no property', '# nothing', /no property of a workload in it/],
-  ['a name that is no UTF-8', Buffer.from('# é\ntable=é', 'latin1'), /:2: it is no UTF-8/],
-  ['a packed PDF', gzipSync('%PDF-1.7'), /this is a PDF file: a workload is plain text/],
+  ['no property', '# nothing', /No workload properties were found in /],
+  [
+    'a name that is no UTF-8',
+    Buffer.from('# é\ntable=é', 'latin1'),
+    /:2: the line is not valid UTF-8/,
+  ],
+  ['a packed PDF', gzipSync('%PDF-1.7'), /is a PDF file\. Pass a YCSB property file in plain text/],
   ['too much', 'a=1\n'.repeat(300_000), /larger than the limit of 1 MiB/],
 ];
 
@@ -73,25 +77,25 @@ const noLines: [title: string, content: string | Uint8Array, message: RegExp, ar
   [
     'a number that JavaScript has not',
     line.replace('"text":"milk"', '"json":9007199254740993'),
-    /^ringlet: line 1: the number 9007199254740993 would be changed/,
+    /^ringlet: Line 1: .* the number 9007199254740993 would lose precision/,
   ],
   [
     'a value that is too large',
     line.replace('milk', 'x'.repeat(2 ** 23 + 1)),
-    /^ringlet: line 1: value: got 8388609 bytes/,
+    /^ringlet: Line 1: The value is 8388609 bytes/,
   ],
-  ['a list', `[${line.trim()}]`, /^ringlet: line 1: got an array/],
+  ['a list', `[${line.trim()}]`, /^ringlet: Line 1: The line is a JSON array/],
   [
     'a code page',
     Buffer.from(line.replace('milk', 'café'), 'latin1'),
-    /^ringlet: line 1: it is no UTF-8/,
+    /^ringlet: Line 1: The line is not valid UTF-8/,
   ],
   ['a workbook', 'PK\x03\x04 xl/', /an Excel workbook\. Pass a JSON Lines file/],
   ['nothing', '\n', /nothing to import/],
   [
     'bad lines alone, left out',
     '{\n\n}\n',
-    /^line 1: .*\nline 3: .*\nringlet: There is nothing to import, because every line is invalid\. .*\n$/,
+    /^Line 1: .*\nLine 3: .*\nringlet: There is nothing to import, because every line is invalid\. .*\n$/,
     ['--skip-bad'],
   ],
 ];
@@ -112,7 +116,7 @@ test.serial('import: lines keep their numbers behind those that were left out fi
   const folder = path.join(path.dirname(file), 'data');
   const args = ['import', folder, file, '--skip-bad', '--nodes', '1', '--json'];
   const { status, stdout, stderr } = await runBriefly(args);
-  t.regex(stderr, /^line 1: .*\nline 4: .*\n$/);
+  t.regex(stderr, /^Line 1: .*\nLine 4: .*\n$/);
   t.is(status, 1);
   t.deepEqual(JSON.parse(stdout), { writtenCount: 1, unchangedCount: 0, badCount: 2 });
 });

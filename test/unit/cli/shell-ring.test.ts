@@ -56,7 +56,7 @@ test('prompt: a plan collects changes, and starts them together or not at all', 
   await run('plan');
   await t.throwsAsync(run('commit'), { message: /^The plan is empty\./ });
   await run('join f');
-  await t.throwsAsync(run('join f'), { message: /"f" is taken/ });
+  await t.throwsAsync(run('join f'), { message: /"f" is already in use/ });
   await run('leave b');
   const text = await run('plan');
   t.is(text[0], '2 changes planned');

@@ -18,7 +18,7 @@ const never = new AbortController().signal;
 
 test('a Node.js that is too old is refused', (t) => {
   for (const version of ['20.20.2', '22.19.9', '0.12.0', '', 'x.y']) {
-    t.regex(checkNodeVersion(version) ?? '', /needs Node\.js 22\.20 or newer/, version);
+    t.regex(checkNodeVersion(version) ?? '', /needs Node\.js 22\.20 or later/, version);
   }
   for (const version of ['22.20.0', '22.21.1', '24.0.0', '100.0.0-nightly']) {
     t.is(checkNodeVersion(version), null, version);
