@@ -390,8 +390,10 @@ function checkNodes(name: string, nodes: readonly ActorAddress[], nodeCount: num
 
 /** Refuses an empty list: it would choose nothing, which must be a mistake. */
 function checkList<T>(name: string, list: readonly T[]): readonly T[] {
-  if (Array.isArray(list) && list.length > 0) return list;
-  throw invalid(name, list, 'a non-empty array');
+  if (!Array.isArray(list)) throw invalid(name, list, 'a non-empty array');
+  if (list.length > 0) return list;
+  const problem = `Invalid ${name}: got an empty array, expected a non-empty array`;
+  throw new RingletError('RINGLET_FAULT_SPEC', problem);
 }
 
 function checkRuleId(id: string): string {

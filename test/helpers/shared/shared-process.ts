@@ -31,7 +31,12 @@ interface Teardown {
 }
 
 /** Small clusters, which start sooner. */
-export const sharedOptions = { shared: true, nodes: 3, threads: 1 } satisfies ClusterOptions;
+export const sharedOptions = {
+  shared: true,
+  nodes: 3,
+  threads: 1,
+  requestTimeoutMs: 30_000,
+} satisfies ClusterOptions;
 
 export class SharedProcess {
   readonly process: ChildProcess;

@@ -19,6 +19,9 @@ const ITEM_COUNT = 40;
 /** On a busy machine nodes would take each other for down, and put off their comparisons. */
 export const patient = { downMs: 60_000, latencyMsMax: 2000 };
 
+/** Options for tests that are not about timeouts or failure detection, and may run on a busy machine. */
+export const unhurried = { requestTimeoutMs: 30_000, background: patient } satisfies ClusterOptions;
+
 /**
  * Makes no folder.
  *
@@ -35,7 +38,7 @@ export function planFolders(
   const nodes = layout.flatMap((ids, at) =>
     [...ids].map((id) => ({ id, folder: folders[at]!, ...(hasRacks && { rack: `d${at + 1}` }) })),
   );
-  return { folders, options: { nodes, partitions: 8, background: patient } };
+  return { folders, options: { nodes, partitions: 8, ...unhurried } };
 }
 
 /** A closed cluster whose items have the value 1. */
@@ -90,6 +93,13 @@ export function unmount(folder: string): () => void {
     fs.rmSync(folder, { recursive: true, force: true });
     fs.renameSync(away, folder);
   };
+}
+
+/** Destroys a folder that is in use. It is renamed first, because nodes add files while it is deleted. */
+export function destroy(folder: string): void {
+  const doomed = `${folder}-destroyed`;
+  fs.renameSync(folder, doomed);
+  fs.rmSync(doomed, { recursive: true });
 }
 
 /** Copies a folder that is not in use. @returns a function that sets the folder back to the copy */

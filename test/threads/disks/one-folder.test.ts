@@ -21,7 +21,7 @@ test('one node that cannot be opened stays down and is tried again, but two end 
   await using cluster = await Cluster.open(options);
   const events = eventsOf(cluster);
   const down = await events.next(({ type }) => type === 'down');
-  t.regex(JSON.stringify(down), /a\.db.*tried again until it starts/);
+  t.regex(JSON.stringify(down), /failed to start and will keep retrying: .*a\.db/);
   t.deepEqual(await valuesOf(cluster), [1]);
   await setItems(cluster, 2);
   fs.rmSync(logOf('a'));

@@ -26,8 +26,16 @@ test('each node has its files in its folder, and the cluster opens by any of the
     await setItems(cluster, 1);
     const warnings = cluster.events.recent.filter(({ type }) => type === 'folder');
     t.like(warnings, [
-      { status: 'shared', folder: folders[0], detail: 'nodes a, c share it' },
-      { status: 'shared', folder: folders[1], detail: `it is on the same disk as "${folders[0]}"` },
+      {
+        status: 'shared',
+        folder: folders[0],
+        detail: 'nodes a, c share this directory, so they would be lost together',
+      },
+      {
+        status: 'shared',
+        folder: folders[1],
+        detail: `the directory is on the same disk as "${folders[0]}", so both would be lost together`,
+      },
     ]);
     const racks = cluster.ring().members.map(({ rack }) => rack);
     t.deepEqual(racks, ['disk:1', 'disk:1', 'disk:2']);
@@ -64,7 +72,7 @@ for (const layout of [
         t.deepEqual(await valuesOf(cluster), [1]);
         await setItems(cluster, 2);
         t.is((await cluster.disks()).isOnOneDisk, layout.length === 2);
-        await t.throwsAsync(cluster.node(layout[at]![0]!).restart(), { message: /mounted\?/ });
+        await t.throwsAsync(cluster.node(layout[at]![0]!).restart(), { message: /Mount its disk/ });
       }
       t.false(fs.existsSync(folders[at]!));
       mount();
@@ -85,7 +93,7 @@ test('an empty mount point does not become a node, and without two of three noth
   unmount(folders[1]!);
   await t.throwsAsync(Cluster.open(options), {
     code: 'RINGLET_DATADIR',
-    message: /disk1\/shop": it is missing or empty.*ringlet recover/,
+    message: /disk1\/shop": the directory is missing or empty.*ringlet recover/,
   });
 });
 
@@ -135,7 +143,7 @@ test('a folder that was set back with its marks is noticed by the notes of the o
   await writeRound(options, 2);
   setBack();
   await using cluster = await Cluster.open(options);
-  const detail = `"${folders[0]}": it is older than the cluster has seen it`;
+  const detail = `"${folders[0]}": the file is older than the state recorded in cluster.json`;
   const told = cluster.events.recent.filter(({ type }) => type === 'store');
   t.deepEqual(told.map(({ node }) => node).sort(), ['a', 'c']);
   t.like(told[0], { status: 'rolled-back', detail });
@@ -153,7 +161,7 @@ test('a folder that was set back to after the last note is named when its nodes 
   fs.writeFileSync(notes, earlier);
   await using cluster = await Cluster.open(options);
   t.deepEqual(await valuesOf(cluster), [2]);
-  const detail = `"${folders[0]}": it is older than other nodes have seen it`;
+  const detail = `"${folders[0]}": the store is older than the state that other nodes last saw`;
   const told = await eventsOf(cluster).next(({ type }) => type === 'store');
   t.like(told, { status: 'rolled-back', detail });
 });
@@ -220,19 +228,21 @@ test('folders that cannot be what is meant are refused', async (t) => {
       ],
       ...more,
     });
-  const invalid = { code: 'RINGLET_OPTION_INVALID', message: /folder: / };
+  const invalid = { code: 'RINGLET_OPTION_INVALID', message: /`folder`|Invalid folder: / };
   await t.throwsAsync(open({ folder: one }, {}), invalid);
   await t.throwsAsync(open({ folder: one }, { folder: 7 }), invalid);
   await t.throwsAsync(open({ folder: one }, { folder: two }, { durability: 'memory' }), invalid);
   await t.throwsAsync(open({ folder: one }, { folder: '' }), { code: 'RINGLET_DATADIR_NAME' });
-  await t.throwsAsync(open({ folder: one }, { folder: `${one}/in` }), { message: /in each other/ });
+  await t.throwsAsync(open({ folder: one }, { folder: `${one}/in` }), {
+    message: /are nested on the same disk/,
+  });
   await t.throwsAsync(open({ folder: one, rack: 'x' }, { folder: one, rack: 'y' }), {
     message: /in rack disk:x/,
   });
   await t.throwsAsync(open({ folder: one }, { folder: two }, { create: false }), {
-    message: /no cluster/,
+    message: /does not contain a cluster/,
   });
   t.deepEqual(fs.readdirSync(root), []);
   await (await open({}, {}, { dataDir: one })).close();
-  await t.throwsAsync(open({ folder: one }, { folder: two }), { message: /b has its files in/ });
+  await t.throwsAsync(open({ folder: one }, { folder: two }), { message: /b keeps its files in/ });
 });

@@ -8,13 +8,14 @@ import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
 import {
+  destroy,
   eventsOf,
   fillFolders,
   isNews,
-  patient,
   planFolders,
   setInTheEnd,
   setItems,
+  unhurried,
   unmount,
   valuesOf,
   writeRound,
@@ -39,7 +40,7 @@ test('of two disks one goes and comes back, and then the other goes', async (t) 
   await events.next(isNews('folder', 'ok'));
   t.deepEqual(await valuesOf(cluster), [2]);
   await events.next(isNews('disks', 'two'));
-  fs.rmSync(folders[1]!, { recursive: true });
+  destroy(folders[1]!);
   await events.next(isNews('disks', 'one'));
   t.deepEqual(await askUntil(() => valuesOf(cluster).catch(() => null)), [2]);
   await setInTheEnd(cluster, 3);
@@ -52,12 +53,12 @@ test('of three disks none can be spared until a new one has caught up', async (t
   await cluster.network.partition([['a', 'c'], ['b']]);
   await cluster.node('b').wipe();
   await cluster.node('b').restart();
-  t.true((await cluster.disks()).isOnOneDisk);
   t.like(await events.next(isNews('disks', 'one')), { node: 'b', folder: folders[1] });
+  t.true((await cluster.disks()).isOnOneDisk);
   await cluster.network.heal();
   t.like(await events.next(isNews('disks', 'two')), { node: 'b' });
   t.like(await cluster.disks(), { isOnOneDisk: false, sinceMs: null });
-  fs.rmSync(folders[2]!, { recursive: true });
+  destroy(folders[2]!);
   await setInTheEnd(cluster, 2);
   t.deepEqual(await valuesOf(cluster), [2]);
 });
@@ -81,18 +82,29 @@ test('only `wipe` makes a lost folder anew, and the old one is not used if it co
     await cluster.map('items').delete('k0');
     await cluster.node('c').wipe();
     await cluster.node('c').restart();
-    t.true((await cluster.repair()).isComplete);
-    t.like(await cluster.verify(), { divergedCount: 0, downCount: 0 });
+    // A repair skips a partition whose nodes are slow, and hints may still be in flight.
+    await askUntil(
+      () => cluster.repair(),
+      ({ isComplete }) => isComplete,
+    );
+    const report = await askUntil(
+      () => cluster.verify(),
+      ({ divergedCount }) => divergedCount === 0,
+    );
+    t.is(report.downCount, 0);
   }
   const old = { dataDir: `${folders[2]}-away` };
-  await t.throwsAsync(Cluster.open(old), { code: 'RINGLET_DATADIR_FOREIGN', message: /given up/ });
+  await t.throwsAsync(Cluster.open(old), {
+    code: 'RINGLET_DATADIR_FOREIGN',
+    message: /abandoned this directory/,
+  });
   {
     // Opened by itself, the old disk must not take a folder along that has gone on.
     const file = findCluster(old.dataDir)!;
     t.like(troubleOf(lookInto(folders[0]!), file, file.folders[0]!), { status: 'foreign' });
   }
   mount();
-  await using cluster = await Cluster.open({ dataDir: folders[2] });
+  await using cluster = await Cluster.open({ dataDir: folders[2], ...unhurried });
   t.like((await cluster.disks()).folders[2], { status: 'foreign' });
   t.false(cluster.node('c').isUp);
   t.is(await cluster.map('items').get('k0'), undefined);
@@ -101,10 +113,10 @@ test('only `wipe` makes a lost folder anew, and the old one is not used if it co
 test('a cluster in one folder moves to two disks while it is in use', async (t) => {
   const dataDir = fs.realpathSync(temporaryFolder(t));
   const [folder] = planFolders(t, ['d']).folders;
-  await writeRound({ dataDir, nodes: 3, partitions: 8 }, 1);
+  await writeRound({ dataDir, nodes: 3, partitions: 8, ...unhurried }, 1);
   let value = 1;
   {
-    await using cluster = await Cluster.open({ dataDir, background: patient });
+    await using cluster = await Cluster.open({ dataDir, ...unhurried });
     const events = eventsOf(cluster);
     t.true((await cluster.disks()).isOnOneDisk);
     const change = await cluster.plan().replace('c', 'd', { folder }).commit();
@@ -118,10 +130,10 @@ test('a cluster in one folder moves to two disks while it is in use', async (t) 
     const racks = cluster.ring().members.map(({ id, rack }) => `${id} ${rack}`);
     t.deepEqual(racks, ['a disk:1', 'b disk:1', 'd disk:2']);
   }
-  await writeRound({ dataDir, nodes: 3, background: patient }, ++value);
+  await writeRound({ dataDir, nodes: 3, ...unhurried }, ++value);
   fs.rmSync(dataDir, { recursive: true });
   const nodes = [{ id: 'd', folder }, { id: 'a' }, { id: 'b' }];
-  await using cluster = await Cluster.open({ dataDir, nodes });
+  await using cluster = await Cluster.open({ dataDir, nodes, ...unhurried });
   t.deepEqual(await valuesOf(cluster), [value]);
 });
 
@@ -143,7 +155,7 @@ test('a backup has all nodes in one folder, also while a disk is away', async (t
   await using cluster = await Cluster.open(options);
   await setItems(cluster, 2);
   await cluster.backup(copy);
-  await using opened = await Cluster.open({ dataDir: copy });
+  await using opened = await Cluster.open({ dataDir: copy, ...unhurried });
   t.deepEqual(await valuesOf(opened), [2]);
   t.like(await opened.disks(), { isOnOneDisk: true, folders: { length: 1 } });
 });

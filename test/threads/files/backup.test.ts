@@ -29,6 +29,7 @@ const options: ClusterOptions = {
   ...eagerOptions,
   // Clusters are opened while others close, so on a busy machine their threads take long to load.
   controlTimeoutMs: 60_000,
+  requestTimeoutMs: 30_000,
 };
 
 const KEY_COUNT = 60;
@@ -218,7 +219,7 @@ test.serial('a backup that fails leaves an empty folder and says why', async (t)
     restart ??= cluster.node('c').restart();
   });
   const error = await t.throwsAsync(disturbed, { code: 'RINGLET_NODE_STOPPED' });
-  t.regex(error.message, /node c started or stopped during the backup; begin it again/);
+  t.regex(error.message, /node c started or stopped during the backup.* Run the backup again/);
   await restart;
   t.deepEqual(fs.readdirSync(target), []);
 
@@ -255,6 +256,17 @@ test.serial('a backup is whole or gone when the cluster has closed, at any momen
     t.is(outcome, 'RINGLET_CLOSED definite', `after ${roundCount} rounds`);
     t.deepEqual(fs.readdirSync(target), [], `after ${roundCount} rounds`);
   }
+});
+
+test.serial('a target that is not empty is rejected with advice about the target', async (t) => {
+  const { host } = await openThreads(t, { nodes: 1, threads: 0 });
+  const target = quickFolder(t);
+  fs.writeFileSync(path.join(target, 'file'), '');
+  await t.throwsAsync(host.backUp(target, {}), {
+    code: 'RINGLET_DATADIR',
+    message: `The backup target ${JSON.stringify(target)} is not empty. Choose a directory that is empty or does not exist yet.`,
+  });
+  t.deepEqual(fs.readdirSync(target), ['file']);
 });
 
 test.serial(

@@ -58,7 +58,7 @@ test('nodes whose disk has filled up refuse writes for certain and are all start
   // The number of nodes is higher than the number of deaths after which a thread's nodes stay down.
   for (const reason of await events.members('down', cluster.nodeIds)) {
     t.regex(reason, /a fault was injected/);
-    t.notRegex(reason, /not started again/);
+    t.notRegex(reason, /will not be restarted automatically/);
   }
   await events.members('up', cluster.nodeIds);
   for (const key of stored) t.is((await bucket.get(key, { r: 3 })).value, key);
@@ -78,7 +78,7 @@ test('with restartNodes: false a node whose disk has filled up stays down', asyn
   const keys = keysOf('key', 200);
   checkRefusals(t, await Promise.all(keys.map((key) => outcomeOf(bucket.put(key, key)))));
   for (const reason of await events.members('down', cluster.nodeIds)) {
-    t.regex(reason, /not started again/);
+    t.regex(reason, /will not be restarted automatically/);
   }
   t.false(cluster.nodeIds.some((id) => cluster.node(id).isUp));
 });
@@ -92,7 +92,7 @@ test('a node that cannot start because of its disk is tried again until it start
   fs.renameSync(file, `${dataDir}/away`);
   fs.mkdirSync(file);
   await host.terminateThread(1);
-  await reasonOf('down', /^cannot be started: .*tried again until it starts$/);
+  await reasonOf('down', /^the node failed to start and will keep retrying: /);
   fs.rmdirSync(file);
   fs.renameSync(`${dataDir}/away`, file);
   await reasonOf('up', /recovered/);

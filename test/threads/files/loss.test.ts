@@ -20,7 +20,7 @@ const KEY_COUNT = 20;
 /** A folder with some keys that was closed in good order. */
 async function filledFolder(t: ExecutionContext, nodes: number): Promise<string> {
   const dataDir = temporaryFolder(t);
-  const cluster = await Cluster.open({ dataDir, nodes, threads: 1 });
+  const cluster = await Cluster.open({ dataDir, nodes, threads: 1, requestTimeoutMs: 30_000 });
   const bucket = cluster.bucket('b', { codec: string });
   const keys = Array.from({ length: KEY_COUNT }, (_, index) => `k${index}`);
   await Promise.all(keys.map((key) => bucket.put(key, key)));
@@ -30,7 +30,7 @@ async function filledFolder(t: ExecutionContext, nodes: number): Promise<string>
 
 /** Opens the folder and counts the keys that are there. */
 async function countKeys(dataDir: string): Promise<number> {
-  await using cluster = await Cluster.open({ dataDir, threads: 1 });
+  await using cluster = await Cluster.open({ dataDir, threads: 1, requestTimeoutMs: 30_000 });
   let count = 0;
   for await (const _ of cluster.bucket('b', { codec: string }).keys()) count++;
   return count;
@@ -65,7 +65,7 @@ for (const [what, lose] of Object.entries(losses)) {
     const error = await t.throwsAsync(Cluster.open({ dataDir, nodes: 3 }), {
       code: what === 'gone' ? 'RINGLET_STORE_ROLLED_BACK' : 'RINGLET_STORE_CORRUPT',
     });
-    t.regex(error!.message, /3 nodes have lost something/);
+    t.regex(error!.message, /3 nodes have lost data/);
     t.deepEqual(damagedFiles(dataDir), before);
 
     for (const id of ['a', 'b', 'c']) fs.copyFileSync(`${copy}/${id}.db`, `${dataDir}/${id}.db`);
@@ -85,7 +85,8 @@ test('all nodes find damage once they run: they stop one after the other, and no
   await using cluster = await Cluster.open({ dataDir, threads: 1 });
   const refused = new Set<string>();
   const look = (event: ClusterEvent) => {
-    if (event.type === 'down' && /^cannot be started/.test(event.reason)) refused.add(event.node);
+    if (event.type === 'down' && /^the node failed to start/.test(event.reason))
+      refused.add(event.node);
   };
   cluster.events.recent.forEach(look);
   cluster.events.on(look);
@@ -133,7 +134,7 @@ for (const what of ['stores', 'files of all kinds'] as const) {
     await bucket.put('k', 'v', { w: 3 });
     const refused = new Set<string>();
     cluster.events.on('down', ({ node, reason }) => {
-      if (reason.includes('cannot be started: ')) refused.add(node);
+      if (reason.includes('the node failed to start')) refused.add(node);
     });
     const files = ['a', 'b', 'c'].map((id) => `${dataDir}/${id}.db`);
     // A cleaner of old files takes the marks too, which would tell of the loss.
@@ -227,6 +228,7 @@ test('requests do not wait for a node that fails to start for the same reason ag
     nodes: 6,
     threads: 2,
     dataDir,
+    requestTimeoutMs: 30_000,
   });
   const bucket = cluster.bucket('b', { codec: string });
   const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
@@ -246,7 +248,7 @@ test('requests do not wait for a node that fails to start for the same reason ag
       fs.mkdirSync(file);
     }
     await askUntil(() => others.every((id) => cluster.node(id).isUp));
-    const reads = keys.map((key) => bucket.get(key, { r: 3, timeoutMs: 5000 }));
+    const reads = keys.map((key) => bucket.get(key, { r: 3 }));
     await t.notThrowsAsync(Promise.all(reads), `round ${round}`);
   }
 });
@@ -280,7 +282,7 @@ for (const format of [2, 3]) {
     throwAway(dataDir, ['a']);
     {
       await using cluster = await Cluster.open({ dataDir });
-      const detail = 'the file and its high-water mark are gone';
+      const detail = 'the file and its high-water mark are missing';
       const told = cluster.events.recent.filter(({ type }) => type === 'store');
       t.deepEqual(told, [{ type: 'store', node: 'a', status: 'rolled-back', detail }]);
       await cluster.repair();
@@ -291,7 +293,7 @@ for (const format of [2, 3]) {
     for (let attempt = 0; attempt < 2; attempt++) {
       await t.throwsAsync(Cluster.open({ dataDir }), {
         code: 'RINGLET_STORE_ROLLED_BACK',
-        message: /2 nodes have lost something/,
+        message: /2 nodes have lost data/,
       });
     }
   });

@@ -19,6 +19,7 @@ import { markPathIn, storePathIn } from '../../../workers/folder/directory-names
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { keysOf, openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
+import { patient } from '../../helpers/store/several-folders.ts';
 import { bytesOf, storeOptions } from '../../helpers/store/store-fixture.ts';
 
 const KEY_COUNT = 40;
@@ -74,7 +75,8 @@ test('differences that were planted in a file are found, and once nodes talk the
     threads: 1,
     partitions: 8,
     durability: 'normal',
-    background: { antiEntropyMs: 20 },
+    requestTimeoutMs: 30_000,
+    background: { ...patient, antiEntropyMs: 20 },
   });
   const bucket = cluster.bucket('b', { codec: string, replication: { w: 3, strict: true } });
   const keys = keysOf('key', KEY_COUNT);
@@ -140,7 +142,7 @@ test('options are checked', async (t) => {
   t.like(await cluster.replicas(bucket, 'k'), [{ node: 'a', state: 'down' }]);
   await t.throwsAsync(cluster.verify({ onProgres: () => {} } as object), {
     code: 'RINGLET_OPTION_UNKNOWN',
-    message: /did you mean `onProgress`/,
+    message: /Did you mean `onProgress`/,
   });
   const signal = AbortSignal.abort();
   await t.throwsAsync(cluster.verify({ signal }), { code: 'RINGLET_ABORTED' });

@@ -16,9 +16,9 @@ test.serial('a copy that a program has opened is never written to again', async 
   const follower = await followed.follow();
   await followed.write({ own: 7 }, followed.latest);
   await followed.write({ black: 2 });
-  await t.throwsAsync(follower.pass(), ended(/the copy was opened/));
+  await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
   follower.close();
-  await t.throwsAsync(followed.follow(), ended(/the copy was opened/));
+  await t.throwsAsync(followed.follow(), ended(/this backup has been opened as a cluster/));
   t.deepEqual(await followed.read(), { green: 1, own: 7 });
 });
 
@@ -32,7 +32,7 @@ test.serial(
     await followed.write({ black: 2 });
     await follower.pass();
     await followed.write({ own: 7 }, found);
-    await t.throwsAsync(follower.pass(), ended(/the copy was opened/));
+    await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
     t.deepEqual(await followed.read(), { green: 1, own: 7 });
   },
 );
@@ -49,17 +49,23 @@ test.serial('the copy stays if the source is missing, older or another cluster',
   const before = snapshotOf(shown);
 
   fs.renameSync(dataDir, moved);
-  await t.throwsAsync(follower.pass(), { code: 'RINGLET_DATADIR', message: /data": no cluster/ });
+  await t.throwsAsync(follower.pass(), {
+    code: 'RINGLET_DATADIR',
+    message: /data": the directory does not contain a cluster/,
+  });
   t.false(fs.existsSync(dataDir));
 
   fs.renameSync(older, dataDir);
-  await t.throwsAsync(follower.pass(), ended(/has lost what the copy has of a, b, c/));
+  await t.throwsAsync(
+    follower.pass(),
+    ended(/has lost data that the backup still has \(nodes: a, b, c\)/),
+  );
 
   fs.rmSync(dataDir, { recursive: true });
   await followed.write({});
-  await t.throwsAsync(follower.pass(), ended(/another cluster is there/));
+  await t.throwsAsync(follower.pass(), ended(/now contains a different cluster/));
   follower.close();
-  await t.throwsAsync(followed.follow(), ended(/a copy of another cluster/));
+  await t.throwsAsync(followed.follow(), ended(/a backup of another cluster/));
   t.is(fs.realpathSync(followed.latest), shown);
   t.deepEqual(snapshotOf(shown), before);
 });
@@ -75,7 +81,7 @@ test.serial(
     for (const id of cluster.nodeIds) await cluster.node(id).wipe();
     for (const id of cluster.nodeIds) await cluster.node(id).restart();
     for (let count = 0; count < 50; count++) await cluster.map('teas').set('black', count);
-    await t.throwsAsync(follower.pass(), ended(/has lost what the copy has/));
+    await t.throwsAsync(follower.pass(), ended(/has lost data that the backup still has/));
     t.deepEqual(await followed.read(), { green: 1 });
   },
 );
@@ -88,17 +94,23 @@ test.serial(
     const other = path.join(parent, 'other');
     await followed.write({ green: 1 });
     await followed.write({}, other);
-    await t.throwsAsync(followed.follow(other), { message: /other": a data folder/ });
-    await t.throwsAsync(followed.follow(path.join(dataDir, 'in')), { message: /in": within/ });
-    await t.throwsAsync(followed.follow(parent), { message: /is within it/ });
+    await t.throwsAsync(followed.follow(other), { message: /other": it is a data directory/ });
+    await t.throwsAsync(followed.follow(path.join(dataDir, 'in')), {
+      message: /in": it is inside the data directory/,
+    });
+    await t.throwsAsync(followed.follow(parent), { message: /it contains the data directory/ });
     t.false(fs.existsSync(path.join(dataDir, 'in')));
 
     const follower = await followed.follow();
-    await t.throwsAsync(followed.follow(), { message: /copy": another follower writes to it/ });
+    await t.throwsAsync(followed.follow(), {
+      message: /copy": another backup process is writing to it/,
+    });
     fs.renameSync(target, `${target}-moved`);
-    await t.throwsAsync(follower.pass(), ended(/copy": the target was deleted/));
+    await t.throwsAsync(follower.pass(), ended(/copy": the target directory was deleted/));
     follower.close();
-    await t.throwsAsync(followed.follow(), { message: /its copy is gone; mount its disk/ });
+    await t.throwsAsync(followed.follow(), {
+      message: /the backup that was here before is missing\. Mount its disk/,
+    });
     t.false(fs.existsSync(target));
     // The target itself is no data folder, and must not become an empty one.
     await t.throwsAsync(Cluster.open({ dataDir: `${target}-moved`, threads: 0 }), {

@@ -70,12 +70,12 @@ test.serial(
     await follower.pass();
     t.deepEqual(await followed.read(), { ...items, green: 2 });
     fs.truncateSync(path.join(followed.latest, 'b.db-blocks'), 100_000);
-    await t.throwsAsync(follower.pass(), { message: /files of the copy are gone/ });
+    await t.throwsAsync(follower.pass(), { message: /files of the backup are missing/ });
 
     fs.truncateSync(path.join(followed.dataDir, 'a.db-blocks'), 100_000);
     const survey = surveyDirectory(followed.dataDir)!;
     const { problems } = await inspectNode(survey, survey.nodes[0]!, new AbortController().signal);
-    t.deepEqual(problems, ['its file of blocks is missing or cut off']);
+    t.deepEqual(problems, ['the block file (.db-blocks) is missing or truncated']);
     t.deepEqual(await followed.read(followed.dataDir), { ...items, green: 2 });
   },
 );
@@ -186,6 +186,8 @@ test.serial('a source that is set back node by node does not take the copy along
   setBack('a');
   for (let count = 0; count < 2; count++) await follower.pass();
   setBack('b');
-  await t.throwsAsync(follower.pass(), { message: /has lost what the copy has of [ab], [ab]/ });
+  await t.throwsAsync(follower.pass(), {
+    message: /has lost data that the backup still has \(nodes: [ab], [ab]/,
+  });
   t.deepEqual(await followed.read(), { green: 2 });
 });

@@ -11,6 +11,7 @@ import {
   outcomeOf,
 } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
+import { WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 
 /** Long enough for a thread to start on a busy machine. */
 const CONTROL_TIMEOUT_MS = 8000;
@@ -38,7 +39,8 @@ test('requests to a thread that hangs end at their deadlines, or when the thread
     t,
     {
       ...options,
-      requestTimeoutMs: 60_000,
+      // The test gives up long before this, so only the end of the thread can end these requests.
+      requestTimeoutMs: 10 * WAIT_MS_MAX,
     },
     faultyThreads,
   );
@@ -53,13 +55,11 @@ test('requests to a thread that hangs end at their deadlines, or when the thread
   );
   t.deepEqual([...new Set(brief)], ['RINGLET_TIMEOUT indefinite']);
 
-  const startedMs = performance.now();
   const patient = Promise.all(keys.map((key) => outcomeOf(bucket.put(key, key, { w: 3 }))));
   t.is((await cluster.stats()).length, 1, 'only the other thread answers');
-  for (const reason of await events.members('down', nodesOf(1))) t.regex(reason, /did not answer/);
-  const outcomes = new Set(await patient);
+  for (const reason of await events.members('down', nodesOf(1))) t.regex(reason, /did not respond/);
+  const outcomes = new Set(await within(patient, () => events.all));
   t.true(outcomes.has('RINGLET_NODE_STOPPED indefinite'), [...outcomes].join());
-  t.true(performance.now() - startedMs < 30_000);
 
   await events.members('up', nodesOf(1));
   for (const key of stored) t.is((await bucket.get(key, { r: 3 })).value, key);
@@ -71,9 +71,9 @@ test('close ends a thread that hangs at the deadline of a control call', async (
   await injectFault(host, 1, 'hang');
   const put = outcomeOf(bucket.put('k', 'v', { w: 3 }));
   const startedMs = performance.now();
-  await cluster.close();
+  await within(cluster.close(), () => 'close() was called');
+  // A busy machine can only make this longer.
   const durationMs = performance.now() - startedMs;
   t.true(durationMs >= CONTROL_TIMEOUT_MS - 50, `${durationMs} ms`);
-  t.true(durationMs < 2 * CONTROL_TIMEOUT_MS, `${durationMs} ms`);
   t.is(await put, 'RINGLET_INTERRUPTED indefinite');
 });

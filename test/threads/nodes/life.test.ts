@@ -3,12 +3,14 @@ import fs from 'node:fs';
 import { Cluster, isRingletError, json, string } from '../../../lib/index.ts';
 import { runChild } from '../../helpers/cluster/cluster-process.ts';
 import { keysOf, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
+import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
+import { unhurried } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 test('puts, updates and deletes are still there when the folder is opened again', async (t) => {
   const dataDir = temporaryFolder(t);
-  const options = { dataDir, nodes: 5, threads: 2 };
+  const options = { dataDir, nodes: 5, threads: 2, ...unhurried };
   const carts = { codec: json<string[]>() };
   {
     await using cluster = await Cluster.open(options);
@@ -31,13 +33,13 @@ test('puts, updates and deletes are still there when the folder is opened again'
   await cluster.close();
   await t.throwsAsync(Cluster.open({ ...options, durability: 'memory' }), {
     code: 'RINGLET_OPTION_INVALID',
-    message: /holds data/,
+    message: /would ignore the existing data/,
   });
 });
 
 test('an older copy of a node’s files is noticed, and no name of a write is used twice', async (t) => {
   const dataDir = temporaryFolder(t);
-  const options = { dataDir, nodes: 3, threads: 1 };
+  const options = { dataDir, nodes: 3, threads: 1, ...unhurried };
   const write = async (value: string) => {
     await using cluster = await Cluster.open(options);
     const bucket = cluster.bucket('b', { codec: string, replication: { w: 3 } });
@@ -62,7 +64,7 @@ test('an older copy of a node’s files is noticed, and no name of a write is us
 
 test('a close in the middle of load loses nothing that was acknowledged', async (t) => {
   const dataDir = temporaryFolder(t);
-  const options = { dataDir, nodes: 4, threads: 2 };
+  const options = { dataDir, nodes: 4, threads: 2, ...unhurried };
   const acknowledged = new Set<string>();
   const refused = new Set<string>();
   const cluster = await Cluster.open(options);
@@ -134,12 +136,11 @@ test('the temporary folder of a killed process is removed when the next cluster 
 test('a cluster closes at once although a preloaded module keeps its threads running', async (t) => {
   const module =
     "import { isMainThread } from 'worker_threads'; if (!isMainThread) setInterval(() => {}, 1000);";
-  const startMs = performance.now();
   const preload = `--import=data:text/javascript,${encodeURIComponent(module)}`;
-  const { code } = await runChild('life', [], [preload]);
+  // If the host waited for `controlTimeoutMs`, the process would outlast this test's patience.
+  const options = JSON.stringify({ nodes: 5, threads: 2, controlTimeoutMs: 3 * WAIT_MS_MAX });
+  const { code } = await within(runChild('openAndClose', [options], [preload]), () => 'the start');
   t.is(code, 0);
-  // Otherwise the host would wait for `controlTimeoutMs`.
-  t.true(performance.now() - startMs < 15_000);
 });
 
 test('a folder is locked while a cluster is open, and no longer', async (t) => {
@@ -168,7 +169,7 @@ test('a process that opens, works and closes ends by itself', async (t) => {
 test('a process that is kept running by a forgotten cluster gets a warning', async (t) => {
   const { code, stdout, stderr } = await runChild('forgotten');
   t.is(stdout, 'in time\n');
-  t.regex(stderr, /\[RINGLET_STILL_OPEN\] Warning: .*`close\(\)` ends it/);
+  t.regex(stderr, /\[RINGLET_STILL_OPEN\] Warning: .*Call `cluster\.close\(\)`/);
   t.is(code, 0);
 });
 
@@ -180,7 +181,12 @@ test('a process that closes while threads die ends by itself', async (t) => {
 });
 
 test('a wiped node starts empty, and gets its records back', async (t) => {
-  await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'normal' });
+  await using cluster = await Cluster.open({
+    nodes: 3,
+    threads: 1,
+    durability: 'normal',
+    ...unhurried,
+  });
   const bucket = cluster.bucket('b', { codec: string, replication: { w: 3 } });
   for (const key of keysOf('k', 20)) await bucket.put(key, 'v');
   const node = cluster.node('b');
@@ -190,9 +196,15 @@ test('a wiped node starts empty, and gets its records back', async (t) => {
   t.deepEqual(filesOf(), []);
   await node.restart();
   t.like(cluster.events.recent.at(-1), { node: 'b', reason: 'created' });
-  await cluster.repair();
-  const stats = await node.stats();
-  t.is(stats?.counters.recordCount, 20);
+  // A repair skips a partition whose nodes are slow.
+  await askUntil(
+    () => cluster.repair(),
+    ({ isComplete }) => isComplete,
+  );
+  for (const key of keysOf('k', 20)) {
+    const [, own] = await cluster.replicas(bucket, key);
+    t.like(own, { node: 'b', state: 'stored', siblings: [{ value: 'v' }] }, key);
+  }
   await node.wipe();
   await node.wipe();
   t.false(node.isUp);

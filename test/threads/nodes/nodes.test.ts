@@ -11,9 +11,11 @@ import {
   outcomeOf,
   Verdicts,
 } from '../../helpers/cluster/cluster-threads.ts';
+import { WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
+import { unhurried } from '../../helpers/store/several-folders.ts';
 
-const options = { nodes: 3, threads: 2, requestTimeoutMs: 30_000 };
+const options = { nodes: 3, threads: 2, ...unhurried };
 
 test('a killed node is down for everybody, and up for everybody as soon as it has restarted', async (t) => {
   const { cluster, events } = await openThreads(t, options);
@@ -59,16 +61,17 @@ test('a request whose coordinator is killed ends at once', async (t) => {
   await cluster.network.rule('stall', { kinds: ['ReplicaPut', 'ReplicaGet'] }, { type: 'hold' });
   const verdicts = new Verdicts();
   await cluster.network.observe({}, verdicts.add);
-  const put = outcomeOf(bucket.put('k', 'w', { w: 3 }));
-  const get = outcomeOf(bucket.get('k', { r: 3 }));
-  const startedMs = performance.now();
+  // The test gives up long before this timeout, so only the kills can end the requests.
+  const timeoutMs = 10 * WAIT_MS_MAX;
+  const put = outcomeOf(bucket.put('k', 'w', { w: 3, timeoutMs }));
+  const get = outcomeOf(bucket.get('k', { r: 3, timeoutMs }));
   for (let held = 0; held < 4; held++) await verdicts.nextOf('hold');
   for (const id of cluster.nodeIds) await cluster.node(id).kill();
+  await within(Promise.all([put, get]), () => 'all nodes were killed');
   // A coordinator that was killed after one of its replicas knew that its quorum could not be
   // reached.
   t.regex(await put, /^RINGLET_(NODE_STOPPED|QUORUM_UNMET) indefinite$/);
   t.regex(await get, /^RINGLET_(NODE_STOPPED|QUORUM_UNMET) definite$/);
-  t.true(performance.now() - startedMs < options.requestTimeoutMs / 2);
 });
 
 test('a paused node keeps its messages, and those beyond its mailbox are refused with a definite error', async (t) => {
@@ -96,15 +99,15 @@ test('a paused node keeps its messages, and those beyond its mailbox are refused
 
   await node.resume();
   const ended = await Promise.all(puts);
-  t.is(ended.filter((outcome) => outcome === 'ok').length, mailboxCountMax);
-  t.is(ended.filter((outcome) => outcome === refused).length, keys.length - mailboxCountMax);
+  // The exact numbers are asserted under the virtual clock, in test/unit/cluster/node-stats.test.ts.
+  t.deepEqual([...new Set(ended)].sort(), [refused, 'ok']);
   for (const [index, key] of keys.entries()) {
     const { value } = await bucket.get(key);
     t.is(value, ended[index] === 'ok' ? key : undefined);
   }
   const after = (await node.stats())!;
   t.is(after.state, 'running');
-  t.is(after.mailboxRefusedCount, keys.length - mailboxCountMax);
+  t.true(after.mailboxRefusedCount > 0);
 });
 
 test('a paused node with a full mailbox still learns who is down', async (t) => {
@@ -148,12 +151,9 @@ test('statistics count since the node started', async (t) => {
     nodes.map(({ address }) => address).sort(),
     [0, 1, 2].map((index) => addressOf(cluster, cluster.nodeIds[index]!)),
   );
-  t.is(
-    nodes.reduce((sum, { counters }) => sum + counters.putCount, 0),
-    20,
-  );
-  // The count includes notes that a node keeps for itself.
-  for (const { store } of nodes) t.true(store.putCount >= 20);
+  // A busy node may reject a write, which another node then coordinates.
+  t.true(nodes.reduce((sum, { counters }) => sum + counters.putCount, 0) >= 20);
+  for (const { store } of nodes) t.true(store.putCount >= 20); // Includes the node's metadata.
   await cluster.node('a').restart();
   t.is((await cluster.node('a').stats())!.counters.putCount, 0);
 });

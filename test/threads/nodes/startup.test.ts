@@ -36,7 +36,7 @@ test('a folder that another process has open is refused', async (t) => {
   const dataDir = temporaryFolder(t);
   await using cluster = await Cluster.open({ dataDir, nodes: 3 });
   const stdout = await openInChild(t, cluster.dataDir);
-  t.regex(stdout, new RegExp(`^RINGLET_DATADIR_LOCKED true .*process ${process.pid} has it open`));
+  t.regex(stdout, new RegExp(`^RINGLET_DATADIR_LOCKED true .*locked by process ${process.pid}`));
 });
 
 test('opening waits for a folder that is still open as long as the options say', async (t) => {
@@ -48,7 +48,7 @@ test('opening waits for a folder that is still open as long as the options say',
   fs.symlinkSync(dataDir, link);
   await t.throwsAsync(Cluster.open({ dataDir: link }), {
     code: 'RINGLET_DATADIR_LINK',
-    message: /it is a link to a folder that is in use: .* has it open/,
+    message: /symbolic link to a directory that is in use\. .* already open in this process/,
   });
   const second = Cluster.open({ dataDir: link, lockTimeoutMs: 60_000 });
   await first.close();
@@ -70,7 +70,7 @@ test('threads that cannot load', async (t) => {
     if (!isMainThread) throw new Error('this thread is broken');`;
   const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];
   const stdout = await openInChild(t, temporaryFolder(t), nodeOptions);
-  t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ thread \d ended: this thread is broken/);
+  t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ Worker thread \d exited: this thread is broken/);
 });
 
 test('threads that never answer', async (t) => {
@@ -79,6 +79,6 @@ test('threads that never answer', async (t) => {
   const nodeOptions = ['--import', `data:text/javascript,${encodeURIComponent(module)}`];
   const options = JSON.stringify({ nodes: 2, threads: 2, controlTimeoutMs: 300 });
   const { code, stdout } = await runChild('open', [options], nodeOptions);
-  t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ thread \d ended: .*did not answer/);
+  t.regex(stdout, /^RINGLET_NODE_STOPPED \w+ Worker thread \d exited: .*did not respond/);
   t.is(code, 0);
 });

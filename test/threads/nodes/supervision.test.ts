@@ -18,6 +18,7 @@ import {
   type ThreadCluster,
 } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
+import { WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -35,7 +36,7 @@ test(
   'a thread that exits',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'exit'),
-  /exited with code: 7/,
+  /exited: the exit code was 7/,
 );
 
 test(
@@ -72,9 +73,10 @@ async function diesUnderLoad(
   // From now on requests between nodes do not arrive.
   await cluster.network.rule('stall', { kinds: ['ReplicaPut', 'ReplicaGet'] }, { type: 'hold' });
   const written = keysOf('written', 40);
-  const startedMs = performance.now();
-  const puts = Promise.all(written.map((key) => outcomeOf(bucket.put(key, key))));
-  const gets = Promise.all(stored.map((key) => outcomeOf(bucket.get(key))));
+  // The test gives up long before this timeout, so no request may wait for its deadline.
+  const timeoutMs = 10 * WAIT_MS_MAX;
+  const puts = Promise.all(written.map((key) => outcomeOf(bucket.put(key, key, { timeoutMs }))));
+  const gets = Promise.all(stored.map((key) => outcomeOf(bucket.get(key, { timeoutMs }))));
   die(host);
   for (const text of await events.members('down', nodesOf(1))) t.regex(text, reason);
   t.deepEqual(
@@ -87,8 +89,7 @@ async function diesUnderLoad(
   await bucket.put(served, 'served');
   t.is((await bucket.get(served)).value, 'served');
 
-  const [putOutcomes, getOutcomes] = await Promise.all([puts, gets]);
-  t.true(performance.now() - startedMs < options.requestTimeoutMs / 2);
+  const [putOutcomes, getOutcomes] = await within(Promise.all([puts, gets]), () => events.all);
   t.true(putOutcomes.includes('RINGLET_NODE_STOPPED indefinite'));
   t.true(getOutcomes.includes('RINGLET_NODE_STOPPED definite'));
   for (const outcome of putOutcomes) {
@@ -146,12 +147,12 @@ test('a thread that keeps dying stays down until a node of it is restarted', asy
   for (let death = 1; death <= 5; death++) {
     host.terminateThread(1);
     for (const reason of await events.members('down', nodesOf(1)))
-      t.notRegex(reason, /not started again/);
+      t.notRegex(reason, /will not be restarted automatically/);
     if (death === 5) await events.members('up', nodesOf(1));
   }
   host.terminateThread(1);
   for (const reason of await events.members('down', nodesOf(1)))
-    t.regex(reason, /not started again/);
+    t.regex(reason, /will not be restarted automatically/);
   t.is((await cluster.stats()).length, 1);
   t.is(await cluster.node(first!).stats(), null);
   t.is(await outcomeOf(cluster.node(first!).pause()), 'RINGLET_NODE_STOPPED definite');
@@ -168,7 +169,7 @@ test('with restartNodes: false a thread that died stays down', async (t) => {
   const bucket = cluster.bucket('b', { codec: string });
   host.terminateThread(1);
   for (const reason of await events.members('down', nodesOf(1)))
-    t.regex(reason, /not started again/);
+    t.regex(reason, /will not be restarted automatically/);
   const served = keyWithout(threads, nodesOf(1));
   await bucket.put(served, 'v', { r: 2, w: 2 });
   t.is(

@@ -61,6 +61,7 @@ test('a cluster tells its counters as Prometheus reads them', async (t) => {
     threads: 1,
     dataDir: quickFolder(t),
     controlTimeoutMs: 60_000,
+    requestTimeoutMs: 30_000,
   });
   const bucket = cluster.bucket('b', { codec: string });
   for (let index = 0; index < 20; index++) await bucket.put(`k${index}`, 'x');

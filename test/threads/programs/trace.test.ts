@@ -23,6 +23,7 @@ test('a cluster reports its requests as traces', async (t) => {
     threads: 2,
     dataDir: quickFolder(t),
     controlTimeoutMs: 60_000,
+    requestTimeoutMs: 30_000,
     replication: { n: 3, r: 2, w: 2 },
     background: { handoffMs: 20 },
   });
@@ -79,7 +80,7 @@ test('a cluster reports its requests as traces', async (t) => {
   const plan = cluster.plan().setWeight('a', 2);
   t.is(inspect(plan), 'RingPlan(1 change)');
   const change = await plan.commit();
-  t.regex(inspect(change), /^RingTransition\(adjust a; (?:under way|done)\)$/);
+  t.regex(inspect(change), /^RingTransition\(adjust a; (?:in progress|done)\)$/);
   await change.done;
 
   const down: string[] = [];

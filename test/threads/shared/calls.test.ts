@@ -1,7 +1,9 @@
 /** All that a cluster can do is done from a process that has no nodes, or is refused by name. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { adviceOf, problemOf } from '../../../lib/errors.ts';
 import { Cluster, json, type RingletError } from '../../../lib/index.ts';
+import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -67,8 +69,15 @@ test('a process without nodes does what the one with the nodes can do', async (t
   await orders.clear();
   await cluster.import(lines);
   t.is(await orders.count(), 2);
-  t.like(await cluster.verify(), { divergedCount: 0 });
-  t.true((await cluster.repair()).isComplete);
+  // The third replica of a write may still be in flight, and a repair skips slow nodes.
+  await askUntil(
+    () => cluster.verify(),
+    ({ divergedCount }) => divergedCount === 0,
+  );
+  await askUntil(
+    () => cluster.repair(),
+    ({ isComplete }) => isComplete,
+  );
   t.is((await cluster.replicas(carts, 'a')).length, 3);
   t.is(cluster.ring().members.length, 3);
 
@@ -104,6 +113,33 @@ test('a process without nodes does what the one with the nodes can do', async (t
   ];
   for (const call of refused) {
     await t.throwsAsync<RingletError>(async () => call(), { code: 'RINGLET_ELSEWHERE' });
+  }
+});
+
+test('errors from the host process and its threads keep their advice exactly once', async (t) => {
+  const folder = temporaryFolder(t);
+  const dataDir = path.join(folder, 'data');
+  await SharedProcess.start(t, { dataDir });
+  await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
+  const items = cluster.map<number>('items');
+  const version = await items.set('a', 1);
+  await items.set('a', 2);
+  await cluster.node('b').kill();
+  const calls = {
+    'from the host': () => cluster.backup(folder),
+    'from a thread of the host': () => cluster.node('b').pause(),
+    'from a map request': () => items.set('a', 3, { ifVersion: version }),
+    'from a batch of reads': async () => {
+      await cluster.node('c').kill();
+      await items.getMany(['a', 'b']);
+    },
+  };
+  for (const [title, call] of Object.entries(calls)) {
+    const error = await t.throwsAsync<RingletError>(call(), undefined, title);
+    const advice = adviceOf(error);
+    t.truthy(advice, title);
+    t.is(error.message, `${problemOf(error)}. ${advice}`, title);
+    t.is(error.message.split(advice!).length, 2, title);
   }
 });
 

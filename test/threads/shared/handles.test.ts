@@ -41,7 +41,10 @@ test('options that do not fit the folder are refused, whoever has it open', asyn
   const dataDir = path.join(temporaryFolder(t), 'data');
   const options = { ...sharedOptions, dataDir };
   await SharedProcess.start(t, options);
-  const foreign = { code: 'RINGLET_DATADIR_FOREIGN', message: /made with nodes a, b, c/ };
+  const foreign = {
+    code: 'RINGLET_DATADIR_FOREIGN',
+    message: /created with `nodes` set to a, b, c/,
+  };
   await t.throwsAsync(Cluster.open({ ...options, nodes: 5 }), foreign);
   await using cluster = await Cluster.open(options);
   await cluster.map('items').set('a', 1);

@@ -60,12 +60,12 @@ test('an heir waits for younger ones no longer than its requests can', async (t)
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await Cluster.open({ ...sharedOptions, dataDir });
   const older = await SharedProcess.start(t, { dataDir });
-  // Each of them has a quarter of a second to take over, and none does.
+  // Each of them has a quarter of a second to take over, and none does. Together that is longer
+  // than `askUntil` waits.
   const join = () => ProcessClient.join(fs.realpathSync(dataDir), WAIT_MS_MAX, { mayHost: true });
-  const younger = await Promise.all(Array.from({ length: 100 }, join));
+  const younger = await Promise.all(Array.from({ length: 300 }, join));
   await first.close();
   for (const client of younger) client!.close();
-  const startMs = performance.now();
   const get = () =>
     older.call((cluster) =>
       cluster
@@ -76,8 +76,7 @@ test('an heir waits for younger ones no longer than its requests can', async (t)
           () => false,
         ),
     );
-  await askUntil(get);
-  t.true(performance.now() - startMs < 15_000);
+  t.true(await askUntil(get));
 });
 
 test('heirs wait for the replacement of a worker only if it is needed and can come in time', (t) => {

@@ -50,7 +50,7 @@ test('calls of another process count until they have ended, in whatever way', (t
   // Calls in the other direction make no room.
   gate.onSent({ type: 'call', id: 2, method: 'decide', request: null });
   gate.onSent({ type: 'abandon', id: 2 });
-  t.throws(() => call(2), { instanceOf: MalformedError, message: /too many/ });
+  t.throws(() => call(2), { instanceOf: MalformedError, message: /Too many/ });
 });
 
 test('a call to another process is forgotten when it has ended, in whatever way', (t) => {

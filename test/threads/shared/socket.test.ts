@@ -100,7 +100,7 @@ test('a suspended process keeps its folder although its socket and its lock are 
     const program = `(await import('${href}')).awaitDeparture(${JSON.stringify(dataDir)})`;
     const command = [...inContainer, process.execPath, '--input-type=module', '--eval', program];
     await t.throwsAsync(promisify(execFile)(command[0]!, command.slice(1)), {
-      message: /another process has it open/,
+      message: /locked by another process/,
     });
   }
   const socket = await connectIn(fs.realpathSync(dataDir));
@@ -129,7 +129,9 @@ test('on a disk without sockets one process has the folder, and others hear why'
   const options = JSON.stringify({ ...sharedOptions, dataDir });
   const program = `import { Cluster } from '${href}'; await Cluster.open(${options})`;
   const other = promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program]);
-  await t.throwsAsync(other, { message: /process \d+ has it open, .* no sockets/ });
+  await t.throwsAsync(other, {
+    message: /locked by process \d+, .* does not support Unix domain sockets/,
+  });
   t.is(await cluster.map('m').get('k'), 1);
 });
 

@@ -51,7 +51,7 @@ test('all goes on in another process when the one with the nodes is killed', asy
   const later = hasty.map('later').watch().next();
   readings.push(items.update('d', (count = 0) => count + 1));
   // Nobody knows what has become of the write. The rest goes on by itself.
-  await t.throwsAsync(written, { code: 'RINGLET_NODE_STOPPED', message: /has ended/ });
+  await t.throwsAsync(written, { code: 'RINGLET_NODE_STOPPED', message: /host process .* exited/ });
   t.deepEqual(await Promise.all(readings), [1, 2, 4, 5]);
   t.deepEqual((await read).siblings, [3]);
   t.is(await listed, 1);
@@ -97,7 +97,7 @@ test('nobody goes on with a new cluster when the folder has gone', async (t) => 
   t.is(await items.get('a'), 1);
   fs.renameSync(dataDir, elsewhere);
   await first.kill();
-  const gone = { code: 'RINGLET_UNAVAILABLE', message: /gone; put its folder back/ };
+  const gone = { code: 'RINGLET_UNAVAILABLE', message: /Put the original data directory back/ };
   await t.throwsAsync(items.get('a', { timeoutMs: 500 }), gone);
   t.false(fs.existsSync(dataDir));
   // Nor with a cluster that somebody else has made there.
@@ -113,7 +113,7 @@ test('nobody goes on with a new cluster when the folder has gone', async (t) => 
 test('a process that may not run the nodes waits for another one', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const guest = { ...sharedOptions, dataDir, host: false, requestTimeoutMs: 500 };
-  const nobody = { code: 'RINGLET_UNAVAILABLE', message: /no process runs the nodes/ };
+  const nobody = { code: 'RINGLET_UNAVAILABLE', message: /`host: false`/ };
   await t.throwsAsync(Cluster.open(guest), nobody);
   t.false(fs.existsSync(dataDir));
   fs.mkdirSync(dataDir);

@@ -43,32 +43,34 @@ checkRows(
     badLink('a latency as text', /latencyMs: got "5"/, ({ cluster }) =>
       cluster.network.setDefault({ latencyMs: wrong('5') }),
     ),
-    badLink('a misspelled setting', /did you mean `latencyMs`/, ({ cluster }) =>
+    badLink('a misspelled setting', /Did you mean `latencyMs`/, ({ cluster }) =>
       cluster.network.link('a', 'b').set(wrong({ latency: 5 })),
     ),
     badLink('no settings', /got undefined, expected an object/, ({ cluster }) =>
       cluster.network.link('a', 'b').set(wrong(undefined)),
     ),
-    badLink('a link of an unknown node', /there is no node "z"/, ({ cluster }) =>
+    badLink('a link of an unknown node', /has no node "z"/, ({ cluster }) =>
       cluster.network.link('a', 'z'),
     ),
-    badLink('a link to itself', /another node than the source/, ({ cluster }) =>
+    badLink('a link to itself', /from a node to itself/, ({ cluster }) =>
       cluster.network.link('a', 'a').hold(),
     ),
-    badLink('a partition of an unknown node', /there is no node "bb"/, ({ cluster }) =>
+    badLink('a partition of an unknown node', /has no node "bb"/, ({ cluster }) =>
       cluster.network.partition([['a'], ['bb']]),
     ),
-    badLink('a partition with a node twice', /each node in one group/, ({ cluster }) =>
+    badLink('a partition with a node twice', /each node in only one group/, ({ cluster }) =>
       cluster.network.partition([['a', 'b'], ['b']]),
     ),
-    badLink('a partition of names', /got "a", expected a list of node ids/, ({ cluster }) =>
+    badLink('a partition of names', /got "a", expected an array of node ids/, ({ cluster }) =>
       cluster.network.partition(wrong(['a', 'b'])),
     ),
-    badLink('a block from nowhere', /not empty/, ({ cluster }) => cluster.network.block([], ['a'])),
-    badLink('a rule with a misspelled verdict', /did you mean `drop`/, ({ cluster }) =>
+    badLink('a block from nowhere', /expected a non-empty array/, ({ cluster }) =>
+      cluster.network.block([], ['a']),
+    ),
+    badLink('a rule with a misspelled verdict', /Did you mean `drop`/, ({ cluster }) =>
       cluster.network.rule('r', {}, wrong({ type: 'dorp' })),
     ),
-    badLink('a rule with a misspelled kind', /did you mean `ReplicaPut`/, ({ cluster }) =>
+    badLink('a rule with a misspelled kind', /Did you mean `ReplicaPut`/, ({ cluster }) =>
       cluster.network.rule('r', { kinds: [wrong('ReplicaPot')] }, { type: 'drop' }),
     ),
     badLink('a rule with a certainty of 2', /probability: got 2/, ({ cluster }) =>
@@ -87,17 +89,17 @@ test.serial('RINGLET_UNAVAILABLE: a quorum that the nodes that are up cannot mak
   const greedy = cluster.bucket('greedy', { codec: string, replication: { n: 4, w: 4 } });
   await refused(t, {
     code: 'RINGLET_UNAVAILABLE',
-    message: /needs 4 nodes, .*\(3 of 3 nodes\)/,
+    message: /\(3 of 3\), and the request needs 4 nodes/,
     act: () => greedy.put('k', SECRET),
   });
 
   await text.put('lonely', 'before', { w: 3 });
   await cluster.node('b').kill();
-  const three = { code: 'RINGLET_UNAVAILABLE', message: /needs 3 .*\(2 of 3 nodes/ } as const;
+  const three = { code: 'RINGLET_UNAVAILABLE', message: /\(2 of 3\).* needs 3 / } as const;
   await refused(t, { ...three, act: () => text.put('lonely', SECRET, { w: 3 }) });
   await refused(t, { ...three, act: () => text.get('lonely', { r: 3 }) });
   await cluster.node('c').kill();
-  const two = { code: 'RINGLET_UNAVAILABLE', message: /needs 2 .*\(1 of 3 nodes/ } as const;
+  const two = { code: 'RINGLET_UNAVAILABLE', message: /\(1 of 3\).* needs 2 / } as const;
   await refused(t, { ...two, act: () => text.put('lonely', SECRET) });
   await refused(t, { ...two, act: () => text.delete('lonely') });
   t.is((await text.get('lonely', { r: 1 })).value, 'before', 'one replica still answers one');
@@ -120,7 +122,11 @@ test('RINGLET_DISK_FULL: writes to nodes whose stores take none; reads go on', a
     () => full.settle(bucket.update('k', () => SECRET)),
     () => full.settle(bucket.delete('k')),
   ]) {
-    await refused(t, { code: 'RINGLET_DISK_FULL', message: /coordinator's disk is full/, act });
+    await refused(t, {
+      code: 'RINGLET_DISK_FULL',
+      message: /coordinator node's disk is full/,
+      act,
+    });
   }
   const entry = await full.settle(bucket.get('k', { fanout: 'all' }));
   t.deepEqual(entry.siblings, ['before']);
@@ -149,7 +155,7 @@ test.serial('RINGLET_CLOSED: requests after the end, and while it comes', async 
     () => bucket.delete('k'),
     () => ending.bucket('other').get('k'),
   ];
-  for (const act of requests) await refused(t, { code, message: /the cluster is closed/, act });
+  for (const act of requests) await refused(t, { code, message: /[Tt]he cluster is closed/, act });
   const error = await underWay;
   t.true(error === null || (error instanceof RingletError && !error.definite), String(error));
   await closing;
@@ -164,7 +170,7 @@ test.serial('RINGLET_CLOSED: requests after the end, and while it comes', async 
     () => ending.verify(),
   ];
   for (const act of [...requests, ...others]) {
-    await refused(t, { code, message: /the cluster is closed/, act });
+    await refused(t, { code, message: /[Tt]he cluster is closed/, act });
   }
   await ending.close();
 });

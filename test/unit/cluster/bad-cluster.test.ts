@@ -31,11 +31,16 @@ for (const [title, id] of Object.entries({
   'a number': 5,
   none: undefined,
 })) {
-  badCluster(`a node’s id: ${title}`, 'RINGLET_NODE_ID', /node id .* is not \[a-z0-9-\]\{1,63\}/, {
-    nodes: [{ id }, { id: 'b' }],
-  });
+  badCluster(
+    `a node’s id: ${title}`,
+    'RINGLET_NODE_ID',
+    /Invalid node ID: got .*, expected 1 to 63 lowercase/,
+    {
+      nodes: [{ id }, { id: 'b' }],
+    },
+  );
 }
-badCluster('two nodes of one name', 'RINGLET_NODE_ID', /"a" is given twice/, {
+badCluster('two nodes of one name', 'RINGLET_NODE_ID', /"a" appears twice/, {
   nodes: [{ id: 'a' }, { id: 'b' }, { id: 'a' }],
 });
 for (const partitions of [0, 4, 100, 2 ** 17, -8, 8.5, Number.NaN, '256', null]) {
@@ -48,14 +53,16 @@ for (const partitions of [0, 4, 100, 2 ** 17, -8, 8.5, Number.NaN, '256', null])
   );
 }
 badCluster('N of 0', 'RINGLET_OPTION_N', /n: got 0/, { replication: { n: 0 } });
-badCluster('W over N', 'RINGLET_QUORUM_IMPOSSIBLE', /W=4 > N=3/, { replication: { w: 4 } });
+badCluster('W over N', 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/, {
+  replication: { w: 4 },
+});
 badCluster('no time', 'RINGLET_OPTION_DEADLINE', /requestTimeoutMs: got 0/, {
   requestTimeoutMs: 0,
 });
-badCluster('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /did you mean `durability`/, {
+badCluster('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /Did you mean `durability`/, {
   durabilty: 'normal',
 });
-badCluster('a misspelled limit', 'RINGLET_OPTION_UNKNOWN', /did you mean `keyBytesMax`/, {
+badCluster('a misspelled limit', 'RINGLET_OPTION_UNKNOWN', /Did you mean `keyBytesMax`/, {
   limits: { keyByteMax: 1 },
 });
 badCluster(
@@ -95,7 +102,7 @@ test.serial('RINGLET_DATADIR_NAME: SQLITE_USE_URI in the environment', async (t)
 test('RINGLET_SQLITE_VERSION: a SQLite that loses data', (t) => {
   return refused(t, {
     code: 'RINGLET_SQLITE_VERSION',
-    message: /SQLite 3\.51\.2: 3\.51\.3 or newer is needed/,
+    message: /SQLite 3\.51\.2 .* requires 3\.51\.3 or later/,
     act: () => checkSqliteVersion('3.51.2'),
   });
 });
@@ -125,7 +132,7 @@ test('RINGLET_BUNDLED: a program in one file', async (t) => {
   for (const url of ['file:///srv/program.mjs', null]) {
     await refused(t, {
       code: 'RINGLET_BUNDLED',
-      message: /ringlet was bundled/,
+      message: /Ringlet was included in a bundle/,
       act: () => assertUnbundled(url),
     });
   }
@@ -137,9 +144,9 @@ test('RINGLET_FILES_MISSING: a copy of the package without the files of its thre
   const copy = path.join(folder, 'node_modules/ringlet');
   const moduleUrl = pathToFileURL(path.join(copy, 'dist/workers/thread/any.js')).href;
   const act = () => assertUnbundled(moduleUrl);
-  await refused(t, { code: 'RINGLET_BUNDLED', message: /ringlet was bundled/, act });
+  await refused(t, { code: 'RINGLET_BUNDLED', message: /Ringlet was included in a bundle/, act });
   fs.mkdirSync(copy, { recursive: true });
   fs.writeFileSync(path.join(copy, 'package.json'), '{}');
-  const message = /copy the whole folder `node_modules\/ringlet`/;
+  const message = /Copy the whole `node_modules\/ringlet` directory/;
   await refused(t, { code: 'RINGLET_FILES_MISSING', message, act });
 });

@@ -96,13 +96,13 @@ const invalidContext = 'RINGLET_CONTEXT_INVALID';
 checkRows(
   () => cluster,
   [
-    ...badContext('null', invalidContext, /is a string/, () => null),
-    ...badContext('a number', invalidContext, /is a string, not number/, () => 5),
-    ...badContext('an object', invalidContext, /is a string, not object/, () => ({
+    ...badContext('null', invalidContext, /expected a string/, () => null),
+    ...badContext('a number', invalidContext, /got number, expected a string/, () => 5),
+    ...badContext('an object', invalidContext, /got object, expected a string/, () => ({
       context: SECRET,
     })),
-    ...badContext('empty', invalidContext, /cut off/, () => ''),
-    ...badContext('prose', invalidContext, /no base64url/, () => `${SECRET}!`),
+    ...badContext('empty', invalidContext, /unexpected end of data/, () => ''),
+    ...badContext('prose', invalidContext, /not base64url/, () => `${SECRET}!`),
     ...badContext('cut off', invalidContext, /./, (context) => context.slice(0, -1)),
     ...badContext('cut in half', invalidContext, /./, (context) => context.slice(0, 8)),
     ...badContext('with more at the end', invalidContext, /./, (context) => `${context}AAAA`),
@@ -130,25 +130,25 @@ checkRows(
     ...badContext(
       'over 16 KiB',
       'RINGLET_CONTEXT_TOO_LARGE',
-      /16385 bytes, at most 16384/,
+      /16385 bytes long, but .* is 16384/,
       (context) => context.padEnd(16_385, 'A'),
     ),
     ...badContext(
       'one write ahead of its node',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
-      /a write that no node can have made/,
+      /a write that the coordinator has no record of/,
       (context, world) => forge(context, world, (known) => known + 1),
     ),
     ...badContext(
       'with a counter far beyond any',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
-      /a write that no node can have made/,
+      /a write that the coordinator has no record of/,
       (context, world) => forge(context, world, () => Number.MAX_SAFE_INTEGER),
     ),
     ...badContext(
       'of as many actors as fit, none of which ever was',
       'RINGLET_CONTEXT_UNKNOWN_DOT',
-      /a write that no node can have made/,
+      /a write that the coordinator has no record of/,
       (_, world) => forgeActors(world),
     ),
   ],
@@ -164,7 +164,7 @@ test.serial(
     t.deepEqual([...before.siblings].sort(), values);
     await refused(t, {
       code: 'RINGLET_TOO_MANY_SIBLINGS',
-      message: /as many siblings as it may/,
+      message: /maximum number of siblings/,
       act: () => text.put('crowd', SECRET),
     });
     await refused(t, {
@@ -198,16 +198,16 @@ function badToken(title: string, message: RegExp, spoil: (token: string) => unkn
 checkRows(
   () => cluster,
   [
-    badToken('a number', /a token is a string, not number/, () => 5),
-    badToken('null', /a token is a string, not object/, () => null),
-    badToken('nothing', /damaged: cut off/, () => ''),
-    badToken('text', /no base64url/, () => `${SECRET}!`),
-    badToken('cut off', /damaged|no base64url/, (token) => token.slice(0, -3)),
-    badToken('one letter changed', /damaged: wrong checksum/, (token) => {
+    badToken('a number', /token: got number, expected a string/, () => 5),
+    badToken('null', /token: got object, expected a string/, () => null),
+    badToken('nothing', /corrupt \(unexpected end of data\)/, () => ''),
+    badToken('text', /not base64url/, () => `${SECRET}!`),
+    badToken('cut off', /corrupt|not base64url/, (token) => token.slice(0, -3)),
+    badToken('one letter changed', /corrupt \(wrong checksum\)/, (token) => {
       const middle = token.length >> 1;
       return `${token.slice(0, middle)}${token[middle] === 'A' ? 'B' : 'A'}${token.slice(middle + 1)}`;
     }),
-    badToken('endless', /has 1000000 bytes, at most/, () => 'A'.repeat(1_000_000)),
+    badToken('endless', /is 1000000 bytes long, but the limit is/, () => 'A'.repeat(1_000_000)),
     {
       title: 'session: the token of another cluster',
       code: 'RINGLET_SESSION_INVALID',
@@ -230,7 +230,7 @@ checkRows(
     {
       title: 'session: more keys than it may have',
       code: 'RINGLET_SESSION_FULL',
-      message: /remembers 2 keys, at most 2/,
+      message: /already tracks 2 keys, and .* is 2/,
       act: async ({ cluster, text, key }) => {
         const session = cluster.session();
         await text.put(`${key} 1`, 'x', { session });
@@ -241,7 +241,7 @@ checkRows(
     {
       title: 'session: a write beside what it has not read',
       code: 'RINGLET_CONFLICT',
-      message: /get the key with the session/,
+      message: /Read the key with this session/,
       act: async ({ cluster, text, key }) => {
         const session = cluster.session();
         await text.put(`${key} blind`, 'x');

@@ -69,7 +69,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store that is a symbolic link',
     code: 'RINGLET_DATADIR_LINK',
-    message: /a\.db": a link/,
+    message: /a\.db": it is a symbolic link/,
     spoil: (folder) => {
       const [file, other] = [path.join(folder, 'a.db'), path.join(folder, '../..', 'other.db')];
       fs.renameSync(file, other);
@@ -80,7 +80,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store with two names',
     code: 'RINGLET_DATADIR_LINK',
-    message: /a\.db": 2 names lead to this file/,
+    message: /a\.db": the file has 2 hard links/,
     spoil: (folder) => {
       const other = path.join(folder, '../..', 'other.db');
       fs.linkSync(path.join(folder, 'a.db'), other);
@@ -90,7 +90,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /cluster\.json": format 99, this Ringlet knows up to 3/,
+    message: /cluster\.json": the file has format version 99, .* up to 3/,
     spoil: (folder) => {
       const file = path.join(folder, 'cluster.json');
       const text = fs.readFileSync(file, 'utf8');
@@ -101,13 +101,13 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a store of a newer format',
     code: 'RINGLET_FORMAT_NEWER',
-    message: /a\.db" has format 99, this Ringlet knows up to 5/,
+    message: /a\.db": the file has format version 99, .* up to 5/,
     spoil: (folder) => setFormat(path.join(folder, 'a.db'), 99, 3),
   },
   {
     title: 'a store of another node',
     code: 'RINGLET_DATADIR_FOREIGN',
-    message: /a\.db" belongs to node "b"/,
+    message: /a\.db": the file belongs to node "b"/,
     spoil: (folder) => {
       const file = path.join(folder, 'a.db');
       const saved = fs.readFileSync(file);
@@ -118,7 +118,7 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'a description that cannot be read',
     code: 'RINGLET_STORE_CORRUPT',
-    message: /cluster\.json": not readable/,
+    message: /cluster\.json": the file is corrupt/,
     spoil: (folder) => {
       const file = path.join(folder, 'cluster.json');
       const text = fs.readFileSync(file, 'utf8');
@@ -129,21 +129,21 @@ const folderRows: readonly FolderRow[] = [
   {
     title: 'other partitions than before',
     code: 'RINGLET_RING_SIZE',
-    message: /cluster\.json": .*8.*not 16/,
+    message: /cluster\.json": .*`partitions` set to 8, but the options specify 16/,
     spoil: () => ({ undo: () => {} }),
     options: { partitions: 16 },
   },
   {
     title: 'another seed than before',
     code: 'RINGLET_DATADIR_FOREIGN',
-    message: /cluster\.json": .*seed \d+, not 1/,
+    message: /cluster\.json": .*`seed` set to \d+, but the options specify 1/,
     spoil: () => ({ undo: () => {} }),
     options: { seed: 1 },
   },
   {
     title: 'other nodes than before',
     code: 'RINGLET_DATADIR_FOREIGN',
-    message: /cluster\.json": .*nodes .*a.*b.*c.*, not /,
+    message: /cluster\.json": .*`nodes` set to a, b, c, but the options specify /,
     spoil: () => ({ undo: () => {} }),
     options: { nodes: 2 },
   },
@@ -210,9 +210,10 @@ test.serial(
       process.stdout.write('open');
       setInterval(() => {}, 1000);`;
     const child = await startProgram(program);
+    t.teardown(() => child.kill('SIGKILL'));
     await refused(t, {
       code: 'RINGLET_DATADIR_LOCKED',
-      message: new RegExp(`data": process ${child.pid} has it open`),
+      message: new RegExp(`data": the data directory is locked by process ${child.pid}`),
       act: () => Cluster.open({ ...withFiles, dataDir: folder }),
     });
     await kill(child);
@@ -239,7 +240,8 @@ test.serial('RINGLET_STORE_ROLLED_BACK: a single node whose log was removed', as
   fs.rmSync(log);
   await refused(t, {
     code: 'RINGLET_STORE_ROLLED_BACK',
-    message: /a\.db": the file ends with row \d+, row \d+ was committed/,
+    message:
+      /a\.db" has lost commits .*: the file ends at commit \d+, but commit \d+ was completed/,
     act: () => Cluster.open(alone),
   });
   fs.writeFileSync(log, content);
@@ -302,7 +304,7 @@ test.serial(
       t.is(report?.node, 'a');
       t.true(report?.detail !== '');
       if (status === 'quarantined') {
-        const name = /kept as "(.*\.db\.corrupt-\d+)"/.exec(report!.detail)![1]!;
+        const name = /renamed to "(.*\.db\.corrupt-\d+)"/.exec(report!.detail)![1]!;
         t.deepEqual(fs.readFileSync(name), tampered, 'what was there is kept');
       }
       t.deepEqual((await bucket.get('k', { fanout: 'all' })).siblings, [title]);

@@ -107,11 +107,16 @@ checkRows(
         return [...ofRequest, badBucket(title, code, message, { replication: options })];
       }),
     ),
-    ...badRequest('an N of its own', 'RINGLET_OPTION_UNKNOWN', /unknown .* option "n"/, { n: 1 }),
-    ...badRequest('R over N', 'RINGLET_QUORUM_IMPOSSIBLE', /R=4 > N=3/, { r: 4 }),
-    ...badRequest('W over N', 'RINGLET_QUORUM_IMPOSSIBLE', /W=4 > N=3/, { w: 4 }),
-    ...badRequest('PR over R', 'RINGLET_QUORUM_IMPOSSIBLE', /PR=3 > R=2/, { pr: 3 }),
-    ...badRequest('PW over W', 'RINGLET_QUORUM_IMPOSSIBLE', /PW=2 > W=1/, { w: 1, pw: 2 }),
+    ...badRequest('an N of its own', 'RINGLET_OPTION_UNKNOWN', /Unknown .* option "n"/, { n: 1 }),
+    ...badRequest('R over N', 'RINGLET_QUORUM_IMPOSSIBLE', /r=4 is greater than .* n=3/, { r: 4 }),
+    ...badRequest('W over N', 'RINGLET_QUORUM_IMPOSSIBLE', /w=4 is greater than .* n=3/, { w: 4 }),
+    ...badRequest('PR over R', 'RINGLET_QUORUM_IMPOSSIBLE', /pr=3 is greater than .* r=2/, {
+      pr: 3,
+    }),
+    ...badRequest('PW over W', 'RINGLET_QUORUM_IMPOSSIBLE', /pw=2 is greater than .* w=1/, {
+      w: 1,
+      pw: 2,
+    }),
     ...badRequest('half strict', 'RINGLET_OPTION_INVALID', /strict: got "half"/, {
       strict: 'half',
     }),
@@ -130,7 +135,7 @@ checkRows(
     ...badRequest('a false signal', 'RINGLET_OPTION_INVALID', /signal: got an object/, {
       signal: { aborted: false, addEventListener: () => SECRET },
     }),
-    ...badRequest('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /did you mean `timeoutMs`/, {
+    ...badRequest('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /Did you mean `timeoutMs`/, {
       timeoutMS: 5,
     }),
     ...badRequest('an unknown name', 'RINGLET_OPTION_UNKNOWN', /"consistency"/, {
@@ -153,13 +158,13 @@ checkRows(
     ...badRequest('a list', 'RINGLET_OPTION_INVALID', /options: got an array/, [1]),
     ...badRequest('a function', 'RINGLET_OPTION_INVALID', /options: got a function/, () => SECRET),
     ...badRequest('a map', 'RINGLET_OPTION_INVALID', /options: got an object \("Map"\)/, new Map()),
-    ...badRequest('a getter', 'RINGLET_OPTION_INVALID', /cannot be read: got you/, throwing),
-    ...badRequest('a proxy', 'RINGLET_OPTION_INVALID', /cannot be read: trapped/, trap),
+    ...badRequest('a getter', 'RINGLET_OPTION_INVALID', /a getter threw: got you/, throwing),
+    ...badRequest('a proxy', 'RINGLET_OPTION_INVALID', /a getter threw: trapped/, trap),
     ...badRequest('a revoked proxy', 'RINGLET_OPTION_INVALID', /plain object/, revoked.proxy),
     {
       title: 'get: an unknown fanout',
       code: 'RINGLET_OPTION_INVALID',
-      message: /fanout: got "some", expected quorum or all/,
+      message: /fanout: got "some", expected 'quorum' or 'all'/,
       act: ({ text, key }) => text.get(key, { fanout: wrong('some') }),
     },
     {
@@ -177,7 +182,7 @@ checkRows(
     {
       title: 'put: two contexts',
       code: 'RINGLET_OPTION_INVALID',
-      message: /context: got .*, expected nothing beside `ifContext`/,
+      message: /`context` and `ifContext` cannot be used together/,
       act: async ({ text, key }) => {
         const { context } = await text.get(key);
         return text.put(key, SECRET, { context, ifContext: context });
@@ -193,31 +198,31 @@ checkRows(
     {
       title: 'getMany: one key',
       code: 'RINGLET_OPTION_INVALID',
-      message: /keys: got ".*", expected a list/,
+      message: /keys: got ".*", expected an array/,
       act: ({ text }) => text.getMany(wrong('k')),
     },
     {
       title: 'getMany: a hole',
       code: 'RINGLET_KEY_TYPE',
-      message: /^keys\[1\]: key: got undefined/,
+      message: /^keys\[1\]: Invalid key: got undefined/,
       act: ({ text, key }) => text.getMany([key, ...new Array(1)]),
     },
     {
       title: 'batch: a map',
       code: 'RINGLET_OPTION_INVALID',
-      message: /operations: got an object \("Map"\), expected a list/,
+      message: /operations: got an object \("Map"\), expected an array/,
       act: ({ text }) => text.batch(wrong(new Map([[SECRET, SECRET]]))),
     },
     {
       title: 'batch: more operations than there may be',
       code: 'RINGLET_OPTION_INVALID',
-      message: /operations: got 100001, expected at most 100000 at a time/,
+      message: /operations: got 100001, but one call accepts at most 100000/,
       act: ({ text }) => text.batch(new Array(100_001)),
     },
     {
       title: 'batch: a context for all',
       code: 'RINGLET_OPTION_UNKNOWN',
-      message: /unknown batch option "context"/,
+      message: /Unknown batch option "context"/,
       act: ({ text }) => text.batch([], wrong({ context: '' })),
     },
     ...[0.5, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53].map(
@@ -231,7 +236,7 @@ checkRows(
     {
       title: 'a counter: too much',
       code: 'RINGLET_OPTION_INVALID',
-      message: /amount: the counter cannot count that far/,
+      message: /add\(\): the counter would exceed/,
       act: async ({ cluster }) => {
         const counters = new Counters(cluster, 'counters');
         await counters.add('far', Number.MAX_SAFE_INTEGER);
@@ -243,7 +248,7 @@ checkRows(
         (name): Row => ({
           title: `a counter: ${name} where something else is, number ${index}`,
           code: 'RINGLET_VALUE_UNREADABLE',
-          message: /bucket "counters": codec "counter" cannot read/,
+          message: /codec "counter" cannot decode .* in bucket "counters"/,
           act: async ({ cluster, key }) => {
             await cluster.bucket('counters', { codec: json<unknown>() }).put(key, value);
             return new Counters(cluster, 'counters')[name](key);
@@ -254,11 +259,15 @@ checkRows(
     {
       title: 'update: a context of its own',
       code: 'RINGLET_OPTION_UNKNOWN',
-      message: /unknown update option "context"/,
+      message: /Unknown update option "context"/,
       act: ({ text, key }) => text.update(key, () => SECRET, wrong({ context: '' })),
     },
-    badBucket('R over N', 'RINGLET_QUORUM_IMPOSSIBLE', /R=4 > N=3/, { replication: { r: 4 } }),
-    badBucket('PW over W', 'RINGLET_QUORUM_IMPOSSIBLE', /PW=3 > W=2/, { replication: { pw: 3 } }),
+    badBucket('R over N', 'RINGLET_QUORUM_IMPOSSIBLE', /r=4 is greater than .* n=3/, {
+      replication: { r: 4 },
+    }),
+    badBucket('PW over W', 'RINGLET_QUORUM_IMPOSSIBLE', /pw=3 is greater than .* w=2/, {
+      replication: { pw: 3 },
+    }),
     badBucket('null for strict', 'RINGLET_OPTION_INVALID', /strict: got null/, {
       replication: { strict: null },
     }),
@@ -274,12 +283,12 @@ checkRows(
     badBucket(
       'a name like none that there is',
       'RINGLET_OPTION_UNKNOWN',
-      /"merge", expected codec, rep/,
+      /"merge"\. Valid names are: codec, rep/,
       {
         merge: () => SECRET,
       },
     ),
-    badBucket('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /did you mean `resolve`/, {
+    badBucket('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /Did you mean `resolve`/, {
       reslove: () => 1,
     }),
     badBucket('null', 'RINGLET_OPTION_INVALID', /bucket options: got null/, null),
@@ -298,7 +307,7 @@ checkRows(
       (name, index): Row => ({
         title: `a bucket’s name, number ${index}`,
         code: 'RINGLET_OPTION_INVALID',
-        message: /bucket name: got .*, expected text of 1 to 64 bytes/,
+        message: /bucket name: got .*, expected a string of 1 to 64 bytes/,
         act: ({ cluster }) => cluster.bucket(wrong(name)),
       }),
     ),
@@ -306,7 +315,7 @@ checkRows(
       (id, index): Row => ({
         title: `a node’s name, number ${index}`,
         code: 'RINGLET_NODE_UNKNOWN',
-        message: /there is no node/,
+        message: /has no node/,
         act: ({ cluster }) => cluster.node(wrong(id)),
       }),
     ),
@@ -342,7 +351,7 @@ checkRows(
       session: null,
     }),
     badRepair('text', 'RINGLET_OPTION_INVALID', /repair options: got "x"/, 'x'),
-    badRepair('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /did you mean `partition`/, {
+    badRepair('a misspelled name', 'RINGLET_OPTION_UNKNOWN', /Did you mean `partition`/, {
       partitions: 1,
     }),
     badRepair('a partition too many', 'RINGLET_OPTION_INVALID', /partition: got 32, .* 0 to 31/, {

@@ -40,10 +40,20 @@ revoked.revoke();
 checkRows(
   () => cluster,
   [
-    ...badKey('empty text', 'RINGLET_KEY_EMPTY', /got 0 bytes, expected 1 to 1024/, ''),
-    ...badKey('no bytes', 'RINGLET_KEY_EMPTY', /got 0 bytes/, new Uint8Array()),
-    ...badKey('detached', 'RINGLET_KEY_EMPTY', /got 0 bytes/, detached()),
-    ...badKey('1025 letters', 'RINGLET_KEY_TOO_LARGE', /got 1025 .*max 1024/, SECRET.padEnd(1025)),
+    ...badKey(
+      'empty text',
+      'RINGLET_KEY_EMPTY',
+      /key is empty\. Pass a key of 1 to 1024 bytes/,
+      '',
+    ),
+    ...badKey('no bytes', 'RINGLET_KEY_EMPTY', /key is empty/, new Uint8Array()),
+    ...badKey('detached', 'RINGLET_KEY_EMPTY', /key is empty/, detached()),
+    ...badKey(
+      '1025 letters',
+      'RINGLET_KEY_TOO_LARGE',
+      /is 1025 .*limit is 1024/,
+      SECRET.padEnd(1025),
+    ),
     ...badKey('513 letters of two bytes', 'RINGLET_KEY_TOO_LARGE', /1026 .*1024/, 'é'.repeat(513)),
     ...badKey('1025 bytes', 'RINGLET_KEY_TOO_LARGE', /1025 .*1024/, new Uint8Array(1025)),
     ...badKey('100 MB', 'RINGLET_KEY_TOO_LARGE', /100000000 .*1024/, SECRET.padEnd(100_000_000)),
@@ -113,46 +123,76 @@ const custom = { name: 'mine', decode: () => SECRET };
 checkRows(
   () => cluster,
   [
-    badData('nothing', 'RINGLET_VALUE_TYPE', /value: undefined/, undefined),
-    badData('a function', 'RINGLET_VALUE_TYPE', /value\.a\.b: a function/, {
+    badData('nothing', 'RINGLET_VALUE_TYPE', /value as JSON: it is undefined/, undefined),
+    badData('a function', 'RINGLET_VALUE_TYPE', /value\.a\.b as JSON: it is a function/, {
       a: { b: () => SECRET },
     }),
-    badData('a symbol', 'RINGLET_VALUE_TYPE', /value\[1\]: a symbol/, [SECRET, Symbol(SECRET)]),
-    badData('a bigint', 'RINGLET_VALUE_TYPE', /value\.a\[0\]: a bigint/, { a: [1n] }),
-    badData('NaN', 'RINGLET_VALUE_TYPE', /value\.a: NaN/, { a: Number.NaN }),
-    badData('an infinite number', 'RINGLET_VALUE_TYPE', /value: -Infinity/, -Infinity),
+    badData('a symbol', 'RINGLET_VALUE_TYPE', /value\[1\] as JSON: it is a symbol/, [
+      SECRET,
+      Symbol(SECRET),
+    ]),
+    badData('a bigint', 'RINGLET_VALUE_TYPE', /value\.a\[0\] as JSON: it is a bigint/, { a: [1n] }),
+    badData('NaN', 'RINGLET_VALUE_TYPE', /value\.a as JSON: it is NaN/, { a: Number.NaN }),
+    badData(
+      'an infinite number',
+      'RINGLET_VALUE_TYPE',
+      /value as JSON: it is -Infinity/,
+      -Infinity,
+    ),
     badData(
       'a map',
       'RINGLET_VALUE_TYPE',
-      /value: an instance of Map/,
+      /value as JSON: it is an instance of Map/,
       new Map([[SECRET, SECRET]]),
     ),
-    badData('a hole', 'RINGLET_VALUE_TYPE', /value\[0\]: undefined/, new Array(3)),
-    badData('a throwing getter', 'RINGLET_VALUE_TYPE', /codec "json" cannot encode/, {
-      get a() {
-        throw new Error(SECRET);
+    badData('a hole', 'RINGLET_VALUE_TYPE', /value\[0\] as JSON: it is undefined/, new Array(3)),
+    badData(
+      'a throwing getter',
+      'RINGLET_VALUE_TYPE',
+      /codec "json" threw an error while encoding/,
+      {
+        get a() {
+          throw new Error(SECRET);
+        },
       },
+    ),
+    badData('a strange name', 'RINGLET_VALUE_TYPE', /value\["a\\n b"\] as JSON: it is a bigint/, {
+      'a\n b': 1n,
     }),
-    badData('a strange name', 'RINGLET_VALUE_TYPE', /value\["a\\n b"\]: a bigint/, { 'a\n b': 1n }),
-    badData('a revoked proxy', 'RINGLET_VALUE_TYPE', /cannot encode/, revoked.proxy),
-    badData('a cycle', 'RINGLET_VALUE_DEPTH', /deeper than 64, or in a circle/, cyclic()),
+    badData(
+      'a revoked proxy',
+      'RINGLET_VALUE_TYPE',
+      /threw an error while encoding/,
+      revoked.proxy,
+    ),
+    badData('a cycle', 'RINGLET_VALUE_DEPTH', /circular, or nested deeper than 64/, cyclic()),
     badData('65 levels', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(65)),
     badData('20,000 levels', 'RINGLET_VALUE_DEPTH', /deeper than 64/, nested(20_000)),
-    badBytes('text', 'RINGLET_VALUE_TYPE', /got string, expected a Uint8Array/, SECRET),
-    badBytes('a list', 'RINGLET_VALUE_TYPE', /got Array/, [1, 2]),
-    badBytes('a counterfeit', 'RINGLET_VALUE_TYPE', /got/, Object.create(Uint8Array.prototype)),
-    badBytes('detached', 'RINGLET_VALUE_BUFFER', /transferred away/, detached()),
-    badBytes('shared', 'RINGLET_VALUE_BUFFER', /shared with other threads/, shared()),
+    badBytes(
+      'text',
+      'RINGLET_VALUE_TYPE',
+      /needs a Uint8Array, but the value is of type string/,
+      SECRET,
+    ),
+    badBytes('a list', 'RINGLET_VALUE_TYPE', /of type Array/, [1, 2]),
+    badBytes('a counterfeit', 'RINGLET_VALUE_TYPE', /of type/, Object.create(Uint8Array.prototype)),
+    badBytes(
+      'detached',
+      'RINGLET_VALUE_BUFFER',
+      /detached, because it was transferred/,
+      detached(),
+    ),
+    badBytes('shared', 'RINGLET_VALUE_BUFFER', /is a SharedArrayBuffer/, shared()),
     badBytes(
       'resizable',
       'RINGLET_VALUE_BUFFER',
-      /may be resized/,
+      /is resizable/,
       new Uint8Array(new ArrayBuffer(8, { maxByteLength: 16 })),
     ),
     badBytes(
       'one byte too many',
       'RINGLET_VALUE_TOO_LARGE',
-      /got 8388609 bytes, max 8388608/,
+      /is 8388609 bytes, but the limit is 8388608/,
       new Uint8Array(8 * 1024 * 1024 + 1),
     ),
     {
@@ -164,7 +204,7 @@ checkRows(
     {
       title: 'a codec that throws',
       code: 'RINGLET_VALUE_TYPE',
-      message: /codec "mine" cannot encode it/,
+      message: /codec "mine" threw an error while encoding/,
       act: ({ cluster, key }) => {
         const encode = () => {
           throw new Error(SECRET);
@@ -186,7 +226,7 @@ checkRows(
     {
       title: 'get with another codec than the one that wrote',
       code: 'RINGLET_VALUE_UNREADABLE',
-      message: /bucket "b": codec "json"/,
+      message: /codec "json" cannot decode .* in bucket "b"/,
       act: ({ data, key }) => data.get(key),
     },
     {
@@ -198,13 +238,13 @@ checkRows(
     {
       title: 'update to nothing',
       code: 'RINGLET_VALUE_TYPE',
-      message: /it returned nothing, expected the new value/,
+      message: /update\(\): the callback returned undefined/,
       act: ({ text, key }) => text.update(key, () => wrong(undefined)),
     },
     {
       title: 'update by an asynchronous function',
       code: 'RINGLET_VALUE_TYPE',
-      message: /it returned a promise, expected the new value/,
+      message: /must be synchronous, but it returned a Promise/,
       act: ({ text, key }) => text.update(key, () => wrong(Promise.resolve(SECRET))),
     },
   ],

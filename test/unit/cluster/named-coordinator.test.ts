@@ -60,7 +60,7 @@ test('a node that is down, or that there is not, is named in the error', async (
   cluster.node('c').crash();
   await cluster.run(100);
   const down = { code: 'RINGLET_UNAVAILABLE', message: /node "c".* is down/ };
-  const unknown = { code: 'RINGLET_NODE_UNKNOWN', message: /no node "f"/ };
+  const unknown = { code: 'RINGLET_NODE_UNKNOWN', message: /node "f", is not in this cluster/ };
   const map = cluster.map<number>('m');
   const calls: ((coordinator: string) => Promise<unknown>)[] = [
     (coordinator: string) => bucket.put('k', 'v', { coordinator }),

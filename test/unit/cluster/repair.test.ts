@@ -68,7 +68,10 @@ test('one map is repaired by itself', async (t) => {
   await repairPartitions(environment, { partition: 7, map: 'users' });
   t.is(environment.requests[0]!.prefix, 'Eusers');
   const both = repairPartitions(environment, { bucket: 'carts', map: 'users' });
-  await t.throwsAsync(both, { code: 'RINGLET_OPTION_INVALID', message: /^map: / });
+  await t.throwsAsync(both, {
+    code: 'RINGLET_OPTION_INVALID',
+    message: /`bucket` and `map` cannot be used together/,
+  });
 });
 
 test('one partition, one bucket, a deadline and a signal are passed on', async (t) => {

@@ -23,9 +23,9 @@ test('a join takes copies from all others, and moves few more than necessary', a
 test('a wrong name or number is refused at once', (t) => {
   const plan = planFor(4);
   const cases: [string, RegExp, () => unknown][] = [
-    ['RINGLET_NODE_ID', /"B" is not/, () => plan.join('B')],
-    ['RINGLET_NODE_ID', /"b" is taken/, () => plan.join('b')],
-    ['RINGLET_NODE_ID', /"x" is taken/, () => plan.join('x').join('x')],
+    ['RINGLET_NODE_ID', /Invalid node ID: got "B"/, () => plan.join('B')],
+    ['RINGLET_NODE_ID', /"b" is already in use/, () => plan.join('b')],
+    ['RINGLET_NODE_ID', /"x" is already in use/, () => plan.join('x').join('x')],
     ['RINGLET_OPTION_UNKNOWN', /`weight`/, () => plan.join('y', { wieght: 2 } as object)],
     ['RINGLET_OPTION_INVALID', /weight: got 0/, () => plan.setWeight('a', 0)],
     ['RINGLET_OPTION_INVALID', /rack/, () => plan.setRack('a', 'Rack 1')],
@@ -37,12 +37,18 @@ test('a wrong name or number is refused at once', (t) => {
 
 test('a preview says why a plan is impossible, and its commit is refused', async (t) => {
   const problemsOf = async (plan: RingPlan) => (await plan.preview()).problems.join('; ');
-  t.regex(await problemsOf(planFor(3).leave('a')), /2 nodes would be left, too few for N=3/);
-  t.regex(await problemsOf(planFor(3).leave('a').leave('b')), /1 node .* R=2; 1 node .* W=2/);
-  t.regex(await problemsOf(planFor(5).leave('a').leave('a')), /a is leaving already/);
-  t.regex(await problemsOf(planFor(1).leave('a')), /a is the last one/);
+  t.regex(
+    await problemsOf(planFor(3).leave('a')),
+    /2 nodes would remain, which is too few for N=3/,
+  );
+  t.regex(await problemsOf(planFor(3).leave('a').leave('b')), /1 node .* R=2; only 1 node .* W=2/);
+  t.regex(await problemsOf(planFor(5).leave('a').leave('a')), /a is already leaving/);
+  t.regex(await problemsOf(planFor(1).leave('a')), /a is the last remaining node/);
   const lost = planFor(6).remove('a').remove('b').remove('c');
-  t.regex(await problemsOf(lost), /all copies of \d+ partitions are at a, b, c/);
+  t.regex(
+    await problemsOf(lost),
+    /\d+ partitions would be lost, because all of their replicas are on a, b, c/,
+  );
   await t.throwsAsync(planFor(3).leave('a').commit(), {
     code: 'RINGLET_RING_CHANGE',
     message: /too few for N=3/,
@@ -59,7 +65,10 @@ test('nodes that are still to get a copy do not count when others are removed', 
   const pending = [0, 1].map((index) => ({ type: 'remove', address: nodeAddress(index) }) as const);
   const problemsOf = async (plan: RingPlan) => (await plan.preview()).problems;
   const [problem, ...others] = await problemsOf(planFor(7, { pending }).remove('c'));
-  t.regex(problem!, /all copies of \d+ partitions are at a, b, c: wait until .* made up for a, b/);
+  t.regex(
+    problem!,
+    /\d+ partitions would be lost, .* are on a, b, c \(wait until .* replicas of a, b\)/,
+  );
   t.deepEqual(others, []);
   t.deepEqual(await problemsOf(planFor(7, { pending }).leave('c')), []);
   t.deepEqual(await problemsOf(planFor(7, { pending: pending.slice(1) }).remove('c')), []);
@@ -74,7 +83,7 @@ test('plans that are committed at the same time take turns', async (t) => {
     ['fulfilled', 'fulfilled', 'rejected'],
   );
   t.like(results[2], { reason: { code: 'RINGLET_RING_CHANGE' } });
-  t.regex(String((results[2] as PromiseRejectedResult).reason), /e is a member already/);
+  t.regex(String((results[2] as PromiseRejectedResult).reason), /e is already a member/);
   t.deepEqual(ring.log, ['add e', 'add f']);
 });
 
@@ -90,14 +99,17 @@ test('a plan that was refused is corrected and committed again', async (t) => {
   ring.answer = answer;
   await plan.commit();
   t.deepEqual(ring.log, ['add d', 'discard d', 'add d']);
-  await t.throwsAsync(plan.commit(), { message: /committed already/ });
+  await t.throwsAsync(plan.commit(), { message: /already been committed/ });
 });
 
 test('a plan with too many changes is refused', async (t) => {
   const plan = planFor(4);
   for (let count = 0; count < 256; count++) plan.setWeight('a', 1 + (count % 2));
   t.deepEqual((await plan.preview()).problems, []);
-  t.regex((await plan.setWeight('a', 1).preview()).problems.join(), /^257 changes .* at most 256$/);
+  t.regex(
+    (await plan.setWeight('a', 1).preview()).problems.join(),
+    /^the plan has 257 changes, but the limit is 256$/,
+  );
 });
 
 test('members that do not answer are asked again to let a node in, and it can be let in later', async (t) => {

@@ -5,7 +5,7 @@ import { PlannedRing } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 const departure = (index: number) =>
   ({ id: 1000, request: { type: 'depart', address: nodeAddress(index) } }) as const;
-const hasLeft = { code: 'RINGLET_RING_CHANGE', message: /^cancel: d has left already/ };
+const hasLeft = { code: 'RINGLET_RING_CHANGE', message: /^cancel\(\): node d has already left/ };
 
 test('cancelling a paused change resumes it', async (t) => {
   const ring = new PlannedRing(4);
@@ -17,7 +17,7 @@ test('cancelling a paused change resumes it', async (t) => {
   ring.membership = ring.take([departure(4)]);
   ring.settle();
   await change.done;
-  await t.throwsAsync(change.cancel(), { message: /cancelled already/ });
+  await t.throwsAsync(change.cancel(), { message: /already been canceled/ });
 });
 
 test('a node that has asked to leave cannot be kept', async (t) => {
@@ -57,7 +57,10 @@ test('a change that is done cannot be cancelled', async (t) => {
   const change = await ring.plan().setWeight('d', 2).commit();
   ring.settle();
   await change.done;
-  await t.throwsAsync(change.cancel(), { code: 'RINGLET_RING_CHANGE', message: /done already/ });
+  await t.throwsAsync(change.cancel(), {
+    code: 'RINGLET_RING_CHANGE',
+    message: /already finished/,
+  });
 });
 
 test('a node that was leaving before the change leaves when that is cancelled', async (t) => {

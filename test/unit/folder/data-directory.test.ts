@@ -191,7 +191,7 @@ test('a process that opens a folder while it is removed keeps what it writes', a
   t.true(fs.existsSync(path.join(directory, 'cluster.json')));
   t.throws(() => openDataDirectory(directory, options), {
     code: 'RINGLET_DATADIR_LOCKED',
-    message: /this one, has it open.*globalThis\.cluster/,
+    message: /already open in this process.*globalThis\.cluster/,
   });
   opened.close();
 });
@@ -277,7 +277,10 @@ test('all files of a temporary folder are marked as used', (t) => {
 
 test('where there has to be a cluster, no folder and no cluster is made', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
-  const missing = { code: 'RINGLET_DATADIR', message: /is its disk mounted/ } as const;
+  const missing = {
+    code: 'RINGLET_DATADIR',
+    message: /does not contain a cluster.* its disk is mounted/,
+  } as const;
   for (const shared of [false, true]) {
     await t.throwsAsync(Cluster.open({ dataDir, shared, create: false }), missing);
     t.false(fs.existsSync(dataDir));

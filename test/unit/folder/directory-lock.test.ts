@@ -78,7 +78,7 @@ test('a process that copies its folder keeps the lock, and the copy has none', a
   );
   for (let attempt = 0; attempt < 2; attempt++) {
     const error = t.throws(() => lockDirectory(directory), locked);
-    t.regex(error!.message, new RegExp(`process ${owner.pid} has it open`));
+    t.regex(error!.message, new RegExp(`locked by process ${owner.pid}\\b`));
   }
   t.deepEqual(findOwner(directory), { pid: owner.pid! });
   t.notThrows(() => lockDirectory(copy).close());
@@ -99,7 +99,7 @@ containerTest('a process of another container keeps a folder that it has copied'
     fs.cpSync(${JSON.stringify(directory)}, ${JSON.stringify(copy)}, { recursive: true });`,
     inContainer,
   );
-  t.throws(() => lockDirectory(directory), { ...locked, message: /of another container/ });
+  t.throws(() => lockDirectory(directory), { ...locked, message: /in another container/ });
   const departed = await awaitDeparture(directory);
   t.is(departed, null);
   // By now it has locked the folder again.
@@ -146,7 +146,7 @@ linuxTest('a process that has a store open keeps a folder without a lock file', 
   const owner = await runProcess(t, `fs.openSync(${log}, 'w');`);
   await t.throwsAsync(awaitDeparture(directory), {
     ...locked,
-    message: new RegExp(`${owner.pid} has`),
+    message: new RegExp(`process ${owner.pid}\\.`),
   });
   await kill(owner);
   t.is(await awaitDeparture(directory), null);
@@ -175,7 +175,10 @@ test('an owner that wrote only its pid keeps others out, even after its lock is 
     database.exec('BEGIN IMMEDIATE');
     process.on('SIGUSR2', () => { fs.readFileSync(${file}); console.log('read'); });`,
   );
-  t.throws(() => lockDirectory(directory), { ...locked, message: new RegExp(`${owner.pid} has`) });
+  t.throws(() => lockDirectory(directory), {
+    ...locked,
+    message: new RegExp(`process ${owner.pid}\\.`),
+  });
   if (isLinux) {
     const isRead = once(owner.stdout!, 'data');
     owner.stdout!.resume();
@@ -195,7 +198,7 @@ test('a thread keeps out the others of its process until it ends', async (t) => 
   });`;
   const worker = new Worker(code, { eval: true });
   await once(worker, 'message');
-  t.throws(() => lockDirectory(directory), { ...locked, message: /this one/ });
+  t.throws(() => lockDirectory(directory), { ...locked, message: /open in this process/ });
   await worker.terminate();
   t.notThrows(() => lockDirectory(directory).close());
 });

@@ -21,9 +21,9 @@ test('a full disk is named that has no room for the copy, not the one with the d
   };
   const { signal } = new AbortController();
   const code = 'RINGLET_DISK_FULL';
-  const message = `${quote(parent)} has no room for a copy of ${quote(data)} (`;
+  const message = `There is not enough space in ${quote(parent)} for a temporary copy of ${quote(data)}. Free up space there.`;
   const error = await t.throwsAsync(copyDirectory(data, signal, parent), { code });
   t.true(error.message.startsWith(message), error.message);
-  await t.throwsAsync(copyDirectory(data, signal), { code, message: /TMPDIR can name another/ });
+  await t.throwsAsync(copyDirectory(data, signal), { code, message: /set TMPDIR/ });
   t.deepEqual(fs.readdirSync(parent), ['data']);
 });

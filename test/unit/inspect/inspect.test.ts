@@ -165,7 +165,7 @@ test('maps and transactions are counted by themselves', async (t) => {
   for (const number of [50, 51]) flipText(`${folder}/a.db`, secretOf(number));
   const { problems } = await inspect(t, folder);
   t.deepEqual(problems, [
-    'a: damaged records: 2 (map orders/ann/tea in partition 0, transaction 1a in partition 0)',
+    'a: corrupt records: 2 (map orders/ann/tea in partition 0, transaction 1a in partition 0)',
   ]);
 });
 
@@ -270,21 +270,21 @@ const damages: readonly Damage[] = [
     from: 'clean',
     apply: (folder) => flipText(`${folder}/a.db`, secretOf(3)),
     status: 'opened',
-    problems: [/^a: damaged records: 1 \(carts\/cart%3A3 in partition 3\)$/],
+    problems: [/^a: corrupt records: 1 \(carts\/cart%3A3 in partition 3\)$/],
   },
   {
     title: 'a byte of a hint',
     from: 'clean',
     apply: (folder) => flipText(`${folder}/a.db`, 'hint 1'),
     status: 'opened',
-    problems: [/^a: damaged hints: 1 \(carts\/cart%3A100 in partition 5\)$/],
+    problems: [/^a: corrupt hints: 1 \(carts\/cart%3A100 in partition 5\)$/],
   },
   {
     title: 'a note in another row',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'UPDATE note SET partition = 8'),
     status: 'opened',
-    problems: [/^a: damaged notes: 1 \(epoch in partition 8\)$/],
+    problems: [/^a: corrupt notes: 1 \(epoch in partition 8\)$/],
   },
   {
     title: 'a record in a partition that cannot be',
@@ -292,7 +292,7 @@ const damages: readonly Damage[] = [
     apply: (folder) =>
       change(`${folder}/a.db`, 'UPDATE record SET partition = -1 WHERE partition = 0'),
     status: 'opened',
-    problems: [/^a: damaged records: 3 \(carts\/cart%3A0 in partition -1, .*\)$/],
+    problems: [/^a: corrupt records: 3 \(carts\/cart%3A0 in partition -1, .*\)$/],
   },
   {
     title: 'a key that is no key',
@@ -300,7 +300,7 @@ const damages: readonly Damage[] = [
     apply: (folder) =>
       change(`${folder}/a.db`, "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'"),
     status: 'opened',
-    problems: [/^a: damaged records: 1 \(%C3%A9%20%0A\/ in partition 3\)$/],
+    problems: [/^a: corrupt records: 1 \(%C3%A9%20%0A\/ in partition 3\)$/],
   },
   {
     title: 'many records',
@@ -312,28 +312,28 @@ const damages: readonly Damage[] = [
           "INSERT INTO record SELECT 9, CAST(i AS BLOB), x'00' FROM n",
       ),
     status: 'opened',
-    problems: [/^a: damaged records: 50 \((?:[^,]+, ){20}…\)$/],
+    problems: [/^a: corrupt records: 50 \((?:[^,]+, ){20}…\)$/],
   },
   {
     title: 'a hint under another key',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, "UPDATE hint SET key = x'01'"),
     status: 'opened',
-    problems: [/^a: damaged hints: 1 \(\/ in partition 5\)$/],
+    problems: [/^a: corrupt hints: 1 \(\/ in partition 5\)$/],
   },
   {
     title: 'a row of the journal',
     from: 'killed',
     apply: (folder) => flipText(`${folder}/a.db-log1`, 'epoch'),
     status: 'rolled-back',
-    problems: [/^a: 1 of the journal's rows are damaged$/],
+    problems: [/^a: the journal has 1 corrupt row$/],
   },
   {
     title: 'the row of meta data',
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'UPDATE meta SET incarnation = incarnation + 1'),
     status: 'quarantined',
-    problems: [/^a: its row of meta data fails its checksum$/],
+    problems: [/^a: the metadata row fails its checksum$/],
   },
   {
     title: 'a page',
@@ -347,14 +347,14 @@ const damages: readonly Damage[] = [
     from: 'clean',
     apply: (folder) => change(`${folder}/a.db`, 'DROP TABLE hint'),
     status: 'quarantined',
-    problems: [/^a: its tables are not ours$/],
+    problems: [/^a: the file does not have the tables of a Ringlet store$/],
   },
   {
     title: 'the header of the file',
     from: 'clean',
     apply: (folder) => flipByte(`${folder}/a.db`, 3),
     status: 'quarantined',
-    problems: [/^a: it is no SQLite file$/],
+    problems: [/^a: the file is not a SQLite database$/],
   },
   {
     title: 'a file that is cut off',
@@ -368,28 +368,28 @@ const damages: readonly Damage[] = [
     from: 'clean',
     apply: (folder) => fs.truncateSync(`${folder}/a.db`, 0),
     status: 'quarantined',
-    problems: [/^a: it is cut off$/],
+    problems: [/^a: the file is truncated$/],
   },
   {
     title: 'the log is cut off',
     from: 'killed',
     apply: (folder) => fs.truncateSync(`${folder}/a.db-log1`, 200),
     status: 'rolled-back',
-    problems: [/^a: the file ends with row \d+, row 15 was committed$/],
+    problems: [/^a: the file ends at commit \d+, but commit 15 was completed$/],
   },
   {
     title: 'the log is gone',
     from: 'killed',
     apply: (folder) => fs.rmSync(`${folder}/a.db-log1`),
     status: 'rolled-back',
-    problems: [/^a: the file ends with row 8, row 15 was committed$/],
+    problems: [/^a: the file ends at commit 8, but commit 15 was completed$/],
   },
   {
     title: 'the file is gone',
     from: 'clean',
     apply: (folder) => fs.rmSync(`${folder}/a.db`),
     status: 'rolled-back',
-    problems: [/^a: the file is gone$/],
+    problems: [/^a: the file is missing$/],
   },
   {
     title: 'the file is gone, the log is there',
@@ -399,7 +399,7 @@ const damages: readonly Damage[] = [
       fs.rmSync(`${folder}/marks/a.mark`);
     },
     status: 'rolled-back',
-    problems: [/^a: the file is gone$/],
+    problems: [/^a: the file is missing$/],
   },
   {
     title: 'file and mark are gone',
@@ -409,28 +409,28 @@ const damages: readonly Damage[] = [
       fs.rmSync(`${folder}/marks/a.mark`);
     },
     status: 'created',
-    problems: [/^a: the file and its high-water mark are gone$/],
+    problems: [/^a: the file and its high-water mark are missing$/],
   },
   {
     title: 'the mark is gone',
     from: 'clean',
     apply: (folder) => fs.rmSync(`${folder}/marks/a.mark`),
     status: 'rolled-back',
-    problems: [/^a: its high-water mark is missing$/],
+    problems: [/^a: the high-water mark file, which records the last commit, is missing$/],
   },
   {
     title: 'the mark is damaged',
     from: 'clean',
     apply: (folder) => fs.writeFileSync(`${folder}/marks/a.mark`, 'nothing'),
     status: 'rolled-back',
-    problems: [/^a: its high-water mark is missing$/],
+    problems: [/^a: the high-water mark file, which records the last commit, is missing$/],
   },
   {
     title: 'an older copy was put back',
     from: 'clean',
     apply: (folder) => fs.copyFileSync(`${made.older}/a.db`, `${folder}/a.db`),
     status: 'rolled-back',
-    problems: [/^a: the file ends with row 15, row 30 was committed$/],
+    problems: [/^a: the file ends at commit 15, but commit 30 was completed$/],
   },
   {
     title: 'the file of another node was put there',
@@ -451,7 +451,7 @@ const damages: readonly Damage[] = [
     from: 'alone',
     apply: (folder) => fs.rmSync(`${folder}/a.db`),
     status: 'refused',
-    problems: [/^a: the file is gone$/],
+    problems: [/^a: the file is missing$/],
   },
 ];
 
@@ -497,7 +497,7 @@ test('if more nodes are damaged than the others can repair, all of them are refu
 test('without cluster.json the stores are inspected, and the missing file is reported', async (t) => {
   for (const [apply, problem] of [
     [(file: string) => fs.rmSync(file), 'cluster.json is missing'],
-    [(file: string) => fs.writeFileSync(file, '{'), 'cluster.json is damaged'],
+    [(file: string) => fs.writeFileSync(file, '{'), 'cluster.json is corrupt'],
   ] as const) {
     const folder = copyOf(t, 'clean');
     apply(`${folder}/cluster.json`);
@@ -525,7 +525,7 @@ test('a record that is no version set is damaged, whatever its checksum says', a
   for (const store of stores.values()) store.close();
   directory.close();
   const { problems } = await inspect(t, folder);
-  t.deepEqual(problems, ['a: damaged records: 1 (carts/cart%3A0 in partition 3)']);
+  t.deepEqual(problems, ['a: corrupt records: 1 (carts/cart%3A0 in partition 3)']);
 });
 
 test('files that were set aside are listed and do no harm', async (t) => {

@@ -75,7 +75,7 @@ for (const [title, lose] of Object.entries(losses)) {
     t.deepEqual(fs.readdirSync(path.dirname(file)), names);
     const replaced = open();
     t.is(replaced.openReport.status, 'quarantined');
-    t.regex(replaced.openReport.detail, /its file of blocks/);
+    t.regex(replaced.openReport.detail, /^the block file /);
     t.not(replaced.incarnation, store.incarnation);
     t.is(fs.existsSync(`${file}.corrupt-1-blocks`), title !== 'missing');
     t.false(fs.existsSync(blocks));

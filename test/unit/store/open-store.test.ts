@@ -288,7 +288,7 @@ test('a store whose session ended with an error is suspect, and begins a new inc
   store.close();
 
   const sound = open({ isSuspect: true });
-  const detail = 'its last session ended with an I/O error';
+  const detail = 'the previous run ended with an I/O error';
   t.deepEqual(sound.openReport, { status: 'suspect', detail });
   t.not(sound.incarnation, store.incarnation);
   t.is(prefixLength(t, sound), 10);

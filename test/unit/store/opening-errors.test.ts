@@ -9,19 +9,19 @@ const systemError = (code: string) => Object.assign(new Error(`${code}: no`), { 
 test('the cure is named, and no damage where there is none', (t) => {
   for (const [code, cure] of [
     ['EMFILE', /ulimit -n/],
-    ['ENFILE', /the machine may open no more files/],
-    ['EACCES', /another user may own it/],
+    ['ENFILE', /raise the system's open file limit/],
+    ['EACCES', /owned by root/],
   ] as const) {
     const error = openingError(systemError(code), 'open', 'a.db');
     t.deepEqual([error.code, error.definite], ['RINGLET_STORE_FAILED', true]);
     t.regex(error.message, cure);
-    t.notRegex(error.message, /read again/);
+    t.notRegex(error.message, /may have been applied/);
   }
   const act = () =>
     attempt('data', () => {
       throw systemError('EMFILE');
     });
-  t.throws(act, { code: 'RINGLET_STORE_FAILED', message: /ulimit -n.*open the cluster again/ });
+  t.throws(act, { code: 'RINGLET_STORE_FAILED', message: /ulimit -n`, or use fewer nodes\.$/ });
 });
 
 test('SQLite does not say why it cannot open a file, so the system is asked', (t) => {

@@ -1,7 +1,7 @@
 /** Calls between threads: each one ends, and whoever carries it out learns when nobody waits. */
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
-import { RingletError } from '../../../lib/errors.ts';
+import { adviceOf, problemOf, RingletError } from '../../../lib/errors.ts';
 import { CallPort } from '../../../workers/link/call-port.ts';
 
 interface Server {
@@ -25,7 +25,8 @@ function open(t: ExecutionContext) {
   const waiting = { timeoutMs: 600_000, signal: null, errorOf };
   const server: CallPort<Server, Client> = new CallPort(port1, {
     add: async (request) => 1 + (await server.call('double', request, waiting)),
-    fail: (problem) => Promise.reject(new RingletError('RINGLET_TIMEOUT', problem)),
+    fail: (problem) =>
+      Promise.reject(new RingletError('RINGLET_TIMEOUT', problem, { advice: 'Wait.' })),
     wait: (_, signal) => {
       signal.addEventListener('abort', () => ended.resolve());
       return ended.promise;
@@ -56,7 +57,11 @@ test('an error keeps its code', async (t) => {
   const error = await t.throwsAsync(client.call('fail', 'too late', waiting));
   t.true(error instanceof RingletError);
   t.like(error, { code: 'RINGLET_TIMEOUT', definite: false });
-  t.regex(error.message, /^too late/);
+  t.is(
+    error.message,
+    'too late. Wait. The operation may have been applied, so check before you retry it.',
+  );
+  t.deepEqual([problemOf(error), adviceOf(error)], ['too late', 'Wait.']);
 });
 
 test('a call ends at its deadline, and the other end hears of it', async (t) => {
