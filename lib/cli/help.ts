@@ -2,11 +2,10 @@
  * The help screens of the commands, except for the descriptions of options, which are in
  * `lib/cli/program.ts`.
  *
- * Invariant: no line of a help screen is longer than {@link HELP_COLUMNS}.
+ * Invariant: no line of a help screen is longer than 80 columns.
  */
 import type { Experiment } from './paper/experiment.ts';
-
-export const HELP_COLUMNS = 80;
+import { exitStatuses } from './terminal/help-format.ts';
 
 export interface CommandHelp {
   /** The line in the list of commands. */
@@ -15,24 +14,6 @@ export interface CommandHelp {
   readonly description: string;
   /** The text below the options. It begins with a newline and is printed as it is. */
   readonly details: string;
-}
-
-/** What each exit status means for one command. */
-interface StatusMeanings {
-  readonly 0: string;
-  readonly 1: string;
-  readonly 2?: string;
-  /** `null` for a command that normally ends with Ctrl-C. */
-  readonly 130?: string | null;
-}
-
-/** Formats the last section of a help screen. A meaning may have several lines. */
-export function exitStatuses(meanings: StatusMeanings): string {
-  const all = { 2: 'invalid arguments or input', 130: 'interrupted', ...meanings };
-  const rows = Object.entries(all).flatMap(([status, meaning]) =>
-    meaning === null ? [] : `  ${status.padEnd(5)}${meaning.replaceAll('\n', '\n       ')}`,
-  );
-  return ['Exit status:', ...rows].join('\n');
 }
 
 export const programHelp = {
@@ -300,9 +281,9 @@ Examples:
   Make a nightly backup with cron, and keep the last seven:
     0 3 * * * cd /srv/shop && npx ringlet backup ./data ./backups --keep 7
   Back up continuously, with hourly restore points for one day:
-    ringlet backup ./data /mnt/disk2/shop --follow --keep 24 --every 1h
+    ringlet backup ./data /disk2/shop --follow --keep 24 --every 1h
   Restore from the continuous backup into a new data directory:
-    ringlet backup /mnt/disk2/shop/latest ./data
+    ringlet backup /disk2/shop/latest ./data
 
 ${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed' })}`,
 };

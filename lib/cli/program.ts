@@ -15,6 +15,7 @@ import {
   listenForInterrupts,
   OutputClosedError,
 } from './terminal/exit.ts';
+import { HELP_COLUMNS } from './terminal/help-format.ts';
 import {
   addClusterOptions,
   addClusterOptionsWithoutFolder,
@@ -103,7 +104,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .version(readVersion(), '-v, --version', 'print the version number')
     .helpOption('-h, --help', 'show this help')
     .configureHelp({
-      helpWidth: help.HELP_COLUMNS,
+      helpWidth: HELP_COLUMNS,
       // Each command's own help screen shows its arguments.
       subcommandTerm: (command) => command.name(),
       // A repeatable option defaults to an empty array, which tells the reader nothing.

@@ -1,7 +1,7 @@
 /** The part of `ringlet sim --help` below the options: faults, fields of a plan, and what the numbers mean. */
 import { FULL_SWEEP_SEED_COUNT } from '../../sim/instruments.ts';
 import { drawPlan } from '../../simulator.ts';
-import { exitStatuses } from '../help.ts';
+import { exitStatuses } from '../terminal/help-format.ts';
 import { wrapWords } from './report.ts';
 
 /** No terminal breaks lines of this width. */

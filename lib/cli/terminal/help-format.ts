@@ -1,0 +1,21 @@
+/** The layout that all help screens share. */
+
+export const HELP_COLUMNS = 80;
+
+/** What each exit status means for one command. */
+interface StatusMeanings {
+  readonly 0: string;
+  readonly 1: string;
+  readonly 2?: string;
+  /** `null` for a command that normally ends with Ctrl-C. */
+  readonly 130?: string | null;
+}
+
+/** Formats the last section of a help screen. A meaning may have several lines. */
+export function exitStatuses(meanings: StatusMeanings): string {
+  const all = { 2: 'invalid arguments or input', 130: 'interrupted', ...meanings };
+  const rows = Object.entries(all).flatMap(([status, meaning]) =>
+    meaning === null ? [] : `  ${status.padEnd(5)}${meaning.replaceAll('\n', '\n       ')}`,
+  );
+  return ['Exit status:', ...rows].join('\n');
+}
