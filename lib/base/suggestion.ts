@@ -104,9 +104,7 @@ export function suggestion(name: unknown, known: readonly string[]): string {
 /** The known name that the user probably meant, or `null`. */
 export function intendedName(name: string, known: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;
-  return (
-    equivalentName(name, known) ?? nearestName(name, known) ?? containingName(name, known) ?? null
-  );
+  return equivalentName(name, known) ?? nearestName(name, known) ?? containingName(name, known);
 }
 
 /**
@@ -136,9 +134,9 @@ function sortedWords(name: string): string {
 }
 
 /** The first known name that contains `name`: `lock` finds `lockTimeoutMs`. */
-function containingName(name: string, known: readonly string[]): string | undefined {
-  if (name.length < 3) return undefined;
-  return known.find((other) => other.toLowerCase().includes(name.toLowerCase()));
+function containingName(name: string, known: readonly string[]): string | null {
+  if (name.length < 3) return null;
+  return known.find((other) => other.toLowerCase().includes(name.toLowerCase())) ?? null;
 }
 
 /** The most similar candidate within an edit distance of a third of the name's length, or `null`. */
@@ -149,7 +147,9 @@ export function nearestName(name: string, candidates: readonly string[]): string
   let bestDistance = Math.min(Math.max(2, Math.ceil(name.length / 3)), name.length - 1) + 1;
   for (const candidate of candidates) {
     const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());
-    if (distance < bestDistance) [best, bestDistance] = [candidate, distance];
+    // In a tie, an omitted letter is likelier than a wrong one: `sed` means `seed`, not `set`.
+    const winsTie = best !== null && distance === bestDistance && candidate.length > best.length;
+    if (distance < bestDistance || winsTie) [best, bestDistance] = [candidate, distance];
   }
   return best;
 }

@@ -167,7 +167,7 @@ const badInput: [args: string[], message: RegExp][] = [
     ['--seed', '5', '--set', 'n=2', '--set', 'w=3'],
     /w=3 is greater than the replication factor n=2.*RINGLET_QUORUM_IMPOSSIBLE/,
   ],
-  [['--sed', '5'], /Unknown option '--sed'\. Did you mean `--set`\?/],
+  [['--sed', '5'], /Unknown option '--sed'\. Did you mean `--seed`\?/],
   [['--sead', '5'], /Unknown option '--sead'\. Did you mean `--seed`\?/],
 ];
 
