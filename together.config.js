@@ -1,7 +1,7 @@
 /**
- * The test runner's settings for a run of all tests. In such a run, most test files of a folder
- * share one process: starting a process takes longer than most of these files do. For a run of
- * single files see `ava.config.js`.
+ * The AVA settings for `npm run test:full`, and the function that also builds those of the quick
+ * tier. Most test files of a directory share one process, because starting a process takes longer
+ * than they do. `ava.config.js` has the settings for running single files.
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -11,16 +11,17 @@ import config from './ava.config.js';
 import { reportWantingAtExit } from './test/helpers/runner/wanting.ts';
 import { bundle } from './test/together/quick-modules.js';
 
-/** The folders that the files in `test/together/` name. Each of those loads test files into one process. */
+/** The directories that the files in `test/together/` name. Each of those files loads tests into one process. */
 const folders = fs
   .readdirSync('test/together')
   .filter((name) => name.endsWith('.test.ts'))
   .flatMap((name) => fs.readFileSync(`test/together/${name}`, 'utf8').match(/(?<=')test\/[^']+/g));
 
 /**
- * Matches test files that cannot share a process. Changed environment variables and hooks for each test would
- * affect the tests of other files, whose timers and threads would be counted too. `SyncedFiles` watches all
- * files of a process. `runOverload` lowers its priority, which only root could raise again.
+ * Matches test files that cannot share a process. Changed environment variables and per-test hooks
+ * would affect the tests of other files, and counts of timers and threads would include theirs.
+ * `SyncedFiles` watches all files of a process. `runOverload` lowers the process's priority, which
+ * only root could raise again.
  */
 const needsOwnProcess =
   /\bprocess\.env\.\w+ = |\btest\.(before|after)Each|\bgetActiveResourcesInfo\(|\/(synced-files|power-losses|load\/overload)\.ts/;
@@ -34,8 +35,8 @@ const together = folders.flatMap((folder) =>
 );
 
 /**
- * Bundles the code of worker threads into one file, as `build.js` does. The file gets its name only
- * when it is complete, because another run may be loading the previous one.
+ * Bundles the code of worker threads into one file, as `build.js` does. The file is renamed into
+ * place when it is complete, because another run may be loading the previous one.
  */
 function bundleThread() {
   const file = `${fileURLToPath(bundle)}.${process.pid}`;
@@ -48,12 +49,10 @@ function bundleThread() {
   fs.renameSync(file, bundle);
 }
 
-bundleThread();
-
 const loader = path.join(import.meta.dirname, 'test/together/quick-modules.js');
 
-/** The files that take longest begin first. */
-const longest = 'cli nodes programs serve unit requests files sim shared try property stores'.split(
+/** The longest files start first. */
+const longest = 'cli unit nodes programs serve requests files sim shared try property stores'.split(
   ' ',
 );
 
@@ -62,15 +61,22 @@ function rankOf(file) {
   return rank >= 0 && /together|\btry\./.test(file) ? rank : longest.length;
 }
 
-export default {
-  ...config,
-  files: ['test/**/*.test.ts', '!test/bench.test.ts', ...together.map((file) => `!${file}`)],
-  sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1),
-  environmentVariables: {
-    ...config.environmentVariables,
-    ...reportWantingAtExit(),
-    RINGLET_TOGETHER: together.join(),
-    // `--import` would not do: no thread starts in a program that is passed with `--eval` then.
-    NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,
-  },
-};
+/** Returns the settings for a run of all test files except `excluded`. */
+export function configWithout(excluded) {
+  bundleThread();
+  const ignored = ['test/bench.test.ts', ...together, ...excluded];
+  return {
+    ...config,
+    files: ['test/**/*.test.ts', ...ignored.map((file) => `!${file}`)],
+    sortTestFiles: (a, b) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1),
+    environmentVariables: {
+      ...config.environmentVariables,
+      ...reportWantingAtExit(),
+      RINGLET_TOGETHER: together.filter((file) => !excluded.includes(file)).join(),
+      // With `--import`, worker threads would not start in a program that is passed with `--eval`.
+      NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,
+    },
+  };
+}
+
+export default () => configWithout([]);

@@ -60,7 +60,7 @@ test('the command says why it does not follow', async (t) => {
   );
 });
 
-test('after program and folder are destroyed under load the copy is of one moment', async (t) => {
+test('after program and folder are destroyed under load the copy is of one moment [slow]', async (t) => {
   const { problems, linkCount } = await destroyOnce(quickFolder(t), new Prng(27));
   // A busy machine decides how old the copy is.
   t.deepEqual(

@@ -71,7 +71,7 @@ test('the new backup stays, whatever the clock says, and those that were broken 
   t.deepEqual([names.length, names[0], names[1]], [3, whole[0], late]);
 });
 
-test('a folder in use is first copied to the disk that gets the backup', async (t) => {
+test('a folder in use is first copied to the disk that gets the backup [slow]', async (t) => {
   const parent = quickFolder(t);
   const [dataDir, target] = [path.join(parent, 'data'), path.join(parent, 'backups')];
   await using _cluster = await Cluster.open({ dataDir, nodes: 1, threads: 1 });

@@ -26,42 +26,45 @@ test.after.always(() => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-test.serial('a comparison is a table, and its report replaces an earlier one only', async (t) => {
-  const out = path.join(folder, 'plain.html');
-  const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
-  fs.writeFileSync(out, 'a page of my own');
-  const refused = await runBriefly(args);
-  t.is(refused.status, 2);
-  t.regex(
-    refused.stderr,
-    /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
-  );
-  t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
+test.serial(
+  'a comparison is a table, and its report replaces an earlier one only [slow]',
+  async (t) => {
+    const out = path.join(folder, 'plain.html');
+    const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
+    fs.writeFileSync(out, 'a page of my own');
+    const refused = await runBriefly(args);
+    t.is(refused.status, 2);
+    t.regex(
+      refused.stderr,
+      /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
+    );
+    t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
 
-  fs.rmSync(out);
-  const single = await runBriefly(args);
-  t.is(single.status, 0, single.stderr);
-  t.true(single.stdout.endsWith(`report  ${out}\n`));
-  t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
+    fs.rmSync(out);
+    const single = await runBriefly(args);
+    t.is(single.status, 0, single.stderr);
+    t.true(single.stdout.endsWith(`report  ${out}\n`));
+    t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
 
-  const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
-  t.is(status, 0, stderr);
-  t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-  t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
-  t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
-  const report = fs.readFileSync(out, 'utf8');
-  t.true(report.includes('N=3 R=3 W=3'));
+    const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
+    t.is(status, 0, stderr);
+    t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
+    t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
+    t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
+    const report = fs.readFileSync(out, 'utf8');
+    t.true(report.includes('N=3 R=3 W=3'));
 
-  const interrupted = await runCommand(
-    ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
-    { signalAfter: { text: 'clients', signal: 'SIGINT' } },
-  );
-  t.is(interrupted.status, 130);
-  t.is(interrupted.stderr, 'ringlet: interrupted\n');
-  t.is(fs.readFileSync(out, 'utf8'), report);
-});
+    const interrupted = await runCommand(
+      ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
+      { signalAfter: { text: 'clients', signal: 'SIGINT' } },
+    );
+    t.is(interrupted.status, 130);
+    t.is(interrupted.stderr, 'ringlet: interrupted\n');
+    t.is(fs.readFileSync(out, 'utf8'), report);
+  },
+);
 
-test.serial('records of a comparison serve the next one', async (t) => {
+test.serial('records of a comparison serve the next one [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'data'), '-p', 'recordcount=20'];
   const args = ['bench', ...SMALL, '--durability', 'normal', ...data, '--json'];
   t.is((await runBriefly([...args, ...COMPARE])).status, 0);

@@ -121,51 +121,54 @@ test.serial('a Node.js that is too old gets one line', async (t) => {
   t.is(stdout, '');
 });
 
-test.serial('bench: a standard workload needs no file, and a file of its name wins', async (t) => {
-  const workingFolder = process.cwd();
-  t.teardown(() => process.chdir(workingFolder));
-  process.chdir(await mkdtemp(join(folder, 'empty-')));
-  const args = ['-P', 'workloada', '-p', 'operationcount=1000', '--clients', '8', ...SMALL];
-  const builtIn = await runBriefly(['bench', ...args, '-p', 'recordcount=200']);
-  t.is(builtIn.status, 0, builtIn.stderr);
-  const [head] = builtIn.stdout.split('\n');
-  t.is(head, 'workload  workloada (built-in): READ 50%, UPDATE 50%, zipfian key distribution');
-  t.regex(builtIn.stdout, /^load +200 /m);
-  t.regex(builtIn.stdout, /^run total +1,000 /m);
+test.serial(
+  'bench: a standard workload needs no file, and a file of its name wins [slow]',
+  async (t) => {
+    const workingFolder = process.cwd();
+    t.teardown(() => process.chdir(workingFolder));
+    process.chdir(await mkdtemp(join(folder, 'empty-')));
+    const args = ['-P', 'workloada', '-p', 'operationcount=1000', '--clients', '8', ...SMALL];
+    const builtIn = await runBriefly(['bench', ...args, '-p', 'recordcount=200']);
+    t.is(builtIn.status, 0, builtIn.stderr);
+    const [head] = builtIn.stdout.split('\n');
+    t.is(head, 'workload  workloada (built-in): READ 50%, UPDATE 50%, zipfian key distribution');
+    t.regex(builtIn.stdout, /^load +200 /m);
+    t.regex(builtIn.stdout, /^run total +1,000 /m);
 
-  const own = [
-    '# half reads',
-    'recordcount=300',
-    'operationcount=9999',
-    'readproportion=0.4',
-    'scanproportion=0.1',
-    'maxscanlength=50',
-    'updateproportion=0.2',
-    'insertproportion=0.1',
-    'readmodifywriteproportion=0.2',
-    'requestdistribution=zipfian',
-  ];
-  await writeFile('workloada', own.join('\n'));
-  const { status, stdout } = await runCommand(['bench', ...args, '--seed', '5', '--json']);
-  t.is(status, 0);
-  const result = JSON.parse(stdout);
-  t.like(result, { operations: 1000, errors: 0, notFound: 0, workload: 'workloada' });
-  t.true(result.opsPerSecond > 0 && result.seconds > 0);
-  t.true(0 < result.p50 && result.p50 <= result.p99 && result.p99 <= result.p999);
-  t.is(result.load.operations, 300);
-  t.deepEqual(Object.keys(result.byOperation).sort(), [
-    'INSERT',
-    'READ',
-    'READ-MODIFY-WRITE',
-    'SCAN',
-    'UPDATE',
-  ]);
-  t.like(result.settings, { nodes: 5, threads: 1, clients: 8, seed: 5, recordcount: 300 });
-  t.like(result.settings, { workload: 'workloada', source: join(process.cwd(), 'workloada') });
-});
+    const own = [
+      '# half reads',
+      'recordcount=300',
+      'operationcount=9999',
+      'readproportion=0.4',
+      'scanproportion=0.1',
+      'maxscanlength=50',
+      'updateproportion=0.2',
+      'insertproportion=0.1',
+      'readmodifywriteproportion=0.2',
+      'requestdistribution=zipfian',
+    ];
+    await writeFile('workloada', own.join('\n'));
+    const { status, stdout } = await runCommand(['bench', ...args, '--seed', '5', '--json']);
+    t.is(status, 0);
+    const result = JSON.parse(stdout);
+    t.like(result, { operations: 1000, errors: 0, notFound: 0, workload: 'workloada' });
+    t.true(result.opsPerSecond > 0 && result.seconds > 0);
+    t.true(0 < result.p50 && result.p50 <= result.p99 && result.p99 <= result.p999);
+    t.is(result.load.operations, 300);
+    t.deepEqual(Object.keys(result.byOperation).sort(), [
+      'INSERT',
+      'READ',
+      'READ-MODIFY-WRITE',
+      'SCAN',
+      'UPDATE',
+    ]);
+    t.like(result.settings, { nodes: 5, threads: 1, clients: 8, seed: 5, recordcount: 300 });
+    t.like(result.settings, { workload: 'workloada', source: join(process.cwd(), 'workloada') });
+  },
+);
 
 test.serial(
-  'bench: Ctrl-C releases a data folder, which keeps its records, and an open loop its rate',
+  'bench: Ctrl-C releases a data folder, which keeps its records, and an open loop its rate [slow]',
   async (t) => {
     const data = ['-p', 'recordcount=100', '--data', join(folder, 'bench-data'), '--threads', '1'];
     const loaded = await runBriefly(['bench', '--load-only', ...data, '--json']);
@@ -217,31 +220,43 @@ test.serial('replay: faults, broken lines, and nothing missing', async (t) => {
   );
 });
 
-test.serial('replay: --chaos, and nothing is missing, invented, diverged or hinted', async (t) => {
-  const dataFolder = process.env.RINGLET_DATA;
-  if (dataFolder === undefined) t.log('with RINGLET_DATA it is the start of a real shop');
-  const file =
-    dataFolder === undefined
-      ? await fileOf('chaos.csv', [HEADER, ...invoices(60, 50)])
-      : join(dataFolder, 'online-retail.csv.gz');
-  const args = ['--lines', '3000', '--chaos', '--durability', 'normal', '--threads', '2', '--json'];
-  const { status, stdout, stderr } = await runBriefly(['replay', 'carts', file, ...args]);
-  t.is(status, 0, stderr);
-  const result = JSON.parse(stdout);
-  t.like(result, { lines: 3000, brokenLines: 0, failed: 0 });
-  t.like(result, { missing: 0, invented: 0, diverged: 0, hints: 0 });
-  t.like(result.copies, { keyCount: result.carts, damagedCount: 0, downCount: 0 });
-  t.like(result.chaos, { kills: 7, cuts: 6, wipes: 1, damages: 1 });
-  const events: string[] = result.faults.map(({ what }: { what: string }) => what);
-  // Whether a store notices the damage when it opens depends on the bytes that were hit: see
-  // `test/threads/files/byte-flips.test.ts`.
-  for (const text of ['links cut', 'killed', 'wiped', 'corrupted', 'all replicas repaired']) {
-    t.true(
-      events.some((what) => what.includes(text)),
-      text,
-    );
-  }
-});
+test.serial(
+  'replay: --chaos, and nothing is missing, invented, diverged or hinted [slow]',
+  async (t) => {
+    const dataFolder = process.env.RINGLET_DATA;
+    if (dataFolder === undefined) t.log('with RINGLET_DATA it is the start of a real shop');
+    const file =
+      dataFolder === undefined
+        ? await fileOf('chaos.csv', [HEADER, ...invoices(60, 50)])
+        : join(dataFolder, 'online-retail.csv.gz');
+    const args = [
+      '--lines',
+      '3000',
+      '--chaos',
+      '--durability',
+      'normal',
+      '--threads',
+      '2',
+      '--json',
+    ];
+    const { status, stdout, stderr } = await runBriefly(['replay', 'carts', file, ...args]);
+    t.is(status, 0, stderr);
+    const result = JSON.parse(stdout);
+    t.like(result, { lines: 3000, brokenLines: 0, failed: 0 });
+    t.like(result, { missing: 0, invented: 0, diverged: 0, hints: 0 });
+    t.like(result.copies, { keyCount: result.carts, damagedCount: 0, downCount: 0 });
+    t.like(result.chaos, { kills: 7, cuts: 6, wipes: 1, damages: 1 });
+    const events: string[] = result.faults.map(({ what }: { what: string }) => what);
+    // Whether a store notices the damage when it opens depends on the bytes that were hit: see
+    // `test/threads/files/byte-flips.test.ts`.
+    for (const text of ['links cut', 'killed', 'wiped', 'corrupted', 'all replicas repaired']) {
+      t.true(
+        events.some((what) => what.includes(text)),
+        text,
+      );
+    }
+  },
+);
 
 const chaosless: [args: string[], message: RegExp][] = [
   [['--nodes', '2', '--threads', '1'], /--chaos needs at least 3 nodes/],
@@ -307,7 +322,7 @@ test.serial('start: a script from a pipe', async (t) => {
   ]);
 });
 
-test.serial('start: --json, and the status of a script that fails', async (t) => {
+test.serial('start: --json, and the status of a script that fails [slow]', async (t) => {
   const input = 'put k one\nget k\nkill z\nfly\n';
   const { status, stdout, stderr } = await runCommand(['start', ...SMALL, '--json'], { input });
   t.is(status, 1);
@@ -318,7 +333,7 @@ test.serial('start: --json, and the status of a script that fails', async (t) =>
   t.is(stderr.trimEnd().split('\n').length, 2);
 });
 
-test.serial('start: a map', async (t) => {
+test.serial('start: a map [slow]', async (t) => {
   const lines: [command: string, answer: string][] = [
     ['put tea 4 minutes', 'stored'],
     ['get tea', '4 minutes'],
@@ -377,7 +392,7 @@ test.serial('tour: nothing acknowledged is lost', async (t) => {
   t.true(siblingsResolved > 0);
 });
 
-test.serial('start: a folder keeps its nodes, however many are the default', async (t) => {
+test.serial('start: a folder keeps its nodes, however many are the default [slow]', async (t) => {
   const data = ['--data', join(folder, 'three')];
   const first = [...data, '--nodes', '3', ...SMALL];
   t.is((await runBriefly(['start', ...first], { input: 'put k v\n' })).status, 0);

@@ -69,7 +69,7 @@ test('a folder becomes a file, and what comes through a pipe another folder', as
   );
 });
 
-test('a folder that a program has open is exported, and the program keeps it', async (t) => {
+test('a folder that a program has open is exported, and the program keeps it [slow]', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster } = await openThreads(t, { dataDir, nodes: 3, threads: 1, ...patient });
   const bucket = cluster.bucket('notes', { codec: string });
@@ -131,7 +131,7 @@ async function exported(t: ExecutionContext, folder: string): Promise<Map<string
   return new Map(lines.map((line) => JSON.parse(line)).map(({ key, text }) => [key, text]));
 }
 
-test.serial('each key is in the file, however many there are', async (t) => {
+test.serial('each key is in the file, however many there are [slow]', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster } = await openThreads(t, { dataDir, nodes: 1, ...patient });
   const value = 'x'.repeat(1000);
@@ -142,7 +142,7 @@ test.serial('each key is in the file, however many there are', async (t) => {
   t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, value])));
 });
 
-test.serial('what nodes hold for others is in the file too', async (t) => {
+test.serial('what nodes hold for others is in the file too [slow]', async (t) => {
   const dataDir = quickFolder(t);
   const options = { dataDir, nodes: 5, threads: 1, partitions: 8, ...patient };
   const { cluster, replicasOf } = await openThreads(t, options);
@@ -191,52 +191,55 @@ test.serial('an export does not begin while a node reports hints, unless it warn
   );
 });
 
-test.serial("tables become files for DynamoDB's import, also while they are served", async (t) => {
-  const parent = quickFolder(t);
-  const dataDir = path.join(parent, 'tables');
-  await using cluster = await openOwnCluster({ dataDir, seed: 1, ...patient });
-  const service = new DynamoService(cluster, noFaults);
-  const definition = {
-    TableName: 'users',
-    AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
-    KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
-    BillingMode: 'PAY_PER_REQUEST',
-  };
-  await service.request('CreateTable', definition);
-  await service.request('CreateTable', { ...definition, TableName: 'empty' });
-  const items = Array.from({ length: 5 }, (_, number) => ({
-    id: { S: `line\u2028${number}\n` },
-    // A page of the service has 1 MB, so there are two.
-    bytes: { B: Buffer.alloc(300_000, number).toString('base64') },
-  }));
-  for (const Item of items) await service.request('PutItem', { TableName: 'users', Item });
+test.serial(
+  "tables become files for DynamoDB's import, also while they are served [slow]",
+  async (t) => {
+    const parent = quickFolder(t);
+    const dataDir = path.join(parent, 'tables');
+    await using cluster = await openOwnCluster({ dataDir, seed: 1, ...patient });
+    const service = new DynamoService(cluster, noFaults);
+    const definition = {
+      TableName: 'users',
+      AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }],
+      KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
+      BillingMode: 'PAY_PER_REQUEST',
+    };
+    await service.request('CreateTable', definition);
+    await service.request('CreateTable', { ...definition, TableName: 'empty' });
+    const items = Array.from({ length: 5 }, (_, number) => ({
+      id: { S: `line\u2028${number}\n` },
+      // A page of the service has 1 MB, so there are two.
+      bytes: { B: Buffer.alloc(300_000, number).toString('base64') },
+    }));
+    for (const Item of items) await service.request('PutItem', { TableName: 'users', Item });
 
-  const out = path.join(parent, 'out');
-  const session = createSession();
-  await exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, session);
-  t.deepEqual(session.remarks.sort(), [
-    'Exported 0 items from the table empty.',
-    'Exported 5 items from the table users.',
-  ]);
-  const read = (key: string) => fs.readFileSync(path.join(out, key));
-  const root = 'AWSDynamoDB/users';
-  const summary = JSON.parse(read(`${root}/manifest-summary.json`).toString());
-  t.like(summary, { version: '2020-06-30', itemCount: 5, outputFormat: 'DYNAMODB_JSON' });
-  const entry = JSON.parse(read(summary.manifestFilesS3Key).toString());
-  t.is(entry.itemCount, 5);
-  const data = read(entry.dataFileS3Key);
-  t.is(entry.md5Checksum, createHash('md5').update(data).digest('base64'));
-  const lines = gunzipSync(data).toString().trimEnd().split('\n');
-  const found = lines.map((line) => JSON.parse(line).Item);
-  t.deepEqual(
-    found.sort((a, b) => (a.id.S < b.id.S ? -1 : 1)),
-    items,
-  );
-  t.deepEqual(JSON.parse(read(`${root}/table.json`).toString()), definition);
-  t.is(gunzipSync(read('AWSDynamoDB/empty/data/00000.json.gz')).length, 0);
+    const out = path.join(parent, 'out');
+    const session = createSession();
+    await exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, session);
+    t.deepEqual(session.remarks.sort(), [
+      'Exported 0 items from the table empty.',
+      'Exported 5 items from the table users.',
+    ]);
+    const read = (key: string) => fs.readFileSync(path.join(out, key));
+    const root = 'AWSDynamoDB/users';
+    const summary = JSON.parse(read(`${root}/manifest-summary.json`).toString());
+    t.like(summary, { version: '2020-06-30', itemCount: 5, outputFormat: 'DYNAMODB_JSON' });
+    const entry = JSON.parse(read(summary.manifestFilesS3Key).toString());
+    t.is(entry.itemCount, 5);
+    const data = read(entry.dataFileS3Key);
+    t.is(entry.md5Checksum, createHash('md5').update(data).digest('base64'));
+    const lines = gunzipSync(data).toString().trimEnd().split('\n');
+    const found = lines.map((line) => JSON.parse(line).Item);
+    t.deepEqual(
+      found.sort((a, b) => (a.id.S < b.id.S ? -1 : 1)),
+      items,
+    );
+    t.deepEqual(JSON.parse(read(`${root}/table.json`).toString()), definition);
+    t.is(gunzipSync(read('AWSDynamoDB/empty/data/00000.json.gz')).length, 0);
 
-  const again = exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, createSession());
-  await t.throwsAsync(again, { instanceOf: InputError, message: /EEXIST/ });
-  t.is(read(entry.dataFileS3Key).length, data.length, 'what was there stays');
-  await service.close();
-});
+    const again = exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, createSession());
+    await t.throwsAsync(again, { instanceOf: InputError, message: /EEXIST/ });
+    t.is(read(entry.dataFileS3Key).length, data.length, 'what was there stays');
+    await service.close();
+  },
+);

@@ -205,7 +205,7 @@ test('data files may have been unpacked', async (t) => {
   t.deepEqual(lines, ['Imported 3 items into the table teas.']);
 });
 
-test('lines that cannot be used are named, and end the import or are left out', async (t) => {
+test('lines that cannot be used are named, and end the import or are left out [slow]', async (t) => {
   const parent = quickFolder(t);
   const file = path.join(parent, 'items.json');
   const tables = path.join(parent, 'tables');

@@ -73,7 +73,7 @@ for (const [index, [args, message]] of badInput.entries()) {
   });
 }
 
-test.serial('a sound folder', async (t) => {
+test.serial('a sound folder [slow]', async (t) => {
   const before = snapshotOf(clean);
   const { status, stdout, stderr } = await runCommand(['inspect', clean]);
   t.is(status, 0);
@@ -156,7 +156,7 @@ test.serial('--json is one object', async (t) => {
   t.is(report.nodes[0].opening.status, 'rolled-back');
 });
 
-test.serial('a folder in use', async (t) => {
+test.serial('a folder in use [slow]', async (t) => {
   const copy = path.join(folder, 'in-use');
   const owner = await holdFolder(copy);
   const { status, stdout } = await runBriefly(['inspect', copy]);

@@ -61,62 +61,65 @@ async function contentOf(store: MapStore): Promise<unknown[]> {
   return found;
 }
 
-test.serial('a killed move of maps writes only what has changed, and the way back', async (t) => {
-  const { dataDir, file, address, argsOf, args, openTarget } = routeOf(t, 'killed');
-  await using home = await Cluster.open({ dataDir, shared: true, ...small });
-  const teas = home.map('teas', { indexes: { kind: 'kind' } });
-  await teas.setMany(['a', 'b', 'c', 'd'].map((key) => [key, { kind: 'green' }]));
-  await teas.set(['a', 'b'], { kind: 'black' }, { ttlMs: 3_600_000 });
-  const raw = home.map('raw', { codec: bytes });
-  for (const key of [Uint8Array.of(255, 0), '\0', 'a\0', '\u{1f375}', '\uffff']) {
-    await raw.set(key, Uint8Array.of(255, key.length));
-  }
-  await raw.set([Uint8Array.of(0), Uint8Array.of(254)], new Uint8Array());
-  await home.map('gone').set('last', 1);
-  await home.bucket('carts').put('ann', Uint8Array.of(1));
+test.serial(
+  'a killed move of maps writes only what has changed, and the way back [slow]',
+  async (t) => {
+    const { dataDir, file, address, argsOf, args, openTarget } = routeOf(t, 'killed');
+    await using home = await Cluster.open({ dataDir, shared: true, ...small });
+    const teas = home.map('teas', { indexes: { kind: 'kind' } });
+    await teas.setMany(['a', 'b', 'c', 'd'].map((key) => [key, { kind: 'green' }]));
+    await teas.set(['a', 'b'], { kind: 'black' }, { ttlMs: 3_600_000 });
+    const raw = home.map('raw', { codec: bytes });
+    for (const key of [Uint8Array.of(255, 0), '\0', 'a\0', '\u{1f375}', '\uffff']) {
+      await raw.set(key, Uint8Array.of(255, key.length));
+    }
+    await raw.set([Uint8Array.of(0), Uint8Array.of(254)], new Uint8Array());
+    await home.map('gone').set('last', 1);
+    await home.bucket('carts').put('ann', Uint8Array.of(1));
 
-  const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 600));
-  await using table = await openTarget();
-  await teas.set('e', { kind: 'white' });
-  await askUntil(() => table.map('teas').has('e'));
-  child.kill('SIGKILL');
-  await ended;
-  await teas.delete('b');
-  await teas.set('c', { kind: 'black' });
-  await teas.set('d', { kind: 'green' }, { ttlMs: 3_600_000 });
-  await home.map('gone').delete('last');
-  await home.map('new').set('first', 1);
-  const before = await table.map('teas').entry('a');
+    const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 600));
+    await using table = await openTarget();
+    await teas.set('e', { kind: 'white' });
+    await askUntil(() => table.map('teas').has('e'));
+    child.kill('SIGKILL');
+    await ended;
+    await teas.delete('b');
+    await teas.set('c', { kind: 'black' });
+    await teas.set('d', { kind: 'green' }, { ttlMs: 3_600_000 });
+    await home.map('gone').delete('last');
+    await home.map('new').set('first', 1);
+    const before = await table.map('teas').entry('a');
 
-  const { status, stdout, stderr } = await runBriefly(args);
-  t.is(status, 0, stderr + stdout);
-  t.deepEqual(await contentOf(table), await contentOf(home));
-  t.deepEqual(await table.map('teas').entry('a'), before, 'an equal item keeps its version');
-  t.is(await table.map('teas').count({ index: 'kind', equals: 'black', timeoutMs: 4000 }), 2);
-  t.regex(
-    stdout,
-    /buckets were not migrated.*: carts\. The Keyv.*\nAn application still has the source directory open/,
-  );
-  t.regex(stdout, /openTable\(\{ client, table: 'killed' \}\);\n$/);
-  const mistyped = await runBriefly([...args, 'tees']);
-  t.regex(mistyped.stderr, /The source has no map named tees/);
-  await teas.set('c', { kind: 'white' });
-  t.is((await runBriefly(args)).status, 0, 'it goes on as long as the program may write');
-  t.deepEqual(await contentOf(table), await contentOf(home));
+    const { status, stdout, stderr } = await runBriefly(args);
+    t.is(status, 0, stderr + stdout);
+    t.deepEqual(await contentOf(table), await contentOf(home));
+    t.deepEqual(await table.map('teas').entry('a'), before, 'an equal item keeps its version');
+    t.is(await table.map('teas').count({ index: 'kind', equals: 'black', timeoutMs: 4000 }), 2);
+    t.regex(
+      stdout,
+      /buckets were not migrated.*: carts\. The Keyv.*\nAn application still has the source directory open/,
+    );
+    t.regex(stdout, /openTable\(\{ client, table: 'killed' \}\);\n$/);
+    const mistyped = await runBriefly([...args, 'tees']);
+    t.regex(mistyped.stderr, /The source has no map named tees/);
+    await teas.set('c', { kind: 'white' });
+    t.is((await runBriefly(args)).status, 0, 'it goes on as long as the program may write');
+    t.deepEqual(await contentOf(table), await contentOf(home));
 
-  await table.map('teas').delete('a');
-  await table.map('new').delete('first');
-  await table.map('later').set('one', 1);
-  const [old, wanted] = [await contentOf(home), await contentOf(table)];
-  const refused = await runBriefly(argsOf(address, dataDir));
-  t.is(refused.status, 2);
-  t.regex(refused.stderr, /in the target has items that this migration did not write.*--replace/);
-  t.deepEqual(await contentOf(home), old);
-  const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
-  t.regex(back.stdout, /Cluster\.open\(\{ dataDir: '.*data', shared: true \}\);\n$/, back.stderr);
-  t.deepEqual(await contentOf(home), wanted);
-  t.false(fs.existsSync(file) || fs.existsSync(`${file}.items`));
-});
+    await table.map('teas').delete('a');
+    await table.map('new').delete('first');
+    await table.map('later').set('one', 1);
+    const [old, wanted] = [await contentOf(home), await contentOf(table)];
+    const refused = await runBriefly(argsOf(address, dataDir));
+    t.is(refused.status, 2);
+    t.regex(refused.stderr, /in the target has items that this migration did not write.*--replace/);
+    t.deepEqual(await contentOf(home), old);
+    const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
+    t.regex(back.stdout, /Cluster\.open\(\{ dataDir: '.*data', shared: true \}\);\n$/, back.stderr);
+    t.deepEqual(await contentOf(home), wanted);
+    t.false(fs.existsSync(file) || fs.existsSync(`${file}.items`));
+  },
+);
 
 test.serial('items that a program writes to the target of maps are left alone', async (t) => {
   const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'taken');
@@ -141,68 +144,76 @@ test.serial('items that a program writes to the target of maps are left alone', 
   t.is(await table.map('teas').get('a'), 'theirs');
 });
 
-test.serial('a move of maps outlives the program, whose jobs go on in the table', async (t) => {
-  const { dataDir, address, argsOf, openTarget } = routeOf(t, 'jobs');
-  const program = await SharedProcess.start(t, { dataDir, ...small });
-  {
-    await using guest = await Cluster.open({ dataDir, shared: true, host: false });
-    await new JobQueue<string>(guest, 'mails').add('ann');
-  }
-  const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 1));
-  // The command hears nothing of the last writes, and finds the program gone.
-  child.kill('SIGSTOP');
-  await program.call((cluster) => cluster.map('late').set('a', 1));
-  await program.kill();
-  {
-    await using again = await Cluster.open({ dataDir, shared: true, ...small });
-    await new JobQueue<string>(again, 'mails').add('bob');
-  }
-  child.kill('SIGCONT');
-  const { status, printed } = await ended;
-  t.is(status, 0, printed);
-  await using table = await openTarget();
-  t.is(await table.map('late').get('a'), 1);
-  const [mails, sent, stop] = [
-    new JobQueue<string>(table, 'mails'),
-    [] as string[],
-    new AbortController(),
-  ];
-  const working = mails.work((name) => void sent.push(name), { signal: stop.signal });
-  await mails.drain();
-  stop.abort();
-  await working;
-  t.deepEqual(sent.sort(), ['ann', 'bob']);
-});
+test.serial(
+  'a move of maps outlives the program, whose jobs go on in the table [slow]',
+  async (t) => {
+    const { dataDir, address, argsOf, openTarget } = routeOf(t, 'jobs');
+    const program = await SharedProcess.start(t, { dataDir, ...small });
+    {
+      await using guest = await Cluster.open({ dataDir, shared: true, host: false });
+      await new JobQueue<string>(guest, 'mails').add('ann');
+    }
+    const { child, ended } = await untilFollowing(t, argsOf(dataDir, address, 1));
+    // The command hears nothing of the last writes, and finds the program gone.
+    child.kill('SIGSTOP');
+    await program.call((cluster) => cluster.map('late').set('a', 1));
+    await program.kill();
+    {
+      await using again = await Cluster.open({ dataDir, shared: true, ...small });
+      await new JobQueue<string>(again, 'mails').add('bob');
+    }
+    child.kill('SIGCONT');
+    const { status, printed } = await ended;
+    t.is(status, 0, printed);
+    await using table = await openTarget();
+    t.is(await table.map('late').get('a'), 1);
+    const [mails, sent, stop] = [
+      new JobQueue<string>(table, 'mails'),
+      [] as string[],
+      new AbortController(),
+    ];
+    const working = mails.work((name) => void sent.push(name), { signal: stop.signal });
+    await mails.drain();
+    stop.abort();
+    await working;
+    t.deepEqual(sent.sort(), ['ann', 'bob']);
+  },
+);
 
-test.serial('what a table does not take of maps is named, also without a stream', async (t) => {
-  await using dynalite = await startDynalite();
-  const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'limits', dynalite.url);
-  await using home = await Cluster.open({ dataDir, shared: true, ...small });
-  const raw = home.map('raw', { codec: bytes });
-  await raw.set('large', new Uint8Array(500_000));
-  await raw.set(['g'.repeat(600), 'k'.repeat(600)], Uint8Array.of(1));
-  await home.map('own', { codec: structured(), indexes: { size: 'size' } }).set('a', { size: 1n });
-  const { status, stdout } = await runBriefly([...args, '--json']);
-  t.is(status, 1);
-  const { isEqual, code, maps } = JSON.parse(stdout);
-  t.deepEqual([isEqual, code], [false, null]);
-  t.regex(maps[0].missingSettings[0], /^the index size, which needs the codec structured/);
-  const refusals = maps[1].differences.map(({ refusal }: { refusal: string }) => refusal).sort();
-  t.regex(
-    refusals.join('\n'),
-    /500000 bytes, but the limit is 407552 bytes\n.*1202 bytes, and the limit .* is 1024/,
-  );
-  await raw.clear();
-  t.is((await runBriefly(args)).status, 0);
+test.serial(
+  'what a table does not take of maps is named, also without a stream [slow]',
+  async (t) => {
+    await using dynalite = await startDynalite();
+    const { dataDir, address, argsOf, args, openTarget } = routeOf(t, 'limits', dynalite.url);
+    await using home = await Cluster.open({ dataDir, shared: true, ...small });
+    const raw = home.map('raw', { codec: bytes });
+    await raw.set('large', new Uint8Array(500_000));
+    await raw.set(['g'.repeat(600), 'k'.repeat(600)], Uint8Array.of(1));
+    await home
+      .map('own', { codec: structured(), indexes: { size: 'size' } })
+      .set('a', { size: 1n });
+    const { status, stdout } = await runBriefly([...args, '--json']);
+    t.is(status, 1);
+    const { isEqual, code, maps } = JSON.parse(stdout);
+    t.deepEqual([isEqual, code], [false, null]);
+    t.regex(maps[0].missingSettings[0], /^the index size, which needs the codec structured/);
+    const refusals = maps[1].differences.map(({ refusal }: { refusal: string }) => refusal).sort();
+    t.regex(
+      refusals.join('\n'),
+      /500000 bytes, but the limit is 407552 bytes\n.*1202 bytes, and the limit .* is 1024/,
+    );
+    await raw.clear();
+    t.is((await runBriefly(args)).status, 0);
 
-  const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
-  t.is(back.status, 0);
-  t.regex(back.stderr, /Do not write to the source until the migration finishes.* has no stream/);
-  await using table = await openTarget();
-  t.deepEqual(await contentOf(table), await contentOf(home));
-});
+    const back = await runBriefly([...argsOf(address, dataDir), '--replace']);
+    t.is(back.status, 0);
+    t.regex(back.stderr, /Do not write to the source until the migration finishes.* has no stream/);
+    await using table = await openTarget();
+    t.deepEqual(await contentOf(table), await contentOf(home));
+  },
+);
 
-test.serial('a move of maps that cannot begin says what to do', async (t) => {
+test.serial('a move of maps that cannot begin says what to do [slow]', async (t) => {
   const { dataDir, file, address, argsOf, args } = routeOf(t, 'never');
   const refuses = async (words: readonly string[], expected: RegExp) => {
     const { status, stderr } = await runBriefly(words);

@@ -52,7 +52,7 @@ function sorted(items: Iterable<Item>): Item[] {
   return [...items].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1));
 }
 
-test.serial('a move that is killed goes on, while items change', async (t) => {
+test.serial('a move that is killed goes on, while items change [slow]', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
   const source = await openSource(t, 'busy');
@@ -100,7 +100,7 @@ test.serial('a move that is killed goes on, while items change', async (t) => {
   t.true(scanCount <= 2 * leftCount, `${scanCount} pages for ${leftCount} segments`);
 });
 
-test.serial('differences are listed, and removed on request', async (t) => {
+test.serial('differences are listed, and removed on request [slow]', async (t) => {
   const source = await openSource(t, 'notes');
   for (const id of ['a', 'b', 'c', 'd']) source.write(id, 'text');
   const put = (id: string, text: string) => ({
@@ -139,34 +139,37 @@ test.serial('differences are listed, and removed on request', async (t) => {
   t.regex(stderr, /^ringlet: The table notes already has items in the target\. Use --replace/);
 });
 
-test.serial('a move ends while items expire, and waits for programs that write', async (t) => {
-  const source = await openSource(t, 'sessions');
-  for (let id = 0; id < 60; id++) source.write(`${id}`, 'text');
-  const pausesMs: number[] = [];
-  let scannedMs = 0;
-  let next = 0;
-  source.onRequest = (operation) => {
-    if (operation === 'Scan') {
-      // The time before the first scan is no pause.
-      const isLater = scannedMs > 0 && source.requests.at(-2) !== 'Scan';
-      if (isLater) pausesMs.push(performance.now() - scannedMs);
-      scannedMs = performance.now();
-    }
-    if (operation === 'GetRecords' && next < 60) source.expire(`${next++}`);
-  };
-  const args = ['move', 'sessions', '--from', source.url, '--to', target.url, '--quiet', '0.3'];
-  args.push('--progress', path.join(quickFolder(t), 'progress.json'));
-  const { status, stdout, stderr } = await runBriefly(args);
-  t.is(status, 0, stderr);
-  t.regex(stdout, /^sessions: source and target match/);
-  t.true(next < 60, 'items were left that had not expired');
-  t.deepEqual(await itemsOf('sessions'), sorted(source.items.values()));
-  // The comparison reads all items, and may look at some once more.
-  t.true(
-    pausesMs.slice(-2).some((ms) => ms >= 300),
-    `${pausesMs} ms between scans`,
-  );
-});
+test.serial(
+  'a move ends while items expire, and waits for programs that write [slow]',
+  async (t) => {
+    const source = await openSource(t, 'sessions');
+    for (let id = 0; id < 60; id++) source.write(`${id}`, 'text');
+    const pausesMs: number[] = [];
+    let scannedMs = 0;
+    let next = 0;
+    source.onRequest = (operation) => {
+      if (operation === 'Scan') {
+        // The time before the first scan is no pause.
+        const isLater = scannedMs > 0 && source.requests.at(-2) !== 'Scan';
+        if (isLater) pausesMs.push(performance.now() - scannedMs);
+        scannedMs = performance.now();
+      }
+      if (operation === 'GetRecords' && next < 60) source.expire(`${next++}`);
+    };
+    const args = ['move', 'sessions', '--from', source.url, '--to', target.url, '--quiet', '0.3'];
+    args.push('--progress', path.join(quickFolder(t), 'progress.json'));
+    const { status, stdout, stderr } = await runBriefly(args);
+    t.is(status, 0, stderr);
+    t.regex(stdout, /^sessions: source and target match/);
+    t.true(next < 60, 'items were left that had not expired');
+    t.deepEqual(await itemsOf('sessions'), sorted(source.items.values()));
+    // The comparison reads all items, and may look at some once more.
+    t.true(
+      pausesMs.slice(-2).some((ms) => ms >= 300),
+      `${pausesMs} ms between scans`,
+    );
+  },
+);
 
 test.serial('what expires while both sides are compared is no difference', async (t) => {
   const source = await openSource(t, 'codes');
@@ -307,7 +310,7 @@ test.serial('what changes during a move arrives through the stream', async (t) =
   });
 });
 
-test.serial('a folder that nobody serves is a source too', async (t) => {
+test.serial('a folder that nobody serves is a source too [slow]', async (t) => {
   const folder = quickFolder(t);
   const dataDir = path.join(folder, 'tables');
   const limits = { keyBytesMax: 8192 };
@@ -354,8 +357,14 @@ test.serial('a folder that nobody serves is a source too', async (t) => {
 });
 
 test.serial('what cannot be moved is refused before anything is written', async (t) => {
-  // Its key is not that of the table on the target.
-  const source = await openSource(t, 'pages');
+  // The target has a table with the same name and a different key.
+  await client.request('CreateTable', {
+    TableName: 'clash',
+    BillingMode: 'PAY_PER_REQUEST',
+    AttributeDefinitions: [{ AttributeName: 'book', AttributeType: 'S' }],
+    KeySchema: [{ AttributeName: 'book', KeyType: 'HASH' }],
+  });
+  const source = await openSource(t, 'clash');
   source.write('a', 'text');
   const fresh = await openSource(t, 'fresh');
   const silent = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
@@ -372,19 +381,19 @@ test.serial('what cannot be moved is refused before anything is written', async 
   common.push('--progress', path.join(folder, 'progress.json'));
   const cases: [args: string[], status: number, message: RegExp][] = [
     [[], 2, /Pass either table names or --all/],
-    [['pages', '--all'], 2, /Pass either table names or --all/],
-    [['pages', '--to', 'ftp://127.0.0.1'], 2, /--to: got "ftp:.* such as http/],
-    [['pages', '--from', `${source.url}/path`], 2, /--from: got .* such as http/],
-    [['pages', '--to', source.url], 2, /the same server/],
-    [['pages', '--progress', other], 2, /belongs to an unfinished migration from a to b/],
-    [['pages', '--progress', broken], 2, /not a progress file/],
+    [['clash', '--all'], 2, /Pass either table names or --all/],
+    [['clash', '--to', 'ftp://127.0.0.1'], 2, /--to: got "ftp:.* such as http/],
+    [['clash', '--from', `${source.url}/path`], 2, /--from: got .* such as http/],
+    [['clash', '--to', source.url], 2, /the same server/],
+    [['clash', '--progress', other], 2, /belongs to an unfinished migration from a to b/],
+    [['clash', '--progress', broken], 2, /not a progress file/],
     [['fresh', '--from', fresh.url, '--progress', '/dev/null/x'], 2, /Cannot .*progress/],
     [
-      ['pages'],
+      ['clash'],
       2,
-      /pages already exists in the target with different keys or indexes: only the source has the key HASH id \(S\); only the target has the key/,
+      /clash already exists in the target with different keys or indexes: only the source has the key HASH id \(S\); only the target has the key/,
     ],
-    [['pages', '--from', silentUrl], 1, /No response from/],
+    [['clash', '--from', silentUrl], 1, /No response from/],
   ];
   for (const [args, expected, message] of cases) {
     const { status, stdout, stderr } = await runBriefly(['move', ...common, ...args]);

@@ -46,7 +46,7 @@ test.serial(
   },
 );
 
-test.serial('fig8: --json is one object, and its folder is made', async (t) => {
+test.serial('fig8: --json is one object, and its folder is made [slow]', async (t) => {
   const out = path.join(folder, 'new', 'figures');
   const { status, stdout, stderr } = await runCommand([
     ...['paper', 'fig8', '--out', out, '--seed', '3', '--json'],
@@ -108,7 +108,7 @@ test('fig8: a table, a CSV file and a chart', async (t) => {
 });
 
 // `test/paper/section-6-balance.test.ts` checks the goal, with more requests.
-test('fig6: one object, a CSV file and a chart', async (t) => {
+test('fig6: one object, a CSV file and a chart [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('fig6', (options) => fig6(options, 10_000));
   const { experiment, policies } = result as {
     experiment: string;
@@ -126,7 +126,7 @@ test('fig6: one object, a CSV file and a chart', async (t) => {
   t.regex(chart, /^<svg .*Time of day \(hours\).*<\/svg>\n$/s);
 });
 
-test('convergence: a table, one object, a CSV file and a chart', async (t) => {
+test('convergence: a table, one object, a CSV file and a chart [slow]', async (t) => {
   const { status, lines, result, csv, chart } = await runShortly('convergence', (options) =>
     convergence(options, { simulated: [[5, 1]], onThreads: [] }),
   );
@@ -140,7 +140,7 @@ test('convergence: a table, one object, a CSV file and a chart', async (t) => {
   }
 });
 
-test('table2: client-driven coordination takes less than half the time', async (t) => {
+test('table2: client-driven coordination takes less than half the time [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('table2', (options) => table2(options, 3000));
   const { rows, ratios } = result as {
     rows: { coordination: string; operation: string; meanMs: number; p999Ms: number }[];
@@ -159,7 +159,7 @@ test('table2: client-driven coordination takes less than half the time', async (
   }
 });
 
-test('fig5: three clusters live through a day on threads and files', async (t) => {
+test('fig5: three clusters live through a day on threads and files [slow]', async (t) => {
   t.timeout(120_000);
   const { result, csv, chart } = await runShortly('fig5', (options) =>
     fig5(options, { partCount: 2, partMs: 20, recordCount: 20 }),
@@ -193,7 +193,7 @@ test('latency: writes take longer than reads, and both follow the load', async (
   t.true(chart.includes('>Writes, p99.9</text>'));
 });
 
-test("latency: what exceeds the paper's limit is reported as missed", async (t) => {
+test("latency: what exceeds the paper's limit is reported as missed [slow]", async (t) => {
   const latencyOf = (p999Ms: number) => ({ meanMs: 1, p999Ms });
   const judge = (readMs: number, writeMs: number) =>
     judgeLimit({ read: latencyOf(readMs), write: latencyOf(writeMs) });
@@ -212,7 +212,7 @@ test("latency: what exceeds the paper's limit is reported as missed", async (t) 
   t.true(lines.some((line) => /exceeds the paper's limit of 300 ms\.$/.test(line)));
 });
 
-test('versions: programs that change a cart at once leave several, which become one again', async (t) => {
+test('versions: programs that change a cart at once leave several, which become one again [slow]', async (t) => {
   const { result, csv, chart } = await runShortly('versions', (options) =>
     versions(options, 1500, 0.05),
   );
@@ -224,7 +224,7 @@ test('versions: programs that change a cart at once leave several, which become 
   t.true(chart.includes('>Reads (%)</text>'));
 });
 
-test('durable: one synced copy is quicker than three', async (t) => {
+test('durable: one synced copy is quicker than three [slow]', async (t) => {
   const { status, result, csv, chart } = await runShortly('durable', (options) =>
     durable(options, 500),
   );

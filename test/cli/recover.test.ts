@@ -58,7 +58,7 @@ test.serial(
 );
 
 test.serial(
-  'it says since when a lost disk was alone, and sets that aside when it comes back',
+  'it says since when a lost disk was alone, and sets that aside when it comes back [slow]',
   async (t) => {
     const { folders, options } = await fillFolders(t, ['ac', 'b']);
     const [first = '', second = ''] = folders;
@@ -86,7 +86,7 @@ test.serial(
 );
 
 test.serial(
-  '--folder spreads one folder over disks, and gives lost nodes another place',
+  '--folder spreads one folder over disks, and gives lost nodes another place [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const [second = '', third = ''] = planFolders(t, ['b', 'b']).folders;
@@ -115,20 +115,23 @@ test.serial(
   },
 );
 
-test.serial('a folder in use, one of other things and an unknown node are bad input', async (t) => {
-  const dataDir = temporaryFolder(t);
-  const refuses = async (reason: RegExp, ...args: string[]) => {
-    const { status, stderr } = await runCommand(['recover', dataDir, ...args]);
-    t.is(status, 2);
-    t.regex(stderr, reason);
-  };
-  await refuses(/not a Ringlet data directory/);
-  {
-    await using _cluster = await Cluster.open({ dataDir, nodes: 1 });
-    await refuses(/is in use/);
-  }
-  await refuses(/expected NODE=PATH, where NODE is one of a/, '--folder', 'x=/nowhere');
-});
+test.serial(
+  'a folder in use, one of other things and an unknown node are bad input [slow]',
+  async (t) => {
+    const dataDir = temporaryFolder(t);
+    const refuses = async (reason: RegExp, ...args: string[]) => {
+      const { status, stderr } = await runCommand(['recover', dataDir, ...args]);
+      t.is(status, 2);
+      t.regex(stderr, reason);
+    };
+    await refuses(/not a Ringlet data directory/);
+    {
+      await using _cluster = await Cluster.open({ dataDir, nodes: 1 });
+      await refuses(/is in use/);
+    }
+    await refuses(/expected NODE=PATH, where NODE is one of a/, '--folder', 'x=/nowhere');
+  },
+);
 
 test.serial('a node stays where it is until its files are in the new folder', async (t) => {
   const dataDir = temporaryFolder(t);
@@ -144,23 +147,26 @@ test.serial('a node stays where it is until its files are in the new folder', as
 
 const mountTest = needing('the right to mount', MountedDisk.isPossible('tmpfs'), test.serial);
 
-mountTest('--folder takes the files along from a disk that has become read-only', async (t) => {
-  const disk = mountSmallDisk('16m')!;
-  t.teardown(() => removeSmallDisk(disk));
-  const [first = '', third = ''] = planFolders(t, ['a', 'b']).folders;
-  const options = {
-    nodes: [
-      { id: 'a', folder: first },
-      { id: 'b', folder: `${disk}/shop` },
-    ],
-  };
-  await writeRound(options, 1);
-  const mount = unmount(first);
-  await writeRound(options, 2);
-  mount();
-  execFileSync('mount', ['-o', 'remount,ro', disk]);
-  const { stderr } = await runCommand(['recover', first, '--yes']);
-  t.regex(stderr, /is not writable, .* Add --folder b=PATH/);
-  t.like(await runCommand(['recover', first, '--yes', '--folder', `b=${third}`]), { status: 0 });
-  t.deepEqual(await readAll(first), [0, 2]);
-});
+mountTest(
+  '--folder takes the files along from a disk that has become read-only [slow]',
+  async (t) => {
+    const disk = mountSmallDisk('16m')!;
+    t.teardown(() => removeSmallDisk(disk));
+    const [first = '', third = ''] = planFolders(t, ['a', 'b']).folders;
+    const options = {
+      nodes: [
+        { id: 'a', folder: first },
+        { id: 'b', folder: `${disk}/shop` },
+      ],
+    };
+    await writeRound(options, 1);
+    const mount = unmount(first);
+    await writeRound(options, 2);
+    mount();
+    execFileSync('mount', ['-o', 'remount,ro', disk]);
+    const { stderr } = await runCommand(['recover', first, '--yes']);
+    t.regex(stderr, /is not writable, .* Add --folder b=PATH/);
+    t.like(await runCommand(['recover', first, '--yes', '--folder', `b=${third}`]), { status: 0 });
+    t.deepEqual(await readAll(first), [0, 2]);
+  },
+);

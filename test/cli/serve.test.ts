@@ -62,7 +62,7 @@ const users = new CreateTableCommand({
   KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
 });
 
-test('serve: a folder keeps tables and keys, and idle connections do not delay the end', async (t) => {
+test('serve: a folder keeps tables and keys, and idle connections do not delay the end [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'kept')];
   // The longest key that DynamoDB has.
   const Item = { id: { S: 'k'.repeat(2048) }, name: { S: 'Ann' } };
@@ -83,7 +83,7 @@ test('serve: a folder keeps tables and keys, and idle connections do not delay t
   t.is(await end(second, 'SIGINT'), 0);
 });
 
-test('serve: a folder with another number of nodes keeps them, and requests have the time that a flag says', async (t) => {
+test('serve: a folder with another number of nodes keeps them, and requests have the time that a flag says [slow]', async (t) => {
   const dataDir = path.join(folder, 'five nodes');
   const cluster = await Cluster.open({ dataDir, nodes: 5, threads: 1 });
   await cluster.close();
@@ -143,7 +143,7 @@ for (const [args, message] of badInput) {
   });
 }
 
-test.serial('serve: a port that is in use', async (t) => {
+test.serial('serve: a port that is in use [slow]', async (t) => {
   const server: Server = createServer().listen(0, '127.0.0.1');
   t.teardown(() => server.close());
   await once(server, 'listening');
@@ -159,7 +159,7 @@ test.serial('serve: a port that is in use', async (t) => {
   }
 });
 
-test.serial('serve: beside a Redis that runs already', async (t) => {
+test.serial('serve: beside a Redis that runs already [slow]', async (t) => {
   const [redis, free] = [createServer(), createServer()];
   t.teardown(() => redis.close());
   // It does not matter who has the port.

@@ -26,7 +26,7 @@ test.serial(
   },
 );
 
-test.serial('a sweep: one JSON object, the same on any number of threads', async (t) => {
+test.serial('a sweep: one JSON object, the same on any number of threads [slow]', async (t) => {
   const run = async (jobs: string) => {
     const args = ['sim', '--seeds', '5', '--from', '3', '--jobs', jobs, '--json', ...QUICK];
     const { status, stdout, stderr } = await runBriefly(args);
@@ -57,7 +57,7 @@ test.serial('a seed alone comes to the same as in a sweep', async (t) => {
   }
 });
 
-test.serial('a sweep for people: a table, faults, and what it shows', async (t) => {
+test.serial('a sweep for people: a table, faults, and what it shows [slow]', async (t) => {
   const { status, stdout } = await runCommand(['sim', '--seeds', '2', '--jobs', '1', ...QUICK]);
   t.is(status, 0);
   t.true(stdout.startsWith('seeds     0 to 1, on 1 thread\n'));
@@ -69,7 +69,7 @@ test.serial('a sweep for people: a table, faults, and what it shows', async (t) 
   t.true(stdout.split('\n').length < 30);
 });
 
-test.serial('last writer wins: losses beside none', async (t) => {
+test.serial('last writer wins: losses beside none [slow]', async (t) => {
   const args = ['--set', 'blindShare=0.5', '--set', 'keys=1', '--set', 'isWithinModel=true'];
   const { status, stdout, stderr } = await runBriefly([
     ...['sim', '--seeds', '4', '--last-writer-wins', '--json', ...QUICK, ...args],
@@ -82,7 +82,7 @@ test.serial('last writer wins: losses beside none', async (t) => {
   t.true(result.lastWriterWins.faults['clock-skew'] > 0);
 });
 
-test.serial('a trace changes nothing, and a filter thins it', async (t) => {
+test.serial('a trace changes nothing, and a filter thins it [slow]', async (t) => {
   const plain = await runCommand(['sim', '--seed', '5', ...QUICK]);
   const traced = await runBriefly(['sim', '--seed', '5', '--trace', ...QUICK]);
   const filtered = await runBriefly(['sim', '--seed', '5', '--trace', 'crash,dropped', ...QUICK]);
@@ -181,7 +181,7 @@ for (const [args, message] of badInput) {
   });
 }
 
-test.serial('Ctrl-C ends a sweep with what was done so far', async (t) => {
+test.serial('Ctrl-C ends a sweep with what was done so far [slow]', async (t) => {
   const { status, stdout, stderr } = await runCommand(['sim', '--seeds', '1000000', ...QUICK], {
     signalAfter: { text: 'seeds', signal: 'SIGINT' },
   });

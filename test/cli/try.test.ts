@@ -52,7 +52,7 @@ function lineOf(file: string, text: string): string {
   return `${path.relative(process.cwd(), file)}:${line + 1}`;
 }
 
-test('the five bugs of the shop are found in their lines, also where tests have a server of their own', async (t) => {
+test('the five bugs of the shop are found in their lines, also where tests have a server of their own [slow]', async (t) => {
   const logs = openFolder(t);
   const command = [execPath, '--import', testing, '--test', shopTests];
   const { status, stdout, stderr } = await runCommand([
@@ -94,7 +94,7 @@ test('the five bugs of the shop are found in their lines, also where tests have 
   );
 });
 
-test('the mended shop bears all faults at a time', async (t) => {
+test('the mended shop bears all faults at a time [slow]', async (t) => {
   const options = ['--only', 'stale-reads,lost-answers,conflicts,mixed', '--mixed', '2'];
   const { status, stdout } = await runCommand(
     [
@@ -131,7 +131,7 @@ test('the mended shop bears all faults at a time', async (t) => {
   }
 });
 
-test('the bugs of a limit and a lock in Redis are found, and mended', async (t) => {
+test('the bugs of a limit and a lock in Redis are found, and mended [slow]', async (t) => {
   const file = fileURLToPath(new URL('../../examples/limits/limits.test.ts', import.meta.url));
   const limits = fileURLToPath(new URL('../../examples/limits/limits.ts', import.meta.url));
   const command = ['try', '--logs', openFolder(t), '--', execPath, '--test', file];
@@ -198,7 +198,7 @@ const mistakes: [name: string, options: string[], program: string, message: RegE
 ];
 
 for (const [name, options, program, message] of mistakes) {
-  test(`a program ${name} cannot be tried`, async (t) => {
+  test(`a program ${name} cannot be tried [slow]`, async (t) => {
     const given = ['try', '--logs', openFolder(t), ...options, '--'];
     const { status, stderr } = await runCommand([
       ...[...given, execPath, '--input-type=module', '--eval', program],
@@ -215,10 +215,10 @@ test('a port that is in use is named', async (t) => {
   const given = ['try', '--logs', openFolder(t), '--port', String(port), '--', execPath];
   const { status, stderr } = await runCommand(given);
   t.is(status, 2);
-  t.is(stderr, `ringlet: port ${port} is in use: choose another with --port\n`);
+  t.is(stderr, `ringlet: Port ${port} is in use. Choose another port with --port.\n`);
 });
 
-test('a fault that no request could meet is named', async (t) => {
+test('a fault that no request could meet is named [slow]', async (t) => {
   const options = ['--only', 'conflicts', '--logs', openFolder(t)];
   const program = [execPath, '--input-type=module', '--eval', asking('')];
   const { status, stdout } = await runCommand(['try', ...options, '--', ...program]);
@@ -226,7 +226,7 @@ test('a fault that no request could meet is named', async (t) => {
   t.regex(stdout, /^Faults not tested, because they applied to no request: conflicts\.$/m);
 });
 
-test('what requests met is known of tests whose process is killed after them, as by Vitest', async (t) => {
+test('what requests met is known of tests whose process is killed after them, as by Vitest [slow]', async (t) => {
   const logs = openFolder(t);
   const program = `
     import { server } from ${JSON.stringify(testing)};
@@ -244,7 +244,7 @@ test('what requests met is known of tests whose process is killed after them, as
   t.deepEqual(left.toSorted(), files);
 });
 
-test('each test meets the faults, also if the one before it has sent the same', async (t) => {
+test('each test meets the faults, also if the one before it has sent the same [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/impatient-tests.ts', import.meta.url));
   const options = ['--json', '--only', 'lost-answers', '--logs', openFolder(t)];
   const { stdout } = await runCommand([
@@ -254,7 +254,7 @@ test('each test meets the faults, also if the one before it has sent the same', 
   t.like(runs, [{ fault: 'lost-answers', metCount: 2, failed: ['one', 'other'] }]);
 });
 
-test('tests that fail by themselves or by chance are not blamed on a fault', async (t) => {
+test('tests that fail by themselves or by chance are not blamed on a fault [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/unsteady-tests.ts', import.meta.url));
   const folder = openFolder(t);
   process.env.UNSTEADY_FOLDER = folder;
@@ -270,7 +270,7 @@ test('tests that fail by themselves or by chance are not blamed on a fault', asy
   );
 });
 
-test('tests that end their process hide no failure, and new items meet no transactions', async (t) => {
+test('tests that end their process hide no failure, and new items meet no transactions [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/ending-tests.ts', import.meta.url));
   const command = ['try', '--json', '--logs', openFolder(t), '--', execPath, file];
   const { status, stdout, stderr } = await runCommand(command);
@@ -303,7 +303,7 @@ test('a program that would ask AWS asks the server, and older JavaScript also te
   );
 });
 
-test('a server that the tests leave behind is ended before the next run', async (t) => {
+test('a server that the tests leave behind is ended before the next run [slow]', async (t) => {
   await using free = net.createServer();
   await once(free.listen(0, '127.0.0.1'), 'listening');
   const { port } = free.address() as net.AddressInfo;
@@ -317,7 +317,7 @@ test('a server that the tests leave behind is ended before the next run', async 
 });
 
 // Alone: beside the other tests of this file even a sound run may take longer than the limit.
-test('a run that hangs or ends the process under a fault names the request', async (t) => {
+test('a run that hangs or ends the process under a fault names the request [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/fragile-program.ts', import.meta.url));
   const run = (end: string) => {
     process.env.FRAGILE_END = end;

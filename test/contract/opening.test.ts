@@ -666,7 +666,7 @@ for (const script of scripts) {
 }
 
 testProp(
-  'any story makes both say the same',
+  'any story makes both say the same [slow]',
   [
     fc.record({
       durability: fc.constantFrom('full', 'normal'),

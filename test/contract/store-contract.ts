@@ -422,7 +422,7 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
     t.throws(() => store.nextPartition(null));
   });
 
-  test(`${name}: agrees with a map under any sequence of calls`, (t) => {
+  test(`${name}: agrees with a map under any sequence of calls [slow]`, (t) => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const { open } = createWorld(t);

@@ -5,7 +5,7 @@ import { string } from '../../lib/base/codecs.ts';
 import { partitionOf } from '../../lib/ring/ring.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
-test('"Each data item is replicated at N hosts, where N is a parameter configured per-instance"', async (t) => {
+test('"Each data item is replicated at N hosts, where N is a parameter configured per-instance" [slow]', async (t) => {
   for (const n of [1, 2, 3, 5]) {
     const fixture = new VirtualFixture({ seed: n, nodes: 6, replication: { n } });
     await fixture.putEverywhere('k', 'v');

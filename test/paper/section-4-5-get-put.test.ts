@@ -91,7 +91,7 @@ test('"R + W > N yields a quorum-like system": a read meets the last acknowledge
   }
 });
 
-test('claim: with R + W of N or less a read may miss it', async (t) => {
+test('claim: with R + W of N or less a read may miss it [slow]', async (t) => {
   for (const [r, w] of [
     [1, 1],
     [2, 1],

@@ -15,8 +15,11 @@ const names = fs
   .map((file) => file.slice(0, -'.txt'.length).replaceAll('\\', '/'))
   .sort();
 
+/** These scripts simulate so many steps that they take seconds. */
+const slowNames = ['deletes/writers-long-gone', 'load/restart-hot-key'];
+
 for (const name of names) {
-  test(name, (t) => {
+  test(slowNames.includes(name) ? `${name} [slow]` : name, (t) => {
     const file = new URL(`${name}.txt`, folder);
     const written = fs.readFileSync(file, 'utf8');
     const now = runScript(`test/scenario/${name}.txt`, written);

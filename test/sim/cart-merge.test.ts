@@ -88,7 +88,7 @@ for (const [name, merge, finding] of [
   });
 }
 
-test('no seed says anything against a merge that is right', async (t) => {
+test('no seed says anything against a merge that is right [slow]', async (t) => {
   const report = await tryMerge(takeFurthest, 20);
   t.deepEqual(report.failures, []);
   t.is(report.seeds, 20);

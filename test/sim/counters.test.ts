@@ -8,7 +8,7 @@ import { Counters, describeFailure, simulate } from '../../lib/simulator.ts';
 const SEED_COUNT = 20;
 const ADDITION_COUNT = 6;
 
-test('no seed loses an addition or counts one twice', async (t) => {
+test('no seed loses an addition or counts one twice [slow]', async (t) => {
   const report = await simulate({
     seeds: SEED_COUNT,
     nodes: 5,

@@ -12,7 +12,7 @@ const SEEDS = [8, 17, 18, 19, 29];
 /** So that each seed has all its faults, and can be run many times. */
 const short = { durationMs: 1000, rounds: 1 };
 
-test('a seed has the same fingerprint and the same report each time, and if somebody looks on', (t) => {
+test('a seed has the same fingerprint and the same report each time, and if somebody looks on [slow]', (t) => {
   const fingerprints = new Set<string>();
   for (const seed of SEEDS) {
     const plan = drawPlan(seed, short);

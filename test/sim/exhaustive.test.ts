@@ -253,7 +253,7 @@ function forEveryDeath(
 for (const w of [1, 2, 3]) {
   for (const down of [null, c]) {
     const title = down === null ? `W=${w}` : `W=${w}, one replica down`;
-    test(`a write whose coordinator dies is where its outcome says: ${title}`, (t) => {
+    test(`a write whose coordinator dies is where its outcome says: ${title} [slow]`, (t) => {
       const seen = new Set<string>();
       const targets = down === null ? [b, c] : [b];
       const found = forEveryDeath(targets, ({ seed, scheduler, steps, lost }, findings) => {
@@ -295,7 +295,7 @@ for (const w of [1, 2, 3]) {
   }
 }
 
-test('a read repair whose coordinator dies loses nothing, and the next read completes it', (t) => {
+test('a read repair whose coordinator dies loses nothing, and the next read completes it [slow]', (t) => {
   const seen = new Set<string>();
   const found = forEveryDeath([a, b, c], ({ seed, scheduler, steps, lost }, findings) => {
     const rig = new Rig(seed, scheduler);

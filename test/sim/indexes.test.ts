@@ -17,7 +17,7 @@ function open(seed = 3) {
   return SimulatedCluster.open({ seed, nodes: 5, partitions: 16, links: { latencyMs: 1 } });
 }
 
-test('an index that is declared while items change has all of them', async (t) => {
+test('an index that is declared while items change has all of them [slow]', async (t) => {
   for (let seed = firstSeed; seed < firstSeed + 8; seed++) {
     const cluster = open(seed);
     const random = new Prng(seed);

@@ -105,7 +105,7 @@ const changes: readonly (readonly [string, ChangeRequest, readonly ActorAddress[
 ];
 
 for (const [name, request, victims] of changes) {
-  test(`${name}: a crash at any step leaves nothing lost and nothing stuck`, (t) => {
+  test(`${name}: a crash at any step leaves nothing lost and nothing stuck [slow]`, (t) => {
     const stepCount = play(request, null);
     if (stepCount === null) return t.fail('it does not end without a crash');
     const stuck: string[] = [];

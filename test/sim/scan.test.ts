@@ -33,7 +33,7 @@ const transientCodes: readonly ErrorCode[] = [
 ];
 
 for (const seed of seeds) {
-  test(`seed ${seed}: what nobody touches comes once, in order, as it was last written`, async (t) => {
+  test(`seed ${seed}: what nobody touches comes once, in order, as it was last written [slow]`, async (t) => {
     const fixture = new Fixture(seed);
     const { cluster } = fixture;
     await cluster.settle(fixture.write());
@@ -102,7 +102,7 @@ test('the first item of a queue needs the same messages after a thousand others'
   t.true(after < 5 * before, `${before} bytes, then ${after}`);
 });
 
-test('an owner that has missed deletes brings nothing back', async (t) => {
+test('an owner that has missed deletes brings nothing back [slow]', async (t) => {
   const fixture = new VirtualFixture({
     seed: 1,
     nodes: 3,

@@ -99,7 +99,7 @@ test('what the workload, the check and a node throw is found where it is thrown'
   }
 });
 
-test('a seed that fails fails again by itself, at the same step', async (t) => {
+test('a seed that fails fails again by itself, at the same step [slow]', async (t) => {
   const options: SimulateOptions<number> = {
     seeds: 6,
     stopAtFirst: false,
@@ -157,7 +157,7 @@ test('the oracle sees a write that is lost, though nobody asks for it', async (t
   t.deepEqual((await simulate({ ...options, oracle: false })).failures, []);
 });
 
-test('the oracle has nothing to say of any kind of bucket, nor of equal values', async (t) => {
+test('the oracle has nothing to say of any kind of bucket, nor of equal values [slow]', async (t) => {
   const run = async ({ bucket, random, sleep }: SimulatedSession) => {
     const buckets = [
       bucket('plain', { codec: string }),
@@ -190,7 +190,7 @@ test('the oracle has nothing to say of any kind of bucket, nor of equal values',
   t.deepEqual(failures.map(describeFailure), []);
 });
 
-test('a node that is gone for good leaves the ring, even if the faults end just then', async (t) => {
+test('a node that is gone for good leaves the ring, even if the faults end just then [slow]', async (t) => {
   const { failures, faults } = await simulate({
     seeds: 16,
     faults: ['remove', 'pause'],
@@ -210,7 +210,7 @@ test('a node that is gone for good leaves the ring, even if the faults end just 
   t.true(faults.remove! > 0);
 });
 
-test('a cluster in which things go wrong can be forked as well', async (t) => {
+test('a cluster in which things go wrong can be forked as well [slow]', async (t) => {
   const forks: SimulatedCluster[] = [];
   const { failures } = await simulate({
     seeds: 3,
@@ -237,7 +237,7 @@ test('a cluster in which things go wrong can be forked as well', async (t) => {
   }
 });
 
-test('time stands still in a cluster while its workload lets it pass in a fork', async (t) => {
+test('time stands still in a cluster while its workload lets it pass in a fork [slow]', async (t) => {
   const { failures, simulatedMs } = await simulate({
     seeds: 3,
     workload: async (cluster) => {

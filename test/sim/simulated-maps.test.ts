@@ -94,7 +94,7 @@ test('the short deadline of the first request ends no other', async (t) => {
   t.deepEqual(results, ['RINGLET_TIMEOUT', true]);
 });
 
-test('a transaction that a restart has not found never takes effect in part', async (t) => {
+test('a transaction that a restart has not found never takes effect in part [slow]', async (t) => {
   const ids = ['a', 'b', 'c', 'd', 'e'];
   const links = { latencyMs: 10 };
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 5, links });
@@ -153,7 +153,7 @@ test('a fork can be made after several changes that timed out at once', async (t
   t.notThrows(() => cluster.fork());
 });
 
-test('no visit is lost or counted twice, whatever fails', async (t) => {
+test('no visit is lost or counted twice, whatever fails [slow]', async (t) => {
   const { failures } = await simulate({
     seeds: 20,
     workload: async (cluster, { sessions }) => {

@@ -23,7 +23,7 @@ test(`no promise is broken: seeds ${FIXED_SEEDS.join(', ')}`, (t) => {
   t.true(sum('messageCount') > 5_000, 'hardly anything was sent');
 });
 
-test('no promise is broken: seeds that a sweep replaces', (t) => {
+test('no promise is broken: seeds that a sweep replaces [slow]', (t) => {
   const from = sweepSeed * 1_000;
   t.log(`${DRAWN_SEED_COUNT} seeds from ${from}`);
   for (let count = 0; count < DRAWN_SEED_COUNT; count++) {
@@ -31,7 +31,7 @@ test('no promise is broken: seeds that a sweep replaces', (t) => {
   }
 });
 
-test('no promise is broken while whole disks fail: two disks, and three', (t) => {
+test('no promise is broken while whole disks fail: two disks, and three [slow]', (t) => {
   const load = { nodes: 4, n: 3, r: 2, w: 2, mapSessions: 3, operationsPerSecond: 100, rounds: 1 };
   const faults = {
     durationMs: 4_000,
@@ -51,7 +51,7 @@ test('no promise is broken while whole disks fail: two disks, and three', (t) =>
   t.true(seen.has('disks: one of two is gone for good'));
 });
 
-test('no store believes that it has lost something while only links fail and nodes are slow', (t) => {
+test('no store believes that it has lost something while only links fail and nodes are slow [slow]', (t) => {
   const ofLinks = ['loss', 'duplication', 'reordering', 'delay', 'clog', 'swizzle'] as const;
   const ofReach = ['partition', 'one-way', 'bridge', 'pause', 'slow-disk', 'slow-node'] as const;
   const plan = { faultsPerSecond: 2, durationMs: 5000, rounds: 1, buckets: 1 };
@@ -65,7 +65,7 @@ test('no store believes that it has lost something while only links fail and nod
   }
 });
 
-test('writes that a last writer replaced are counted, and nothing else is lost', (t) => {
+test('writes that a last writer replaced are counted, and nothing else is lost [slow]', (t) => {
   const faults = ['partition', 'clock-skew', 'crash'] as const;
   const overrides = {
     nodes: 5,
@@ -90,7 +90,7 @@ test('writes that a last writer replaced are counted, and nothing else is lost',
   t.true(lastWriterLost > 10, `only ${lastWriterLost} writes lost`);
 });
 
-test('buckets of different N, R and W beside each other keep what each of them promises', (t) => {
+test('buckets of different N, R and W beside each other keep what each of them promises [slow]', (t) => {
   const overrides = { nodes: 5, n: 4, buckets: 3, keys: 6, ownQuorumShare: 0.2, partitions: 8 };
   let acknowledged = 0;
   for (let seed = 1; seed <= 10; seed++) {

@@ -104,7 +104,7 @@ class JoinFixture {
   }
 }
 
-test('a node that joins is filled by transfers; comparing finds nothing that they left out', (t) => {
+test('a node that joins is filled by transfers; comparing finds nothing that they left out [slow]', (t) => {
   const fixture = new JoinFixture(8000);
   const joining = fixture.join('e');
   fixture.untilSettled();

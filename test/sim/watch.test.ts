@@ -159,7 +159,7 @@ async function changeSome(map: ClusterMap<number>, cluster: SimulatedCluster, ra
   }
 }
 
-test('a reader that begins at any moment knows the whole map in the end', async (t) => {
+test('a reader that begins at any moment knows the whole map in the end [slow]', async (t) => {
   for (let seed = firstSeed; seed < firstSeed + 12; seed++) {
     // With uneven links a list can find a write before its writer has the answer.
     const cluster = open(seed, {}, 4);

@@ -25,7 +25,7 @@ async function workOf(weights: readonly number[], threads: number): Promise<numb
 }
 
 for (const threads of [1, 3]) {
-  test(`on ${threads} thread(s) a node of weight 2 does about twice as much as the others`, async (t) => {
+  test(`on ${threads} thread(s) a node of weight 2 does about twice as much as the others [slow]`, async (t) => {
     const [heavy, ...others] = await workOf([2, 1, 1, 1, 1, 1], threads);
     t.log(`${heavy} ${others}`);
     const mean = others.reduce((sum, work) => sum + work, 0) / others.length;

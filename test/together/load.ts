@@ -30,7 +30,8 @@ registerHooks({
 export async function loadTests(...folders: readonly string[]): Promise<void> {
   const listed = process.env.RINGLET_TOGETHER?.split(',') ?? [];
   const files = listed.filter((file) => folders.some((folder) => file.startsWith(`${folder}/`)));
-  if (files.length === 0) throw new Error('This file is for `npm run test:all`.');
+  if (files.length === 0)
+    throw new Error('This file runs only in `npm test` and `npm run test:full`.');
   const byFile = new Map<string, Declaration[]>();
   for (const file of files) {
     await import(pathToFileURL(path.join(projectFolder, file)).href);

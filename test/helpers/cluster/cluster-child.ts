@@ -8,7 +8,7 @@ import { keysOf, openThreads } from './cluster-threads.ts';
 
 const scenarios: Record<string, (...parameters: string[]) => Promise<void>> = {
   async life() {
-    const cluster = await Cluster.open({ nodes: 5, threads: 2 });
+    const cluster = await Cluster.open({ nodes: 5, threads: 2, requestTimeoutMs: 30_000 });
     const client = await connect(await cluster.client());
     await cluster.client();
     const ends: (() => Promise<void>)[] = [];
@@ -87,7 +87,7 @@ const scenarios: Record<string, (...parameters: string[]) => Promise<void>> = {
   },
 
   async 'throwing-observer'() {
-    const cluster = await Cluster.open({ nodes: 3, threads: 1 });
+    const cluster = await Cluster.open({ nodes: 3, threads: 1, requestTimeoutMs: 30_000 });
     let caughtCount = 0;
     const all = Promise.withResolvers<void>();
     process.on('uncaughtException', () => {

@@ -24,6 +24,7 @@ export const eagerOptions: ClusterOptions = {
   nodes: 5,
   threads: 2,
   partitions: 16,
+  requestTimeoutMs: 30_000,
   background: { probeMs: 50, idleProbeMs: 200, handoffMs: 20, antiEntropyMs: 500 },
   limits: { bufferCountMax: 100, bufferBytesMax: 100_000 },
 };

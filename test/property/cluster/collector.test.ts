@@ -232,7 +232,7 @@ class Storm {
   }
 }
 
-test('nothing deleted comes back and nothing written is lost, whatever happens', (t) => {
+test('nothing deleted comes back and nothing written is lost, whatever happens [slow]', (t) => {
   let collectedCount = 0;
   let shortenedCount = 0;
   const seen = new Set<string>();

@@ -195,7 +195,7 @@ const seed = fc.nat();
 const heldCountMax = fc.constantFrom(1, 4, 1000);
 
 testProp(
-  'sent and duplicated envelopes are delivered, dropped or waiting; none arrives early or on another link',
+  'sent and duplicated envelopes are delivered, dropped or waiting; none arrives early or on another link [slow]',
   [seed, heldCountMax, stepsOf([...orderly, ...disorderly])],
   (t, seed, heldCountMax, steps) => {
     const run = new Run(seed, heldCountMax);

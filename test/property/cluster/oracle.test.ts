@@ -716,7 +716,7 @@ function chosen<T>(items: readonly T[], choice: number): T | undefined {
 // ---------------------------------------------------------------------------------------- properties
 
 testProp(
-  'the oracle finds what the definitions find',
+  'the oracle finds what the definitions find [slow]',
   [fc.boolean(), histories],
   (t, lastWriterWins, steps) => {
     const { fast, naive } = new ToyStore(lastWriterWins).play(steps).findings;
@@ -726,7 +726,7 @@ testProp(
 );
 
 testProp(
-  'the oracle accuses no store without defects',
+  'the oracle accuses no store without defects [slow]',
   [fc.boolean(), soundHistories],
   (t, lastWriterWins, steps) => {
     t.deepEqual(new ToyStore(lastWriterWins).play(steps).violations, []);
@@ -734,7 +734,7 @@ testProp(
   { numRuns: 1500 },
 );
 
-test('the histories break every invariant, and not all of them break one', (t) => {
+test('the histories break every invariant, and not all of them break one [slow]', (t) => {
   const counts = new Map<string, number>();
   let soundCount = 0;
   for (const steps of fc.sample(histories, { seed: 3, numRuns: 500 })) {

@@ -448,7 +448,7 @@ function drawPlan(random: Prng): Plan {
 const GROUP_SIZE = 10;
 
 for (let first = 1; first <= 60; first += GROUP_SIZE) {
-  test(`no acknowledged write is lost and all replicas agree: seeds ${first} to ${first + GROUP_SIZE - 1}`, async (t) => {
+  test(`no acknowledged write is lost and all replicas agree: seeds ${first} to ${first + GROUP_SIZE - 1}${first > 1 ? ' [slow]' : ''}`, async (t) => {
     const totals = { pending: 0, ok: 0, fail: 0, info: 0 };
     for (let seed = first; seed < first + GROUP_SIZE; seed++) {
       const run = new Run(seed);

@@ -145,7 +145,7 @@ function* sequences<T>(items: readonly T[], length: number): Generator<T[]> {
 
 const acts = ['ask', 'give up', 'succeed', 'fail'] as const;
 
-test('every order of events, repeats and contradictions included, for two nodes', (t) => {
+test('every order of events, repeats and contradictions included, for two nodes [slow]', (t) => {
   const steps = [0, 1].flatMap((slot) => acts.map((act) => ({ slot, act })));
   let count = 0;
   for (const n of [1, 2]) {

@@ -276,10 +276,10 @@ function copyOf(membership: Membership): MembershipRecord {
   return decodeMembershipRecord(encodeMembershipRecord(membership.record));
 }
 
-test('nobody reads from owners that others do not write to, and all come to one ring', (t) => {
+test('nobody reads from owners that others do not write to, and all come to one ring [slow]', (t) => {
   t.true(playAll(false) > SEED_COUNT);
 });
 
-test('where members die for good, the others come to one ring too', (t) => {
+test('where members die for good, the others come to one ring too [slow]', (t) => {
   t.true(playAll(true) > SEED_COUNT);
 });

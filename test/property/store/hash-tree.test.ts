@@ -170,7 +170,7 @@ const anyPlace = fc.nat(NODE_COUNT - 1);
 const manyChanges = { maxLength: 80, size: 'max' } as const;
 
 testProp(
-  'trees that follow changes are those of the records, scans or no scans',
+  'trees that follow changes are those of the records, scans or no scans [slow]',
   [anyPlace, fc.array(fc.oneof(put, put, remove, scan, scan, invalidate), manyChanges)],
   (t, place, changes) => {
     const partition = new Partition(place);
@@ -230,7 +230,7 @@ interface Damage {
 }
 
 testProp(
-  'owners come to hold the same over links that lose, and then send nothing but roots',
+  'owners come to hold the same over links that lose, and then send nothing but roots [slow]',
   [fc.nat(2 ** 31), fc.array(anyStep, { maxLength: 40 }), fc.constantFrom(0, 0.3)],
   (t, seed, steps, loss) => {
     const random = { refusal: 0.1, repetition: loss / 2, buggify: seed % 2 === 0 ? 0.05 : 0 };
@@ -290,7 +290,7 @@ function isQuiet(fixture: SyncFixture): boolean {
 }
 
 testProp(
-  'a record of one N that becomes one of another goes to all owners that it has then',
+  'a record of one N that becomes one of another goes to all owners that it has then [slow]',
   [fc.nat(2 ** 31), fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: 5 })],
   (t, seed, one, other) => {
     const fixture = new SyncFixture({ seed, nodeCount: 5, partitionCount: 4 });

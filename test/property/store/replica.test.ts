@@ -618,7 +618,7 @@ function play(options: ModelOptions, commands: readonly Command[]): void {
 }
 
 testProp(
-  'no write is lost, none comes back, no dot is made twice',
+  'no write is lost, none comes back, no dot is made twice [slow]',
   [anyRun(soundCommands)],
   (t, { commands, ...options }) => {
     play(options, commands);
@@ -628,7 +628,7 @@ testProp(
 );
 
 testProp(
-  'nor where stores forget things: what only they had may be lost',
+  'nor where stores forget things: what only they had may be lost [slow]',
   [anyRun(forgetfulCommands)],
   (t, { commands, ...options }) => {
     play(options, commands);

@@ -14,7 +14,7 @@ const step = fc.record({
 });
 
 testProp(
-  'a reader finds what was committed last, or nothing',
+  'a reader finds what was committed last, or nothing [slow]',
   [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
   (t, steps) => {
     const buffer = createSharedCopies(0);

@@ -349,7 +349,7 @@ testProp(
 );
 
 testProp(
-  'a write that leaves no other sibling makes the same record without decoding',
+  'a write that leaves no other sibling makes the same record without decoding [slow]',
   [threeRelatedSets, fc.nat(), fc.option(fc.uint8Array({ maxLength: 200 })), fc.nat(9)],
   (t, [set, other, third], choice, value, floor) => {
     const known = contextOf(set).map(({ actor }) => actor);

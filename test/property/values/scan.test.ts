@@ -32,7 +32,7 @@ const range: fc.Arbitrary<ScanOptions> = fc.record(
 );
 
 testProp(
-  'a scan of any range is that of a sorted map',
+  'a scan of any range is that of a sorted map [slow]',
   [fc.array(step, { maxLength: 60 }), fc.array(range, { minLength: 1, maxLength: 8 }), fc.nat()],
   async (t, steps, ranges, seed) => {
     const cluster = SimulatedCluster.open({ seed, nodes: 4, partitions: 8 });

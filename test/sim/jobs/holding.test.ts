@@ -33,7 +33,7 @@ test('the jobs of a killed worker go on at once, also behind limits', async (t) 
   t.deepEqual(attempts, [2, 1]);
 });
 
-test('the job of a worker that was killed with its keeper goes on, whenever a node fails', async (t) => {
+test('the job of a worker that was killed with its keeper goes on, whenever a node fails [slow]', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const jobs = new SimulatedJobs<string>({ leaseMs: 600_000 });
     const { process } = jobs.work(never);

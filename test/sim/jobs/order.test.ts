@@ -5,7 +5,7 @@ import { JobStore } from '../../../lib/jobs/job-store.ts';
 import { Worker } from '../../../lib/jobs/worker.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
-test('jobs that are added together come in their order, to a worker that waits elsewhere', async (t) => {
+test('jobs that are added together come in their order, to a worker that waits elsewhere [slow]', async (t) => {
   const jobs = new SimulatedJobs<number>();
   jobs.work(() => {}, { concurrency: 8 });
   await jobs.run(500);
@@ -75,7 +75,7 @@ function workInSmall<Task>(
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`a worker that knows few of the jobs keeps their order (seed ${seed})`, async (t) => {
+  test(`a worker that knows few of the jobs keeps their order (seed ${seed}) [slow]`, async (t) => {
     const jobs = new SimulatedJobs<[number, number]>({}, { seed });
     const random = new Prng(seed);
     const waiting: [number, number][] = [];

@@ -40,7 +40,7 @@ const childFile = fileURLToPath(
 );
 
 for (const [lane, durability] of (['full', 'normal'] as const).entries()) {
-  test(`nothing acknowledged is lost when the process is killed, durability ${durability}`, async (t) => {
+  test(`nothing acknowledged is lost when the process is killed, durability ${durability}${durability === 'full' ? '' : ' [slow]'}`, async (t) => {
     t.timeout(180_000);
     t.log(`RINGLET_SEED=${seed}`);
     const world = new World(t, seed + lane, durability);

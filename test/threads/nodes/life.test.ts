@@ -62,7 +62,7 @@ test('an older copy of a node’s files is noticed, and no name of a write is us
   }
 });
 
-test('a close in the middle of load loses nothing that was acknowledged', async (t) => {
+test('a close in the middle of load loses nothing that was acknowledged [slow]', async (t) => {
   const dataDir = temporaryFolder(t);
   const options = { dataDir, nodes: 4, threads: 2, ...unhurried };
   const acknowledged = new Set<string>();
@@ -118,13 +118,13 @@ test('a temporary folder is private and is removed with its cluster', async (t) 
   t.false(fs.existsSync(directory));
 });
 
-test('a temporary folder is removed when its process ends without closing the cluster', async (t) => {
+test('a temporary folder is removed when its process ends without closing the cluster [slow]', async (t) => {
   const { stdout } = await runChild('left');
   t.regex(stdout, /ringlet-/);
   t.false(fs.existsSync(stdout));
 });
 
-test('the temporary folder of a killed process is removed when the next cluster opens', async (t) => {
+test('the temporary folder of a killed process is removed when the next cluster opens [slow]', async (t) => {
   const environment = { TMPDIR: fs.realpathSync(temporaryFolder(t)) };
   const { stdout: left } = await runChild('killed', [], [], environment);
   t.true(fs.existsSync(`${left}/a.db`));
@@ -133,7 +133,7 @@ test('the temporary folder of a killed process is removed when the next cluster 
   t.deepEqual(fs.readdirSync(environment.TMPDIR), []);
 });
 
-test('a cluster closes at once although a preloaded module keeps its threads running', async (t) => {
+test('a cluster closes at once although a preloaded module keeps its threads running [slow]', async (t) => {
   const module =
     "import { isMainThread } from 'worker_threads'; if (!isMainThread) setInterval(() => {}, 1000);";
   const preload = `--import=data:text/javascript,${encodeURIComponent(module)}`;
@@ -153,34 +153,34 @@ test('a folder is locked while a cluster is open, and no longer', async (t) => {
   t.is(again.dataDir, cluster.dataDir);
 });
 
-test('a listener that throws does not stop supervision', async (t) => {
+test('a listener that throws does not stop supervision [slow]', async (t) => {
   const { code, stdout } = await runChild('throwing-listener');
   t.is(stdout, 'caught: mine\nup again\n');
   t.is(code, 0);
 });
 
-test('a process that opens, works and closes ends by itself', async (t) => {
+test('a process that opens, works and closes ends by itself [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('life');
   t.is(stdout, 'done\n');
   t.is(stderr, '');
   t.is(code, 0);
 });
 
-test('a process that is kept running by a forgotten cluster gets a warning', async (t) => {
+test('a process that is kept running by a forgotten cluster gets a warning [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('forgotten');
   t.is(stdout, 'in time\n');
   t.regex(stderr, /\[RINGLET_STILL_OPEN\] Warning: .*Call `cluster\.close\(\)`/);
   t.is(code, 0);
 });
 
-test('a process that closes while threads die ends by itself', async (t) => {
+test('a process that closes while threads die ends by itself [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('close-while-dying');
   t.is(stdout, 'done\n');
   t.is(stderr, '');
   t.is(code, 0);
 });
 
-test('a wiped node starts empty, and gets its records back', async (t) => {
+test('a wiped node starts empty, and gets its records back [slow]', async (t) => {
   await using cluster = await Cluster.open({
     nodes: 3,
     threads: 1,

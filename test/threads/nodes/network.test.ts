@@ -45,7 +45,7 @@ test('replicas that are cut off from each other store nothing for certain, and h
   t.is((await readOwners(bucket)).value, 'after');
 });
 
-test('with one replica cut off, writes succeed, also those that came to it first', async (t) => {
+test('with one replica cut off, writes succeed, also those that came to it first [slow]', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   const [alone] = replicasOf('b', 'k');
@@ -80,7 +80,7 @@ test('a blocked direction stays open the other way', async (t) => {
   t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok');
 });
 
-test('latency slows down every link that has it, and no other', async (t) => {
+test('latency slows down every link that has it, and no other [slow]', async (t) => {
   const { cluster, replicasOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string, replication: { n: 2, r: 2, w: 2 } });
   const slow = keysOf('key', 100).find((key) => replicasOf('b', key, 2).includes('a'))!;
@@ -132,7 +132,7 @@ test('held messages are delivered on release; observers see each verdict, counte
   t.is(verdicts.all.length, seen);
 });
 
-test('faults and observers outlive a thread', async (t) => {
+test('faults and observers outlive a thread [slow]', async (t) => {
   const threads = await openThreads(t, options);
   const { cluster } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -161,7 +161,7 @@ test('faults and observers outlive a thread', async (t) => {
   t.is(await outcomeOf(bucket.put('k', 'v', { w: 3 })), 'ok', 'what was healed stays so');
 });
 
-test('a change that comes while a thread starts reaches it', async (t) => {
+test('a change that comes while a thread starts reaches it [slow]', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   host.terminateThread(1);

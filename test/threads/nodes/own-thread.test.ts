@@ -68,7 +68,7 @@ test('a node in the memory of this thread has its records again after it was kil
   }
 });
 
-test.serial('nothing is left of closed clusters', async (t) => {
+test.serial('nothing is left of closed clusters [slow]', async (t) => {
   for (let count = 0; count < 10; count++) {
     await (await Cluster.open({ ...options, durability: 'memory' })).close();
   }

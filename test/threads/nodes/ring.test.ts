@@ -63,7 +63,7 @@ async function changeUnderLoad(
   );
 }
 
-test.serial('under load a node joins, one leaves and one is replaced', async (t) => {
+test.serial('under load a node joins, one leaves and one is replaced [slow]', async (t) => {
   t.timeout(120_000);
   const settings = { ...options, dataDir: quickFolder(t) };
   const log = new WriteLog();
@@ -98,7 +98,7 @@ test.serial('under load a node joins, one leaves and one is replaced', async (t)
 });
 
 test.serial(
-  'a process that is killed while its ring changes finishes that when it is opened again',
+  'a process that is killed while its ring changes finishes that when it is opened again [slow]',
   async (t) => {
     t.timeout(120_000);
     const settings = { ...options, dataDir: quickFolder(t) };
@@ -137,7 +137,7 @@ test.serial(
   },
 );
 
-test.serial('a join is delayed, and then cancelled', async (t) => {
+test.serial('a join is delayed, and then cancelled [slow]', async (t) => {
   const { cluster } = await openThreads(t, options);
   const bucket = cluster.bucket('b', { codec: string });
   await Promise.all(keys.map((key) => bucket.put(key, key)));
@@ -196,61 +196,73 @@ test.serial(
   },
 );
 
-test.serial('a node whose request to join was not answered joins with the next plan', async (t) => {
-  // The time of the first request, which nobody answers, and of the second on a busy machine.
-  const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 3000 });
-  const members = [...cluster.nodeIds];
-  for (const id of members) await cluster.node(id).pause();
-  await t.throwsAsync(cluster.plan().join('e').commit(), { code: 'RINGLET_TIMEOUT' });
-  // Messages that waited for these nodes are lost when they restart.
-  for (const id of members) await cluster.node(id).restart();
-  t.deepEqual(cluster.ring().pending, []);
-  const change = await cluster.plan().join('e').commit();
-  await change.done;
-  t.deepEqual(
-    cluster.ring().members.map(({ id, status }) => `${id} ${status}`),
-    ['a member', 'b member', 'c member', 'd member', 'e member'],
-  );
-});
-
-test.serial('copies of a new node are paused, resumed and cancelled one by one', async (t) => {
-  t.timeout(60_000);
-  const { cluster } = await openThreads(t, options);
-  const bucket = cluster.bucket('b', { codec: string });
-  await Promise.all(keys.map((key) => bucket.put(key, key)));
-  const unblock = await cluster.network.rule('slow', { kinds: ['TransferRead'] }, { type: 'drop' });
-  const change = await cluster.plan().join('e').commit();
-  const find = async (isWanted: (transfer: RingTransfer) => boolean) => {
-    const found = await askUntil(
-      () => change.transfers(),
-      (transfers) => transfers.some(isWanted),
+test.serial(
+  'a node whose request to join was not answered joins with the next plan [slow]',
+  async (t) => {
+    // The time of the first request, which nobody answers, and of the second on a busy machine.
+    const { cluster } = await openThreads(t, { ...options, requestTimeoutMs: 3000 });
+    const members = [...cluster.nodeIds];
+    for (const id of members) await cluster.node(id).pause();
+    await t.throwsAsync(cluster.plan().join('e').commit(), { code: 'RINGLET_TIMEOUT' });
+    // Messages that waited for these nodes are lost when they restart.
+    for (const id of members) await cluster.node(id).restart();
+    t.deepEqual(cluster.ring().pending, []);
+    const change = await cluster.plan().join('e').commit();
+    await change.done;
+    t.deepEqual(
+      cluster.ring().members.map(({ id, status }) => `${id} ${status}`),
+      ['a member', 'b member', 'c member', 'd member', 'e member'],
     );
-    return found.find(isWanted)!;
-  };
-  const stateOf = ({ partition, to }: RingTransfer) =>
-    find((transfer) => transfer.partition === partition && transfer.to === to).then((x) => x.state);
+  },
+);
 
-  const first = await find(({ state }) => state === 'copying');
-  t.like(first, { recordCount: 0, bytes: 0 });
-  t.true(cluster.nodeIds.includes(first.source!));
-  t.true(await first.pause());
-  t.is(await stateOf(first), 'paused');
-  const second = await find(({ state }) => state === 'copying');
-  t.true(await second.cancel());
-  t.is(await stateOf(second), 'comparing');
-  t.false(await second.resume());
-  await unblock();
-  const third = await find(({ recordCount }) => recordCount > 0);
-  t.true(third.bytes > 0);
-  await find(({ partition, state }) => partition === second.partition && state === 'copied');
-  t.is(await stateOf(first), 'paused');
-  t.is(cluster.ring().epoch, 1);
-  t.true(await first.resume());
-  await change.done;
-  t.is(await stateOf(first), 'done');
-  t.false(await first.pause());
-  for (const key of keys) t.is((await bucket.get(key)).value, key);
-});
+test.serial(
+  'copies of a new node are paused, resumed and cancelled one by one [slow]',
+  async (t) => {
+    t.timeout(60_000);
+    const { cluster } = await openThreads(t, options);
+    const bucket = cluster.bucket('b', { codec: string });
+    await Promise.all(keys.map((key) => bucket.put(key, key)));
+    const unblock = await cluster.network.rule(
+      'slow',
+      { kinds: ['TransferRead'] },
+      { type: 'drop' },
+    );
+    const change = await cluster.plan().join('e').commit();
+    const find = async (isWanted: (transfer: RingTransfer) => boolean) => {
+      const found = await askUntil(
+        () => change.transfers(),
+        (transfers) => transfers.some(isWanted),
+      );
+      return found.find(isWanted)!;
+    };
+    const stateOf = ({ partition, to }: RingTransfer) =>
+      find((transfer) => transfer.partition === partition && transfer.to === to).then(
+        (x) => x.state,
+      );
+
+    const first = await find(({ state }) => state === 'copying');
+    t.like(first, { recordCount: 0, bytes: 0 });
+    t.true(cluster.nodeIds.includes(first.source!));
+    t.true(await first.pause());
+    t.is(await stateOf(first), 'paused');
+    const second = await find(({ state }) => state === 'copying');
+    t.true(await second.cancel());
+    t.is(await stateOf(second), 'comparing');
+    t.false(await second.resume());
+    await unblock();
+    const third = await find(({ recordCount }) => recordCount > 0);
+    t.true(third.bytes > 0);
+    await find(({ partition, state }) => partition === second.partition && state === 'copied');
+    t.is(await stateOf(first), 'paused');
+    t.is(cluster.ring().epoch, 1);
+    t.true(await first.resume());
+    await change.done;
+    t.is(await stateOf(first), 'done');
+    t.false(await first.pause());
+    for (const key of keys) t.is((await bucket.get(key)).value, key);
+  },
+);
 
 test.serial(
   'a cluster keeps the N that it was founded with, and asks for no more nodes than it has',

@@ -33,20 +33,25 @@ test(
 );
 
 test(
-  'a thread that exits',
+  'a thread that exits [slow]',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'exit'),
   /exited: the exit code was 7/,
 );
 
 test(
-  'a thread that runs out of memory',
+  'a thread that runs out of memory [slow]',
   diesUnderLoad,
   (host) => injectFault(host, 1, 'out-of-memory'),
   /memory limit/,
 );
 
-test('a thread that is ended', diesUnderLoad, (host) => host.terminateThread(1), /terminated/);
+test(
+  'a thread that is ended [slow]',
+  diesUnderLoad,
+  (host) => host.terminateThread(1),
+  /terminated/,
+);
 
 /**
  * Kills thread 1 while requests wait for its nodes and for others. The thread must start again only
@@ -109,7 +114,7 @@ async function diesUnderLoad(
   await writeEverywhere(t, threads);
 }
 
-test('requests wait while the only thread starts again', async (t) => {
+test('requests wait while the only thread starts again [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, threads: 1 });
   const { cluster, host, events, nodesOf } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -127,7 +132,7 @@ test('requests wait while the only thread starts again', async (t) => {
   }
 });
 
-test('threads that die at once, and while they start, are linked again with all others', async (t) => {
+test('threads that die at once, and while they start, are linked again with all others [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, threads: 3 });
   const { host, events, nodesOf } = threads;
   const nodes = [...nodesOf(1), ...nodesOf(2)];
@@ -140,7 +145,7 @@ test('threads that die at once, and while they start, are linked again with all 
   await writeEverywhere(t, threads);
 });
 
-test('a thread that keeps dying stays down until a node of it is restarted', async (t) => {
+test('a thread that keeps dying stays down until a node of it is restarted [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, nodes: 4, threads: 2 });
   const { cluster, host, events, nodesOf } = threads;
   const [first, second] = nodesOf(1);
@@ -163,7 +168,7 @@ test('a thread that keeps dying stays down until a node of it is restarted', asy
   await writeEverywhere(t, threads);
 });
 
-test('with restartNodes: false a thread that died stays down', async (t) => {
+test('with restartNodes: false a thread that died stays down [slow]', async (t) => {
   const threads = await openThreads(t, { ...options, restartNodes: false });
   const { cluster, host, events, nodesOf } = threads;
   const bucket = cluster.bucket('b', { codec: string });
@@ -181,7 +186,7 @@ test('with restartNodes: false a thread that died stays down', async (t) => {
   await writeEverywhere(t, threads);
 });
 
-test('a node that was killed, before or while its thread starts again, stays down', async (t) => {
+test('a node that was killed, before or while its thread starts again, stays down [slow]', async (t) => {
   const threads = await openThreads(t, options);
   const { cluster, host, events, nodesOf } = threads;
   const [first, second] = nodesOf(1);
@@ -264,7 +269,7 @@ test('restarts and kills while the old worker is still going end as the last of 
   await writeEverywhere(t, threads);
 });
 
-test("a store that cannot be closed does not keep the others' from it, and close says so", async (t) => {
+test("a store that cannot be closed does not keep the others' from it, and close says so [slow]", async (t) => {
   const failing = { ...options, threads: 1, dataDir: temporaryFolder(t) };
   const { host } = await openHost(failing, faultyThreads);
   await injectFault(host, 0, 'close-error');
@@ -276,7 +281,7 @@ test("a store that cannot be closed does not keep the others' from it, and close
   t.is(recovered.length, 1);
 });
 
-test('an observer that throws gets every verdict', async (t) => {
+test('an observer that throws gets every verdict [slow]', async (t) => {
   const { code, stdout, stderr } = await runChild('throwing-observer');
   t.is(stdout, 'caught 40\n');
   t.is(stderr, '');

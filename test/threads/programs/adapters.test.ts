@@ -209,7 +209,7 @@ type LevelSuite = (options: {
   readonly factory: (options?: object) => RingletLevel;
 }) => void;
 
-test('abstract-level/test', async (t) => {
+test('abstract-level/test [slow]', async (t) => {
   const tape = new Tape();
   let databaseCount = 0;
   (require('abstract-level/test') as LevelSuite)({

@@ -305,7 +305,7 @@ test('an item without a plain form keeps its types', async (t) => {
   t.true(opened.values[0]!.text.includes('12345678901234567890'));
 });
 
-test('the pages of a table have all items, and filters find keys by their beginnings', async (t) => {
+test('the pages of a table have all items, and filters find keys by their beginnings [slow]', async (t) => {
   await createTable('events', {
     AttributeDefinitions: [id, { AttributeName: 'at', AttributeType: 'N' }],
     KeySchema: [byId, { AttributeName: 'at', KeyType: 'RANGE' }],
@@ -523,7 +523,7 @@ test('items of a map are found by its indexes, page by page', async (t) => {
   });
 });
 
-test('with one node dead and one cut off, single copies are shown', async (t) => {
+test('with one node dead and one cut off, single copies are shown [slow]', async (t) => {
   await using own = await openServedCluster();
   await using served = await serve(own, { port: 0 });
   const tables = new DynamoDBClient(settingsOf(served.url));

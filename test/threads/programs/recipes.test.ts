@@ -54,7 +54,7 @@ test('what is fetched through a cache arrives, whatever becomes of the cache', a
   t.is(await getWithout('small'), 'x');
 });
 
-test('a session ends with its cookie, and a request renews both', async (t) => {
+test('a session ends with its cookie, and a request renews both [slow]', async (t) => {
   const { SessionStore } = await loadRecipe<typeof import('../../../examples/sessions.ts')>(
     t,
     'sessions',

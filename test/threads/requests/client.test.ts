@@ -44,7 +44,7 @@ test('a worker thread reads and writes as the main thread does, some of it witho
   t.is(await worker.put('k', 'v', 4), 'RINGLET_QUORUM_IMPOSSIBLE definite');
 });
 
-test('a client in a worker learns of nodes that stop and threads that die', async (t) => {
+test('a client in a worker learns of nodes that stop and threads that die [slow]', async (t) => {
   const { cluster, host, events, nodesOf } = await openThreads(t, options);
   const worker = new ClientWorker(t);
   await worker.connect(await host.openClientPort());
@@ -79,7 +79,7 @@ test('a client in a worker learns of nodes that stop and threads that die', asyn
   t.deepEqual([...new Set(puts)], ['ok']);
 });
 
-test("a client that connects while threads die is linked with the threads' next lives", async (t) => {
+test("a client that connects while threads die is linked with the threads' next lives [slow]", async (t) => {
   const { host, events, cluster } = await openThreads(t, options);
   const early = await host.openClientPort();
   host.terminateThread(0);
@@ -175,7 +175,7 @@ test('a session goes on at another client', async (t) => {
   t.deepEqual((await bucket.get('k', { session: later })).siblings, ['replaced']);
 });
 
-test('clients that close are forgotten, so there is always room for new ones', async (t) => {
+test('clients that close are forgotten, so there is always room for new ones [slow]', async (t) => {
   const { host } = await openThreads(t, { nodes: 1, threads: 1 });
   const ports: MessagePort[] = [];
   while (ports.length < 1023) ports.push(await host.openClientPort());

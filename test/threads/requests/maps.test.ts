@@ -68,39 +68,45 @@ test.serial('a read after a write asks no node, unless a fault could meet it', a
   await askUntil(async () => !(await asksNodes()));
 });
 
-test.serial('a single copy may be behind, and can be read when the others are gone', async (t) => {
-  const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
-  const users = cluster.map<string>('users');
-  // Each write stays unknown to the node that follows its coordinator.
-  const removals = ['ab', 'bc', 'ca'].map(([from, to]) =>
-    cluster.network.rule(
-      `late from ${from}`,
-      { from: [from!], to: [to!], kinds: ['ReplicaPut'] },
-      { type: 'hold' },
-    ),
-  );
-  const ends = await Promise.all(removals);
-  const keys = Array.from({ length: 20 }, (_, index) => ['all', `${index}`] as const);
-  await Promise.all(keys.map((key) => users.set(key, 'new')));
-  const read = (copy: 'any' | 'oldest') => Promise.all(keys.map((key) => users.get(key, { copy })));
-  t.deepEqual(new Set(await read('oldest')), new Set([undefined]));
-  const some = new Set([...(await read('any')), ...(await read('any'))]);
-  t.true(some.has('new') && some.has(undefined));
-  const old = await listOf(users.keys({ group: 'all', copy: 'oldest' }));
-  t.true(old.length < keys.length);
-  t.deepEqual(new Set(await Promise.all(keys.map((key) => users.get(key)))), new Set(['new']));
-  await Promise.all(ends.map((end) => end()));
+test.serial(
+  'a single copy may be behind, and can be read when the others are gone [slow]',
+  async (t) => {
+    const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
+    const users = cluster.map<string>('users');
+    // Each write stays unknown to the node that follows its coordinator.
+    const removals = ['ab', 'bc', 'ca'].map(([from, to]) =>
+      cluster.network.rule(
+        `late from ${from}`,
+        { from: [from!], to: [to!], kinds: ['ReplicaPut'] },
+        { type: 'hold' },
+      ),
+    );
+    const ends = await Promise.all(removals);
+    const keys = Array.from({ length: 20 }, (_, index) => ['all', `${index}`] as const);
+    await Promise.all(keys.map((key) => users.set(key, 'new')));
+    const read = (copy: 'any' | 'oldest') =>
+      Promise.all(keys.map((key) => users.get(key, { copy })));
+    t.deepEqual(new Set(await read('oldest')), new Set([undefined]));
+    const some = new Set([...(await read('any')), ...(await read('any'))]);
+    t.true(some.has('new') && some.has(undefined));
+    const old = await listOf(users.keys({ group: 'all', copy: 'oldest' }));
+    t.true(old.length < keys.length);
+    t.deepEqual(new Set(await Promise.all(keys.map((key) => users.get(key)))), new Set(['new']));
+    await Promise.all(ends.map((end) => end()));
 
-  await cluster.repair();
-  await cluster.node('a').kill();
-  await cluster.node('b').kill();
-  await t.throwsAsync(users.get(keys[0]!), { code: 'RINGLET_UNAVAILABLE' });
-  t.deepEqual(new Set(await read('any')), new Set(['new']));
-  t.is((await listOf(users.entries({ copy: 'any' }))).length, keys.length);
-  await t.throwsAsync(users.get('a', { copy: 'new' as 'any' }), { code: 'RINGLET_OPTION_INVALID' });
-});
+    await cluster.repair();
+    await cluster.node('a').kill();
+    await cluster.node('b').kill();
+    await t.throwsAsync(users.get(keys[0]!), { code: 'RINGLET_UNAVAILABLE' });
+    t.deepEqual(new Set(await read('any')), new Set(['new']));
+    t.is((await listOf(users.entries({ copy: 'any' }))).length, keys.length);
+    await t.throwsAsync(users.get('a', { copy: 'new' as 'any' }), {
+      code: 'RINGLET_OPTION_INVALID',
+    });
+  },
+);
 
-test.serial('transactions of a killed process take effect as a whole', async (t) => {
+test.serial('transactions of a killed process take effect as a whole [slow]', async (t) => {
   const dataDir = temporaryFolder(t);
   const accountCount = 10;
   const child = fileURLToPath(new URL('../../helpers/crash/transfer-child.ts', import.meta.url));
@@ -143,33 +149,36 @@ test.serial('transactions of a killed process take effect as a whole', async (t)
   }
 });
 
-test.serial('a cluster that has begun with one node keeps its maps when it grows', async (t) => {
-  const dataDir = temporaryFolder(t);
-  const replication = { n: 3, r: 1, w: 1 };
-  {
-    await using cluster = await Cluster.open({ dataDir, nodes: 1, replication });
-    const counts = cluster.map<number>('counts');
-    for (let index = 0; index < 50; index++) await counts.set(`k${index}`, index);
-    const change = await cluster.plan().join('b').join('c').commit();
-    const updates = Array.from({ length: 50 }, (_, index) =>
-      counts.update(`k${index}`, (count = -1) => count + 1),
-    );
-    await Promise.all([change.done, ...updates]);
-    const found = await listOf(counts.entries());
-    t.deepEqual(
-      found.map(([key, value]) => key === `k${value - 1}`),
-      Array(50).fill(true),
-    );
-  }
-  // Most owners would not have an item that was written with fewer copies.
-  await using other = await Cluster.open({ dataDir, replication: { n: 2 } });
-  const error = await t.throwsAsync(other.map('counts').get('k1'));
-  t.like(error, { code: 'RINGLET_OPTION_N', definite: true });
-  t.regex(error.message, /have a replication factor of 3, but `replication\.n` is 2/);
-});
+test.serial(
+  'a cluster that has begun with one node keeps its maps when it grows [slow]',
+  async (t) => {
+    const dataDir = temporaryFolder(t);
+    const replication = { n: 3, r: 1, w: 1 };
+    {
+      await using cluster = await Cluster.open({ dataDir, nodes: 1, replication });
+      const counts = cluster.map<number>('counts');
+      for (let index = 0; index < 50; index++) await counts.set(`k${index}`, index);
+      const change = await cluster.plan().join('b').join('c').commit();
+      const updates = Array.from({ length: 50 }, (_, index) =>
+        counts.update(`k${index}`, (count = -1) => count + 1),
+      );
+      await Promise.all([change.done, ...updates]);
+      const found = await listOf(counts.entries());
+      t.deepEqual(
+        found.map(([key, value]) => key === `k${value - 1}`),
+        Array(50).fill(true),
+      );
+    }
+    // Most owners would not have an item that was written with fewer copies.
+    await using other = await Cluster.open({ dataDir, replication: { n: 2 } });
+    const error = await t.throwsAsync(other.map('counts').get('k1'));
+    t.like(error, { code: 'RINGLET_OPTION_N', definite: true });
+    t.regex(error.message, /have a replication factor of 3, but `replication\.n` is 2/);
+  },
+);
 
 test.serial(
-  'a job queue loses no job when its process is killed, and does none twice',
+  'a job queue loses no job when its process is killed, and does none twice [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const jobCount = 100;

@@ -333,19 +333,22 @@ test.serial('a late index lacks what was just written, and only such answers cou
   t.is(await count('open'), 1);
 });
 
-test.serial('a hundred writes at once come through, although answers get lost', async (t) => {
-  await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
-  // As programs send them that have set nothing.
-  const usual = DynamoDBDocumentClient.from(new DynamoDBClient(settingsOf(server.url)));
-  const ids = Array.from({ length: 100 }, (_, index) => `crowd ${index}`);
-  await Promise.all(ids.map((id) => usual.send(visit(id))));
-  const { lostAnswers = 0 } = server.faultsMet().counts;
-  t.true(lostAnswers >= 20, 'as many as the SDK sends again');
-  await Promise.all(Array.from({ length: 50 }, () => usual.send(visit('one of them'))));
-  usual.destroy();
-  await server.setFaults();
-  t.true((await find('one of them'))!.visits > 50);
-});
+test.serial(
+  'a hundred writes at once come through, although answers get lost [slow]',
+  async (t) => {
+    await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
+    // As programs send them that have set nothing.
+    const usual = DynamoDBDocumentClient.from(new DynamoDBClient(settingsOf(server.url)));
+    const ids = Array.from({ length: 100 }, (_, index) => `crowd ${index}`);
+    await Promise.all(ids.map((id) => usual.send(visit(id))));
+    const { lostAnswers = 0 } = server.faultsMet().counts;
+    t.true(lostAnswers >= 20, 'as many as the SDK sends again');
+    await Promise.all(Array.from({ length: 50 }, () => usual.send(visit('one of them'))));
+    usual.destroy();
+    await server.setFaults();
+    t.true((await find('one of them'))!.visits > 50);
+  },
+);
 
 test.serial('a lock whose first answer was lost can be had at the second try', async (t) => {
   await server.setFaults({ lostAnswers: 1, retriesSucceed: true });
@@ -364,39 +367,42 @@ test.serial('a lock whose first answer was lost can be had at the second try', a
   t.pass();
 });
 
-test.serial('a small page ends after an item, and says where the next one begins', async (t) => {
-  for (const id of ['small a', 'small b', 'small c']) await patient.send(visit(id));
-  const read = async (start?: Record<string, unknown>, Limit?: number) => {
-    const { Items, LastEvaluatedKey } = await patient.send(
-      new ScanCommand({ TableName, ConsistentRead: true, ExclusiveStartKey: start, Limit }),
-    );
-    return { ids: Items!.map(({ id }) => id), next: LastEvaluatedKey };
-  };
-  const all = await read();
-  t.is(all.next, undefined);
-  await server.setFaults({ smallPages: 1, retriesSucceed: true });
-  const first = await read();
-  t.deepEqual(first, { ids: [all.ids[0]], next: { id: all.ids[0] } });
-  t.deepEqual((await read(first.next)).ids, all.ids.slice(1), 'the rest comes at once');
-  t.is((await read(undefined, 1000)).ids.length, all.ids.length, 'a limit asks for so many');
-  t.deepEqual(server.faultsMet().counts, { smallPages: 1 });
-  await server.setFaults({ smallPages: 1 });
-  const found: unknown[] = [];
-  for (let page = await read(); ; page = await read(page.next)) {
-    found.push(...page.ids);
-    if (page.next === undefined) break;
-    t.is(page.ids.length, 1);
-  }
-  t.deepEqual(found, all.ids);
-  const KeyConditionExpression = 'id = :id';
-  const query = {
-    TableName,
-    KeyConditionExpression,
-    ExpressionAttributeValues: { ':id': 'small a' },
-  };
-  t.is((await patient.send(new QueryCommand(query))).LastEvaluatedKey, undefined);
-  await server.setFaults();
-});
+test.serial(
+  'a small page ends after an item, and says where the next one begins [slow]',
+  async (t) => {
+    for (const id of ['small a', 'small b', 'small c']) await patient.send(visit(id));
+    const read = async (start?: Record<string, unknown>, Limit?: number) => {
+      const { Items, LastEvaluatedKey } = await patient.send(
+        new ScanCommand({ TableName, ConsistentRead: true, ExclusiveStartKey: start, Limit }),
+      );
+      return { ids: Items!.map(({ id }) => id), next: LastEvaluatedKey };
+    };
+    const all = await read();
+    t.is(all.next, undefined);
+    await server.setFaults({ smallPages: 1, retriesSucceed: true });
+    const first = await read();
+    t.deepEqual(first, { ids: [all.ids[0]], next: { id: all.ids[0] } });
+    t.deepEqual((await read(first.next)).ids, all.ids.slice(1), 'the rest comes at once');
+    t.is((await read(undefined, 1000)).ids.length, all.ids.length, 'a limit asks for so many');
+    t.deepEqual(server.faultsMet().counts, { smallPages: 1 });
+    await server.setFaults({ smallPages: 1 });
+    const found: unknown[] = [];
+    for (let page = await read(); ; page = await read(page.next)) {
+      found.push(...page.ids);
+      if (page.next === undefined) break;
+      t.is(page.ids.length, 1);
+    }
+    t.deepEqual(found, all.ids);
+    const KeyConditionExpression = 'id = :id';
+    const query = {
+      TableName,
+      KeyConditionExpression,
+      ExpressionAttributeValues: { ':id': 'small a' },
+    };
+    t.is((await patient.send(new QueryCommand(query))).LastEvaluatedKey, undefined);
+    await server.setFaults();
+  },
+);
 
 test.serial('a new table can be used after a while', async (t) => {
   const slow = 'slow';
@@ -419,7 +425,7 @@ test.serial('a new table can be used after a while', async (t) => {
   await put();
 });
 
-test.serial('items that have expired stay for a while', async (t) => {
+test.serial('items that have expired stay for a while [slow]', async (t) => {
   const TimeToLiveSpecification = { AttributeName: 'ends', Enabled: true };
   await patient.send(new UpdateTimeToLiveCommand({ TableName, TimeToLiveSpecification }));
   const put = (id: string, ageSeconds: number) => {
@@ -461,7 +467,7 @@ test.serial('single writes and reads meet transactions, where there are any', as
   await server.setFaults();
 });
 
-test.serial('a fault that a request met is named with the request', async (t) => {
+test.serial('a fault that a request met is named with the request [slow]', async (t) => {
   await server.setFaults({ throttled: 1, retriesSucceed: true });
   await patient.send(new PutCommand({ TableName, Item: { id: 'told', visits: Math.random() } }));
   const RequestItems = { [TableName]: [{ DeleteRequest: { Key: { id: 'told' } } }] };

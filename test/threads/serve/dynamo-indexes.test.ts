@@ -138,7 +138,7 @@ test('a global index follows its table', async (t) => {
   });
 });
 
-test('an index is added to a table in use, and taken away', async (t) => {
+test('an index is added to a table in use, and taken away [slow]', async (t) => {
   const TableName = 'grown';
   await createOrders(TableName, {});
   const put = (index: number, status: string) =>
@@ -209,7 +209,7 @@ test('an index has capacity of its own, which can be changed', async (t) => {
   t.is(index!.ProvisionedThroughput!.ReadCapacityUnits, 7);
 });
 
-test('one index of a table is added or removed at a time', async (t) => {
+test('one index of a table is added or removed at a time [slow]', async (t) => {
   const TableName = 'hasty';
   await createOrders(TableName, {});
   const create = (IndexName: string) => ({ Create: { ...byStatus, IndexName } });

@@ -79,7 +79,7 @@ async function readAll(StreamArn: string, ShardIteratorType: ShardIteratorType =
 }
 
 test.serial(
-  'a stream that was switched off is read to its end, and a new one begins',
+  'a stream that was switched off is read to its end, and a new one begins [slow]',
   async (t) => {
     const TableName = 'switched';
     await createStreamed(TableName);

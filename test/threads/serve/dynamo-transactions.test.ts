@@ -169,7 +169,7 @@ test('transactions that read keep nobody from the same items', async (t) => {
   for (const { Responses } of await Promise.all(reads)) t.deepEqual(Responses, [{ Item }]);
 });
 
-test('what has expired is deleted later, and the stream tells it apart', async (t) => {
+test('what has expired is deleted later, and the stream tells it apart [slow]', async (t) => {
   const TableName = 'sessions';
   await createTable(TableName, streamed);
   const nowSeconds = Math.floor(Date.now() / 1000);

@@ -138,7 +138,7 @@ test.serial('ioredis keeps hashes, and finds keys by their type', async (t) => {
   t.deepEqual(await redis.hgetall('sum'), { tea: '6' });
 });
 
-test.serial('what changes a value keeps its end, and then it is gone', async (t) => {
+test.serial('what changes a value keeps its end, and then it is gone [slow]', async (t) => {
   const { port } = await emptied();
   const redis = new Redis(port, '127.0.0.1');
   t.teardown(async () => redis.disconnect());
@@ -206,7 +206,7 @@ for (const RESP of [2, 3] as const) {
 const hasTools = spawnSync('redis-cli', ['--version']).status === 0;
 const testWithTools = needing('redis-cli', hasTools, test.serial);
 
-testWithTools('redis-cli and redis-benchmark work', async (t) => {
+testWithTools('redis-cli and redis-benchmark work [slow]', async (t) => {
   const { port } = await emptied();
   const cli = async (...args: string[]) =>
     (await run('redis-cli', ['-p', String(port), ...args])).stdout;

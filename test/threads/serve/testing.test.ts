@@ -29,7 +29,7 @@ test('each process of node:test has a server, which is empty and sound for each 
   t.deepEqual(fs.readdirSync(TMPDIR), [], 'no files are left behind');
 });
 
-test('a test may close the server', async (t) => {
+test('a test may close the server [slow]', async (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   const program = path.join(folder, 'closing.test.mjs');
@@ -44,7 +44,7 @@ test('a test may close the server', async (t) => {
   t.regex(stdout, /^# pass 1$/m);
 });
 
-test('calls end when the server is closed, and an address that was set before is named', async (t) => {
+test('calls end when the server is closed, and an address that was set before is named [slow]', async (t) => {
   const program = `
     import { server } from ${JSON.stringify(entry)};
     await Promise.allSettled([server.clear(), server.close()]);

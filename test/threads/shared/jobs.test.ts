@@ -45,7 +45,7 @@ function work(cluster: Cluster) {
   return { queue, begun, ended };
 }
 
-test('workers in two threads do each job once', async (t) => {
+test('workers in two threads do each job once [slow]', async (t) => {
   await using cluster = await Cluster.open(inMemory);
   using client = await connect(await cluster.client());
   const done: number[] = [];
@@ -65,7 +65,7 @@ test('workers in two threads do each job once', async (t) => {
   );
 });
 
-test('the job of a thread that has died goes on at once', async (t) => {
+test('the job of a thread that has died goes on at once [slow]', async (t) => {
   await using cluster = await Cluster.open(inMemory);
   const port = await cluster.client();
   const program = `const { workerData, parentPort } = require('node:worker_threads');
@@ -104,7 +104,7 @@ test('a worker ends with its cluster, and its job goes on at once when that open
   t.is(await work(cluster).begun.next(Boolean), 'a 2');
 });
 
-test('jobs of killed processes go on at once, and those of living ones stay through takeovers', async (t) => {
+test('jobs of killed processes go on at once, and those of living ones stay through takeovers [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await startHolder(t, dataDir, 'of the host');
   const alone = await startHolder(t, dataDir, 'killed alone');

@@ -67,7 +67,7 @@ test('all goes on in another process when the one with the nodes is killed', asy
   t.truthy(await cluster.client());
 });
 
-test('writes that were given up while the process with the nodes was suspended never come', async (t) => {
+test('writes that were given up while the process with the nodes was suspended never come [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
@@ -86,7 +86,7 @@ test('writes that were given up while the process with the nodes was suspended n
   t.is(await items.count(), 1);
 });
 
-test('nobody goes on with a new cluster when the folder has gone', async (t) => {
+test('nobody goes on with a new cluster when the folder has gone [slow]', async (t) => {
   const folder = temporaryFolder(t);
   const dataDir = path.join(folder, 'data');
   const elsewhere = path.join(folder, 'elsewhere');
@@ -110,7 +110,7 @@ test('nobody goes on with a new cluster when the folder has gone', async (t) => 
   t.is(await items.get('a', { timeoutMs: 60_000 }), 1);
 });
 
-test('a process that may not run the nodes waits for another one', async (t) => {
+test('a process that may not run the nodes waits for another one [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const guest = { ...sharedOptions, dataDir, host: false, requestTimeoutMs: 500 };
   const nobody = { code: 'RINGLET_UNAVAILABLE', message: /`host: false`/ };
@@ -135,19 +135,22 @@ test('a process that may not run the nodes waits for another one', async (t) => 
 
 const rootTest = needing('root', process.getuid?.() === 0, test);
 
-rootTest('root does not take over from another user, whose files it would lock', async (t) => {
-  const dataDir = path.join(temporaryFolder(t), 'data');
-  const first = await SharedProcess.start(t, { dataDir });
-  fs.chownSync(path.join(dataDir, SOCKET_FILE), 1234, 1234);
-  await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
-  const items = cluster.map<number>('items');
-  await items.set('a', 1);
-  await first.kill();
-  await t.throwsAsync(items.get('a', { timeoutMs: 500 }), { code: 'RINGLET_UNAVAILABLE' });
-  t.is(findOwner(dataDir), null);
-});
+rootTest(
+  'root does not take over from another user, whose files it would lock [slow]',
+  async (t) => {
+    const dataDir = path.join(temporaryFolder(t), 'data');
+    const first = await SharedProcess.start(t, { dataDir });
+    fs.chownSync(path.join(dataDir, SOCKET_FILE), 1234, 1234);
+    await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
+    const items = cluster.map<number>('items');
+    await items.set('a', 1);
+    await first.kill();
+    await t.throwsAsync(items.get('a', { timeoutMs: 500 }), { code: 'RINGLET_UNAVAILABLE' });
+    t.is(findOwner(dataDir), null);
+  },
+);
 
-test('the process that has joined last takes over', async (t) => {
+test('the process that has joined last takes over [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   const older = await SharedProcess.start(t, { dataDir });
@@ -164,7 +167,7 @@ test('the process that has joined last takes over', async (t) => {
   t.is(findOwner(dataDir)?.pid, youngest.process.pid!);
 });
 
-test('a program can close a cluster that nobody can open again', async (t) => {
+test('a program can close a cluster that nobody can open again [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   const { href } = new URL('../../../lib/index.ts', import.meta.url);
@@ -191,7 +194,7 @@ test('a program can close a cluster that nobody can open again', async (t) => {
   t.regex(output, /RINGLET_UNAVAILABLE\nclosed/);
 });
 
-test('no request fails when the process with the nodes closes them', async (t) => {
+test('no request fails when the process with the nodes closes them [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await SharedProcess.start(t, { dataDir });
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir, requestTimeoutMs: 30_000 });

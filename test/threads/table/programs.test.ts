@@ -14,7 +14,7 @@ import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 const server = await startOwnServer();
 test.after.always(() => server[Symbol.asyncDispose]());
 
-test('the example for both stores prints on a table what it does on a folder, and ends', async (t) => {
+test('the example for both stores prints on a table what it does on a folder, and ends [slow]', async (t) => {
   const env = {
     ...process.env,
     TABLE: 'anywhere',
@@ -28,7 +28,7 @@ test('the example for both stores prints on a table what it does on a folder, an
   t.is(stdout, '0 2\n2\n');
 });
 
-test('a limit, a shop, a cache and sessions are shared by the stores of a table', async (t) => {
+test('a limit, a shop, a cache and sessions are shared by the stores of a table [slow]', async (t) => {
   const stores = [await storeOn(server, 'recipes'), await storeOn(server, 'recipes')];
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
@@ -63,7 +63,7 @@ test('a limit, a shop, a cache and sessions are shared by the stores of a table'
   t.deepEqual(await promisify(other!.get.bind(other))('ann'), session);
 });
 
-test('`drain` waits for a job that another has added while it listed them', async (t) => {
+test('`drain` waits for a job that another has added while it listed them [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'chain', {
     client: own.client,

@@ -50,7 +50,7 @@ function streamOf(shards: ReadonlyMap<string, Shard>, operation: string, body: s
   return { Records, NextShardIterator: `${id} ${Number(at) + 1}` };
 }
 
-test('the changes of an item come in order from shard to shard, until the place is lost', async (t) => {
+test('the changes of an item come in order from shard to shard, until the place is lost [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'shards', { client: own.client });
   const open: Shard = { parent: 'old', values: [2], hasEnded: false };
@@ -82,7 +82,7 @@ test('the changes of an item come in order from shard to shard, until the place 
   await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND' });
 });
 
-test('all watches of a store share one reader, which rests when they have ended', async (t) => {
+test('all watches of a store share one reader, which rests when they have ended [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'shared', { client: own.client });
   const map = store.map<number>('m');
@@ -98,7 +98,7 @@ test('all watches of a store share one reader, which rests when they have ended'
   t.false(own.operations.includes('GetRecords'));
 });
 
-test('a watch outlasts some looks at the stream that fail, and then says so', async (t) => {
+test('a watch outlasts some looks at the stream that fail, and then says so [slow]', async (t) => {
   await using store = await storeOn(server, 'failing');
   const requests = Reflect.get(store, 'requests') as TableRequests;
   const read = requests.read.bind(requests);
@@ -147,7 +147,7 @@ test('a write that the stream tells as a removal and a new item is one change', 
   }
 });
 
-test('items that end together are deleted a few at a time, or the watch says why not', async (t) => {
+test('items that end together are deleted a few at a time, or the watch says why not [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'ending', { client: own.client });
   await using other = await storeOn(server, 'ending');

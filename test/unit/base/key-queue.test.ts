@@ -58,7 +58,7 @@ test('a wait ends at its deadline, however early timers fire', (t) => {
   }
 });
 
-test('a key is given in order, and what is too much is refused at once', (t) => {
+test('a key is given in order, and what is too much is refused at once [slow]', (t) => {
   const { time, queue, log, take } = openQueue();
   const aborter = new AbortController();
   take(0);

@@ -76,7 +76,7 @@ test('of several calls that are not awaited, the last one stays', async (t) => {
   t.deepEqual(await siblings(), ['from a batch, last']);
 });
 
-test('if two clients set a key at once, one value stays and no read sees both', async (t) => {
+test('if two clients set a key at once, one value stays and no read sees both [slow]', async (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const links = { latencyMs: 1, jitterMs: 5 };
     const { cluster, bucket, other, settle, siblings } = openBucket({}, { seed, links });

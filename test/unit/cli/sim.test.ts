@@ -153,7 +153,7 @@ const overrides = fc.record(
 );
 
 testProp(
-  'the command and the link of a plan lead to that plan',
+  'the command and the link of a plan lead to that plan [slow]',
   [fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), overrides],
   (t, seed, fields) => {
     const plan = planOf(seed, { fields: { threads: 1, ...fields }, off: [], on: [] });
@@ -438,7 +438,7 @@ function almostAllSeen(plan: Plan): SeedReport {
   return reportOf(plan, { sometimes: Object.fromEntries(seen) });
 }
 
-test('a state that is never seen fails a full sweep, and only that', async (t) => {
+test('a state that is never seen fails a full sweep, and only that [slow]', async (t) => {
   const small = await runSweep({ seeds: 10, run: almostAllSeen });
   t.is(small.status, ExitStatus.Ok);
   t.deepEqual(small.result.neverSeen, [unseen]);

@@ -58,7 +58,7 @@ const savings: Readonly<Record<string, (text: string) => Uint8Array>> = {
   'UTF-16 without a mark, the other way round': (text) => utf16(text).swap16(),
 };
 
-test('text: the same lines, however they were saved', async (t) => {
+test('text: the same lines, however they were saved [slow]', async (t) => {
   const line = fc.string({
     unit: fc.constantFrom('a', ' ', ',', 'é', '€', '漢', '🛒'),
     maxLength: 9,
@@ -110,7 +110,7 @@ test('text: what is none is told by its line', async (t) => {
   t.deepEqual(await withFile(Buffer.of(), readLines), []);
 });
 
-test('text: whatever the bytes are, they are lines or refused', async (t) => {
+test('text: whatever the bytes are, they are lines or refused [slow]', async (t) => {
   const start = fc.constantFrom(
     '',
     'a\n',
@@ -181,7 +181,7 @@ test('text: what cannot be unpacked is said', async (t) => {
   await t.throwsAsync(readLines('/nowhere/at/all'), { message: /Cannot read the file: ENOENT/ });
 });
 
-test('text: a line without an end is refused at its limit', async (t) => {
+test('text: a line without an end is refused at its limit [slow]', async (t) => {
   const message = /^Line 2 of .* is longer than the limit of 1 MiB\./;
   for (const character of ['x', '\r']) {
     // Packed, 64 MB are 64 KB.

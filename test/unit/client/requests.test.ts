@@ -299,7 +299,7 @@ test('a put has its value when it was held back, and when it is sent again', (t)
   t.is(numberOf(fixture.sent[0]!), WINDOW);
 });
 
-test('constantly late answers do not shrink the window to one request', (t) => {
+test('constantly late answers do not shrink the window to one request [slow]', (t) => {
   const fixture = new Fixture();
   fixture.putAll(40_000);
   for (let turn = 0; turn < 100; turn++) {
@@ -379,7 +379,7 @@ test('a request that is redirected while the ring changes is sent on until its t
   t.is(fixture.endsOf('RINGLET_UNAVAILABLE definite').length, 1);
 });
 
-test('the window shrinks while nodes refuse or are late, and grows again when they keep up', (t) => {
+test('the window shrinks while nodes refuse or are late, and grows again when they keep up [slow]', (t) => {
   const fixture = new Fixture();
   fixture.putAll(40_000);
   const underWay = () => fixture.sent.length;

@@ -161,7 +161,7 @@ function setFormat(file: string, format: number, former: number): { undo: () => 
 }
 
 test.serial(
-  'folders that are not a cluster’s, or not as they were, are refused and kept',
+  'folders that are not a cluster’s, or not as they were, are refused and kept [slow]',
   async (t) => {
     const folder = await createData(t);
     for (const { title, code, message, spoil, options } of folderRows) {
@@ -197,7 +197,7 @@ async function kill(child: ChildProcess): Promise<void> {
 }
 
 test.serial(
-  'RINGLET_DATADIR_LOCKED: a folder that another process has open; killed, its writes are there, log or no log',
+  'RINGLET_DATADIR_LOCKED: a folder that another process has open; killed, its writes are there, log or no log [slow]',
   async (t) => {
     const folder = await createData(t);
     const program = `
@@ -224,7 +224,7 @@ test.serial(
   },
 );
 
-test.serial('RINGLET_STORE_ROLLED_BACK: a single node whose log was removed', async (t) => {
+test.serial('RINGLET_STORE_ROLLED_BACK: a single node whose log was removed [slow]', async (t) => {
   const folder = path.join(temporaryFolder(t), 'data');
   const alone: ClusterOptions = { nodes: 1, dataDir: folder };
   const program = `

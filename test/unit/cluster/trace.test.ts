@@ -163,7 +163,7 @@ test('requests that fail are traced too', async (t) => {
   await cluster.settle(first);
 });
 
-test('tracing breaks no guarantee, whatever fails', async (t) => {
+test('tracing breaks no guarantee, whatever fails [slow]', async (t) => {
   let spanCount = 0;
   const report = await simulate({
     seeds: 6,

@@ -90,28 +90,31 @@ test('a process that copies its folder keeps the lock, and the copy has none', a
 const linuxTest = needing('Linux', isLinux, test);
 const containerTest = needing('unshare as root', hasContainers(), test);
 
-containerTest('a process of another container keeps a folder that it has copied', async (t) => {
-  const directory = usedDirectory(t);
-  const copy = path.join(temporaryFolder(t), 'copy');
-  const owner = await runProcess(
-    t,
-    `const lock = lockDirectory(${JSON.stringify(directory)});
+containerTest(
+  'a process of another container keeps a folder that it has copied [slow]',
+  async (t) => {
+    const directory = usedDirectory(t);
+    const copy = path.join(temporaryFolder(t), 'copy');
+    const owner = await runProcess(
+      t,
+      `const lock = lockDirectory(${JSON.stringify(directory)});
     fs.cpSync(${JSON.stringify(directory)}, ${JSON.stringify(copy)}, { recursive: true });`,
-    inContainer,
-  );
-  t.throws(() => lockDirectory(directory), { ...locked, message: /in another container/ });
-  const departed = await awaitDeparture(directory);
-  t.is(departed, null);
-  // By now it has locked the folder again.
-  t.throws(() => lockDirectory(directory, { departed }), locked);
-  await kill(owner);
-  // Nobody sees that it has gone. So it takes a while, and then the folder is free.
-  // The process in the container ends a little later than the one that has started it.
-  const gone = await askUntil(() => awaitDeparture(directory));
-  t.like(gone, { pid: 1 });
-  t.notThrows(() => lockDirectory(directory, { departed: gone }).close());
-  t.is(await awaitDeparture(directory), null);
-});
+      inContainer,
+    );
+    t.throws(() => lockDirectory(directory), { ...locked, message: /in another container/ });
+    const departed = await awaitDeparture(directory);
+    t.is(departed, null);
+    // By now it has locked the folder again.
+    t.throws(() => lockDirectory(directory, { departed }), locked);
+    await kill(owner);
+    // Nobody sees that it has gone. So it takes a while, and then the folder is free.
+    // The process in the container ends a little later than the one that has started it.
+    const gone = await askUntil(() => awaitDeparture(directory));
+    t.like(gone, { pid: 1 });
+    t.notThrows(() => lockDirectory(directory, { departed: gone }).close());
+    t.is(await awaitDeparture(directory), null);
+  },
+);
 
 test('an owner notices that another process has taken its folder, and touches it no more', async (t) => {
   const directory = usedDirectory(t);
@@ -127,7 +130,7 @@ test('an owner notices that another process has taken its folder, and touches it
   t.notThrows(() => lockDirectory(directory).close());
 });
 
-test('an owner locks its folder again if somebody has deleted the lock file', async (t) => {
+test('an owner locks its folder again if somebody has deleted the lock file [slow]', async (t) => {
   const directory = usedDirectory(t);
   const file = path.join(directory, 'ringlet.lock');
   await runProcess(

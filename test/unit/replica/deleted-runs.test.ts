@@ -98,7 +98,7 @@ class Machine {
   }
 }
 
-test('pages have every value, whatever was deleted, written again and collected', (t) => {
+test('pages have every value, whatever was deleted, written again and collected [slow]', (t) => {
   const random = new Prng(1);
   const machine = new Machine();
   const count = 400;

@@ -105,7 +105,7 @@ test('if fallbacks are silent too, the next fallbacks are asked', async (t) => {
   t.true(targetsAt(fixture, z!, 'k').length > 0);
 });
 
-test('the delay before a silent owner is replaced follows the usual latency', async (t) => {
+test('the delay before a silent owner is replaced follows the usual latency [slow]', async (t) => {
   const fixture = openFixture({ replication: { n: 3, r: 2, w: 3 } });
   const { world, bucket } = fixture;
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: 30 } });

@@ -75,7 +75,7 @@ test('the table remembers lists, frozen', (t) => {
   t.deepEqual(lists.fallbacks(partition, 16), []);
 });
 
-test('the table forgets fallbacks when it holds too many, and finds them again', (t) => {
+test('the table forgets fallbacks when it holds too many, and finds them again [slow]', (t) => {
   const ring = createRing({
     members: equalMembers(1000),
     partitionCount: 2048,

@@ -50,7 +50,7 @@ interface Details {
   readonly BackupStatus: string;
 }
 
-test('a backup outlives its table, and becomes a new one', async (t) => {
+test('a backup outlives its table, and becomes a new one [slow]', async (t) => {
   const call = openSimulatedService();
   await fillTable(call);
   const named = { TableName: 'users', BackupName: 'daily' };
@@ -127,7 +127,7 @@ test('backups are listed by table and time, in pages', async (t) => {
   t.deepEqual((await list({ BackupType: 'SYSTEM' })).names, []);
 });
 
-test('of recovery to a point in time there is the latest one', async (t) => {
+test('of recovery to a point in time there is the latest one [slow]', async (t) => {
   const call = openSimulatedService();
   await fillTable(call);
   const latest = {

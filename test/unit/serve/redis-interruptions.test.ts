@@ -74,7 +74,7 @@ const commands = [
   ...['EVAL return(redis.call("incr",KEYS[1])) 1 a', 'DEL a h', 'FLUSHALL'],
 ];
 
-test('Redis: commands give back all that they took, whether they succeed or nodes are away', async (t) => {
+test('Redis: commands give back all that they took, whether they succeed or nodes are away [slow]', async (t) => {
   const redis = openSimulatedRedis();
   const client = redis.connect();
   const idle = { ...NOTHING_HELD, clientCount: 1 };

@@ -132,7 +132,7 @@ test('only the wanted requests meet their fault', (t) => {
   t.false(may('PutItem', 'src/cart.ts:4:9', 'lostAnswers', { test: 'another' }));
 });
 
-test('of 100,000 kinds of requests 20,000 are told apart', (t) => {
+test('of 100,000 kinds of requests 20,000 are told apart [slow]', (t) => {
   const trial = new Trial(options);
   for (let index = 0; index < 100_000; index++) {
     trial.begin('PutItem', `table${index} {}`, null, 0);

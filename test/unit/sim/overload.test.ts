@@ -11,7 +11,7 @@ const DURATION_MS = 1000;
 const IN_FLIGHT = 32;
 const BURST_MS = 10;
 
-test('under ten times the load nodes get as much done as before', async (t) => {
+test('under ten times the load nodes get as much done as before [slow]', async (t) => {
   // A turn takes 10 ms, and at most 8 messages of each node.
   const cluster = SimulatedCluster.open({
     seed: 1,

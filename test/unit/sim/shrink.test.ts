@@ -150,7 +150,7 @@ const needs = fc.record({
 });
 
 testProp(
-  'every plan on the way is one that can be drawn, none runs twice, and the last one fails',
+  'every plan on the way is one that can be drawn, none runs twice, and the last one fails [slow]',
   [fc.integer({ min: 0, max: 1e6 }), needs],
   (t, seed, { faults, nodes, keys, n }) => {
     const seen = new Set<string>();

@@ -648,7 +648,7 @@ test('the same seed and the same calls give the same run', async (t) => {
   t.not(first[0], other[0]);
 });
 
-test('a fork is at the same instant in the same state, whatever was done, and then goes its own way', async (t) => {
+test('a fork is at the same instant in the same state, whatever was done, and then goes its own way [slow]', async (t) => {
   for (let seed = 0; seed < 6; seed++) {
     const { cluster, bucket } = await play(seed);
     const lines: string[] = [];

@@ -62,7 +62,7 @@ test('a log that is cut off at any byte has the commits before it', (t) => {
   }
 });
 
-test('a wrong byte costs the commit that it is in, and no other', (t) => {
+test('a wrong byte costs the commit that it is in, and no other [slow]', (t) => {
   const { store, log } = createLog(t);
   const start = log.end;
   const ends = append(log, 8);

@@ -86,7 +86,7 @@ function* cutsOf(logEnd: number): Generator<number> {
   }
 }
 
-test('a store has all records whatever was lost of a log that is in the file', async (t) => {
+test('a store has all records whatever was lost of a log that is in the file [slow]', async (t) => {
   const { copy, log, olderLog, logEnd, end } = await killedStore(t);
   const losses: Record<string, (wal: string) => void> = {
     nothing: () => {},

@@ -292,7 +292,7 @@ for (const [title, damage] of Object.entries(damages)) {
   });
 }
 
-test('no single wrong byte makes a store serve a wrong value', (t) => {
+test('no single wrong byte makes a store serve a wrong value [slow]', (t) => {
   const { file, image, open, openImage } = createFile(t, { limits: defaultLimits });
   const store = open();
   fill(store);

@@ -63,7 +63,7 @@ function list(store: NodeStore, space: SpaceName, pageCount: number, isDescendin
 }
 
 testProp(
-  'a store with runs has the newest record of each key, in order',
+  'a store with runs has the newest record of each key, in order [slow]',
   [puts, fc.integer({ min: 1, max: 9 })],
   (t, all, pageCount) => {
     const file = path.join(temporaryFolder(t), 'a.db');
@@ -131,7 +131,7 @@ function checkFile(file: string, recordCount: number): void {
   }
 }
 
-test('larger runs are merged later, what was removed stays so, and the file stays small', (t) => {
+test('larger runs are merged later, what was removed stays so, and the file stays small [slow]', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   const limits = { bufferCountMax: 1100, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits, writesRuns: true });
@@ -178,7 +178,7 @@ test('larger runs are merged later, what was removed stays so, and the file stay
   t.true(pageCount < 2500, `${pageCount} pages`);
 });
 
-test('long records that a buffer replaces do not count as damaged while it is written', async (t) => {
+test('long records that a buffer replaces do not count as damaged while it is written [slow]', async (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   const limits = { ...smallLimits, bufferCountMax: 700, bufferBytesMax: 2 ** 25 };
   const store = openNodeStore(storeOptions(file, { limits, writesRuns: true }));
@@ -221,7 +221,7 @@ for (const [sessions, putCount, factor] of [
   [40, 1500, 4],
   [1, 60_000, 6],
 ] as const) {
-  test(`what is replaced again and again takes no more room, sessions: ${sessions}`, (t) => {
+  test(`what is replaced again and again takes no more room, sessions: ${sessions} [slow]`, (t) => {
     const file = path.join(temporaryFolder(t), 'a.db');
     const limits = { ...smallLimits, bufferCountMax: 1500, bufferBytesMax: 2 ** 25 };
     const options = storeOptions(file, { durability: 'normal', limits, writesRuns: true });
@@ -272,7 +272,7 @@ for (const [what, keyCount, runCountMin, runCountMax] of [
   });
 }
 
-test('a store at rest gives back the space of what was removed, without further writes', (t) => {
+test('a store at rest gives back the space of what was removed, without further writes [slow]', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   const limits = { bufferCountMax: 5000, bufferBytesMax: 2 ** 21 };
   const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);

@@ -67,7 +67,7 @@ function openThread(storePath: string) {
 const ROW_COUNT = 13;
 const ROW_RECORDS = 20_000;
 
-test('a thread reports progress while it opens a store and while it closes one', async (t) => {
+test('a thread reports progress while it opens a store and while it closes one [slow]', async (t) => {
   const storePath = `${temporaryFolder(t)}/a.db`;
   // Reading so many records takes longer than a thread may be silent.
   const left = openNodeStore(storeOptions(storePath, { limits: defaultLimits }));

@@ -75,7 +75,7 @@ async function leastShare(background: Partial<Background>): Promise<number> {
   return least;
 }
 
-test('background work yields by the latency and the window that are set', async (t) => {
+test('background work yields by the latency and the window that are set [slow]', async (t) => {
   t.is(await leastShare({ latencyMsMax: 20 }), SHARE_MIN);
   t.is(await leastShare({ latencyMsMax: 1000 }), 1);
   t.is(await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }), 1, 'it is forgotten soon');

@@ -61,7 +61,7 @@ test('a member whose clock is far behind keeps what has expired, and with it all
   checkGone(t, members);
 });
 
-test('values that expire all the time cost a few reads each, and leave little behind', (t) => {
+test('values that expire all the time cost a few reads each, and leave little behind [slow]', (t) => {
   const { members, readCount } = countReads();
   const liveCount = 300;
   const everyMs = 10_000;

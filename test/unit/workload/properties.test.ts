@@ -92,7 +92,7 @@ test('property file: what is no text may stand in remarks alone', (t) => {
   });
 });
 
-test('property file: a value over many lines takes no longer than its length', (t) => {
+test('property file: a value over many lines takes no longer than its length [slow]', (t) => {
   const parts = Array.from({ length: 200_000 }, () => 'x'.repeat(4));
   const [[, value] = []] = parseProperties(`a=${parts.join('\\\n  ')}`, 'w');
   t.is(value, parts.join(''));
