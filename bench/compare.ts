@@ -6,7 +6,7 @@
  * of four standard deviations.
  */
 import { Command } from 'commander';
-import { exitStatuses } from '../lib/cli/help.ts';
+import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
 import { createOutput, formatTable, plural, round } from '../lib/cli/terminal/output.ts';
 import { runCommand } from './harness/command.ts';
 import {

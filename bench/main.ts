@@ -6,8 +6,8 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../lib/base/address.ts';
-import { exitStatuses } from '../lib/cli/help.ts';
 import { ExitStatus, InputError } from '../lib/cli/terminal/exit.ts';
+import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
 import { createOutput, formatTable, type Output } from '../lib/cli/terminal/output.ts';
 import { THREAD_COUNT_MAX } from '../lib/config.ts';
