@@ -145,7 +145,7 @@ export class Bucket<T> {
   /** The settings of requests without options. */
   private readonly settings: Settings;
 
-  /** Internal. Applications open a bucket with `cluster.bucket(name, options)`. */
+  /** For internal use. Applications open a bucket with `cluster.bucket(name, options)`. */
   constructor(name: string, options: BucketOptions<T>, environment: BucketEnvironment) {
     const given = readOptions('bucket option', options, bucketOptionNames, replicationPaths);
     const { codec = bytesCodec as unknown as Codec<T>, replication = {} } = given;

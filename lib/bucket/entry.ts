@@ -61,7 +61,7 @@ export class Entry<T> {
   declare readonly siblings: readonly T[];
   readonly #encodeContext: () => string;
 
-  /** Internal. Applications get entries from `bucket.get()`. */
+  /** For internal use. Applications get entries from `bucket.get()`. */
   constructor(
     key: Key,
     siblings: readonly T[],

@@ -105,14 +105,14 @@ export class Session {
   private readonly scope: KeyHash;
   private readonly keys = new Map<RecordKey, SessionKey>();
 
-  /** Internal. Applications create a session with `cluster.session()`. */
+  /** For internal use. Applications create a session with `cluster.session()`. */
   constructor(options: SessionOptions) {
     this.options = options;
     this.scope = scopeOf(options);
   }
 
   /**
-   * Internal. Applications resume a session with `cluster.session(token)`.
+   * For internal use. Applications resume a session with `cluster.session(token)`.
    *
    * @param token The token of an earlier session, or `undefined` for a new one.
    * @throws {RingletError} RINGLET_SESSION_INVALID

@@ -134,7 +134,7 @@ export class ClusterMap<T> {
     });
   }
 
-  /** Internal. Applications open a map with `cluster.map(name, options)`. */
+  /** For internal use. Applications open a map with `cluster.map(name, options)`. */
   constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
     const given = readOptions('map option', options, mapOptionNames);
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;

@@ -63,7 +63,7 @@ export class ValueWithExpiry<T> {
   /** The value's TTL or expiry time. */
   readonly expiry: ExpiryOptions;
 
-  /** Internal. Applications call {@link withExpiry}. */
+  /** For internal use. Applications call {@link withExpiry}. */
   constructor(value: T, expiry: ExpiryOptions) {
     this.value = value;
     this.expiry = expiry;

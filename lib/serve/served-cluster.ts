@@ -109,7 +109,7 @@ export class ServedCluster {
   private readonly redis: RedisServer;
   private readonly present: Faults;
 
-  /** Do not call this constructor. Use {@link serve} instead. */
+  /** For internal use. Use {@link serve} instead. */
   constructor(dynamo: DynamoServer, redis: RedisServer, faults: Faults) {
     this.dynamo = dynamo;
     this.redis = redis;

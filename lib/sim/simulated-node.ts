@@ -56,7 +56,7 @@ export class SimulatedNode {
   private readonly address: ActorAddress;
   private readonly recorded: RecordedWorld;
 
-  /** Do not call this constructor. Use `cluster.node(id)` instead. */
+  /** For internal use. Use `cluster.node(id)` instead. */
   constructor(id: string, address: ActorAddress, recorded: RecordedWorld) {
     this.id = id;
     this.address = address;

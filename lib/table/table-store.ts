@@ -187,7 +187,7 @@ export class TableStore extends MapAccess implements MapStore {
   private readonly reads: ItemReads;
   private readonly watches: TableWatches;
 
-  /** Do not call this constructor. Use {@link openTable} instead. */
+  /** For internal use. Use {@link openTable} instead. */
   constructor(config: TableConfig, kept: TableSettings, requests: TableRequests, random: Prng) {
     super();
     const settings = settingsOf(config);

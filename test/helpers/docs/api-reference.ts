@@ -92,7 +92,10 @@ function membersOf(symbol: ts.Symbol, checker: ts.TypeChecker): ts.Declaration[]
     .flatMap((member) => member?.declarations ?? [])
     .filter((node) => /\/dist\/(?:lib|actors|workers)\//.test(node.getSourceFile().fileName))
     .filter((node) => (ts.getCombinedModifierFlags(node) & hidden) === 0)
-    .filter((node) => !node.getText().startsWith('#') && tagsOf(node, 'internal').length === 0);
+    .filter(
+      (node) =>
+        !node.getText().startsWith('#') && !descriptionOf(node).startsWith('For internal use'),
+    );
 }
 
 function commentOf(node: ts.Declaration): string {

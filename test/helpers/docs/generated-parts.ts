@@ -50,7 +50,9 @@ async function cliSections(): Promise<string> {
 async function helpScreens(words: readonly string[]): Promise<{ command: string; text: string }[]> {
   const stdout = await outputOf([...words, '--help']);
   const screens = [{ command: ['ringlet', ...words].join(' '), text: stdout }];
-  const [, commands = ''] = stdout.match(/^Commands:\n((?: .*\n)+)/m) ?? [];
+  // Commands are listed between the options and the examples, under one heading or several.
+  const [, commands = ''] =
+    stdout.match(/\[command\]\n[\s\S]*?^Options:$([\s\S]*?)^Examples:$/m) ?? [];
   for (const [, name] of commands.matchAll(/^ {2}(\w+)/gm)) {
     if (name !== 'help') screens.push(...(await helpScreens([...words, name!])));
   }
@@ -59,7 +61,9 @@ async function helpScreens(words: readonly string[]): Promise<{ command: string;
 
 async function replHelp(): Promise<string> {
   const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
-  return textBlock(await outputOf(args, 'help'));
+  const output = await outputOf(args, 'help');
+  // The first line describes the cluster.
+  return textBlock(output.slice(output.indexOf('\n')));
 }
 
 async function outputOf(args: readonly string[], input = ''): Promise<string> {
