@@ -377,6 +377,8 @@ function report(results: readonly PhaseResult[], outcome: Outcome, output: Outpu
   const verdict = lost === 0 ? 'none lost' : `${formatCount(lost)} LOST`;
   output.say(`Result: ${plural(acknowledged, 'acknowledged write')}, ${verdict}.`);
   output.say();
-  output.say('Next, run `npx ringlet start --page` to break a cluster yourself in the REPL');
-  output.say('and the web UI.');
+  // A checkout has no built command, so `npx ringlet` would fail there.
+  const ringlet = import.meta.url.endsWith('.ts') ? 'npm run ringlet --' : 'npx ringlet';
+  output.say('To break a cluster yourself in the REPL and the web UI, run:');
+  output.say(`  ${ringlet} start --page`);
 }
