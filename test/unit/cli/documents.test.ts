@@ -94,6 +94,32 @@ test('commands that the docs show for a checkout are run by CI', (t) => {
   );
 });
 
+test('commands and flags that the prose mentions exist', (t) => {
+  const screens = readText('docs/cli.md').split('\n## ');
+  const isKnown = (command: string): boolean => {
+    // Everything after ` -- ` belongs to another command.
+    const words = command.replace(/ -- .*/, '').split(' ');
+    const [name] = words;
+    const help = screens
+      .filter((screen) => new RegExp(`^ringlet ${name}\\b`).test(screen))
+      .join('');
+    const flags = words.filter((word) => /^--?[a-z]/i.test(word));
+    return (
+      help !== '' && flags.every((flag) => new RegExp(`^ +(-\\w, )?${flag}[ ,]`, 'm').test(help))
+    );
+  };
+  t.deepEqual(['bench --clients 8', 'bench --ui', 'migrate'].map(isKnown), [true, false, false]);
+  for (const name of documents) {
+    const prose = readText(name).replace(/\s+/g, ' ');
+    const commands = [...prose.matchAll(/`(?:npx )?ringlet ([a-z][^`]*)`/g)].map(([, one]) => one!);
+    t.deepEqual(
+      commands.filter((command) => !isKnown(command)),
+      [],
+      name,
+    );
+  }
+});
+
 test('scripts that the documents name are there', (t) => {
   const { scripts } = JSON.parse(readText('package.json')) as { scripts: Record<string, string> };
   for (const name of documents) {
