@@ -737,6 +737,11 @@ export function resolveConfig(
   options: ClusterOptions,
   environment: ConfigEnvironment,
 ): ClusterConfig {
+  if (typeof options === 'string') {
+    const problem = `Invalid options: got ${show(options)}, expected a plain object`;
+    const advice = 'To open a data directory, pass its path as `{ dataDir: path }`.';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+  }
   const given = readOptions('option', options, clusterOptionNames, optionPaths);
   const nodes = resolveNodes(given.nodes);
   const {

@@ -162,8 +162,15 @@ export const errorCodes = {
     definite: true,
     advice: 'Correct the name. The message suggests the closest match or lists the valid names.',
   },
-  /** N, R or W is not a valid number of replicas. */
-  RINGLET_OPTION_N: { definite: true, advice: 'Pass an integer from 1 to 16.' },
+  /**
+   * N, R or W is not a valid number of replicas, or the cluster's N differs from the N that its maps
+   * were written with.
+   */
+  RINGLET_OPTION_N: {
+    definite: true,
+    advice:
+      'Pass an integer from 1 to 16. To change the N of existing maps, export them and import them into a new data directory.',
+  },
   /**
    * A timeout is not positive, or is longer than one hour. Every request must have a finite
    * timeout.

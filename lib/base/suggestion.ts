@@ -15,7 +15,7 @@ const otherNames: Readonly<Record<string, string>> = {
   partitions: 'shards vnodes numTokens ringSize',
   replication: 'consistency consistencyLevel replicationFactor replicas quorum rf',
   n: 'replicationFactor replicas copies',
-  r: 'readQuorum consistency consistencyLevel quorum',
+  r: 'readQuorum',
   w: 'writeQuorum writeConcern',
   copy: 'consistency consistentRead readPreference',
   durability: 'fsync sync synchronous appendfsync inMemory memory persistence',
@@ -37,6 +37,13 @@ const otherNames: Readonly<Record<string, string>> = {
   reverse: 'desc descending order scanIndexForward',
   prefix: 'startsWith beginsWith match',
   equals: 'eq where',
+  // Fault options, with the names that `ringlet try` gives to the faults
+  throttled: 'throttling',
+  indexLagMs: 'lateIndexes',
+  tableLagMs: 'slowTables',
+  expiryLagMs: 'lateExpiry',
+  latencyMs: 'slowLinks',
+  killed: 'deadNode',
   // Job options
   attemptsMax: 'attempts retries retryLimit maxRetries maxTries',
   retryMs: 'backoff backoffMs retryDelay retryBackoff',
@@ -57,7 +64,7 @@ const otherNames: Readonly<Record<string, string>> = {
   start: 'repl shell cli console cluster',
   serve: 'server listen',
   bench: 'benchmark ycsb stress',
-  backup: 'snapshot restore replicate',
+  backup: 'snapshot replicate',
   export: 'dump',
   import: 'load',
   inspect: 'check fsck status info verify',
@@ -97,8 +104,12 @@ const NAME_LENGTH_MAX = 64;
 
 /** The sentence "Did you mean `x`?" for an error's advice, or an empty string if nothing matches. */
 export function suggestion(name: unknown, known: readonly string[]): string {
-  const match = typeof name === 'string' ? intendedName(name, known) : null;
-  return match === null ? '' : `Did you mean \`${match}\`?`;
+  if (typeof name !== 'string') return '';
+  const match = intendedName(name, known);
+  if (match === null) return '';
+  // Other libraries often count in seconds, so renaming the option may not be enough.
+  const unit = match.endsWith('Ms') && !/ms$/i.test(name) ? ' Its value is in milliseconds.' : '';
+  return `Did you mean \`${match}\`?${unit}`;
 }
 
 /** The known name that the user probably meant, or `null`. */
@@ -148,7 +159,8 @@ export function nearestName(name: string, candidates: readonly string[]): string
   for (const candidate of candidates) {
     const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());
     // In a tie, an omitted letter is likelier than a wrong one: `sed` means `seed`, not `set`.
-    const winsTie = best !== null && distance === bestDistance && candidate.length > best.length;
+    const isOmission = candidate.length - name.length === distance;
+    const winsTie = best !== null && distance === bestDistance && isOmission;
     if (distance < bestDistance || winsTie) [best, bestDistance] = [candidate, distance];
   }
   return best;

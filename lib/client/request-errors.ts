@@ -49,7 +49,7 @@ const MOVED: Problem = [
 function quorumAdvice({ operation, subject }: FailedRequest): string {
   const quorum = operation === 'put' ? 'write quorum `w`' : 'read quorum `r`';
   const lower = subject !== null && isBucketKey(subject) ? `, or lower the ${quorum}` : '';
-  return `Wait for the nodes to recover or restart them${lower}. See \`cluster.events.recent\` for why they are down.`;
+  return `Restart the nodes that are down or heal the network${lower}. Nodes can take a moment to reconnect, so retry with backoff.`;
 }
 
 /**

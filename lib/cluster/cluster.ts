@@ -210,7 +210,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    *
    * The export is not a snapshot: as with `bucket.entries`, concurrent writes may or may not be
    * included. By default every replica must respond, so the export fails while a node is down. Pass
-   * a lower `r` to tolerate that.
+   * a lower `r` to tolerate that. A bucket key that so far exists only as undelivered hints is not
+   * exported, so wait until no node has hints (see docs/backups.md).
    *
    * @throws {RingletError} The iterator throws the same errors as `bucket.entries`.
    * @example

@@ -282,7 +282,10 @@ function checkShape({ cluster, home }: FoundCluster, options: ShapeOptions): voi
     const [found, asked] = [describe(cluster[name]), describe(options.shape[name])];
     if (found === asked || (name === 'nodes' && describe(cluster.members) === asked)) continue;
     const code = name === 'partitions' ? 'RINGLET_RING_SIZE' : 'RINGLET_DATADIR_FOREIGN';
-    const way = name === 'nodes' ? ' To add or remove nodes, use `cluster.plan()`.' : '';
+    const way =
+      name === 'nodes'
+        ? ' To add or remove nodes, use `cluster.plan()`, or `join` and `leave` in the REPL.'
+        : '';
     const problem = `the cluster was created with \`${name}\` set to ${found}, but the options specify ${asked}`;
     const advice = `Omit \`${name}\` to use the stored setting.${way}`;
     throw directoryError(code, path.join(home, CLUSTER_FILE), problem, advice);

@@ -6,6 +6,7 @@
  * no value. Nothing changes, and the cluster goes on working.
  */
 import test, { type ExecutionContext } from 'ava';
+import { adviceOf } from '../../../lib/errors.ts';
 import {
   type Bucket,
   bytes,
@@ -54,6 +55,8 @@ export async function refused(
   t.is(error.definite, true);
   t.is(errorCodes[code].definite, true);
   t.regex(error.message, message);
+  const saysWhatToDo = adviceOf(error) !== undefined || error.message.includes('expected');
+  t.true(saysWhatToDo, error.message);
   t.notRegex(error.message, /[\x00-\x1f\x7f]/, 'one line');
   t.true(error.message.length < 500, 'a short line');
   t.false(error.message.includes(SECRET), 'a value was shown');

@@ -23,7 +23,7 @@ test.serial('only a bucket is advised to lower its quorum when nodes are down', 
   await cluster.node('c').kill();
   const code = 'RINGLET_UNAVAILABLE';
   const message =
-    /too few nodes are up \(1 of 3\).* Wait for the nodes to recover or restart them\. /;
+    /too few nodes are up \(1 of 3\).* Restart the nodes that are down or heal the network\. /;
   await t.throwsAsync(map.set('ann', 1), { code, message });
   await t.throwsAsync(map.get('ann'), { code, message });
   await t.throwsAsync(listOf(map.keys()), { code, message });
