@@ -1,9 +1,18 @@
 /** Commands of the prompt that kill nodes and make links fail. */
+import { InputError } from '../terminal/exit.ts';
 import { done, type ShellCommand, type ShellCommands, type ShellTarget } from './command.ts';
 import { parseSettings } from './settings.ts';
 
-/** `kill`, `restart`, `wipe`, `partition`, `heal` and `link`. */
-export function faultCommands({ network, node }: ShellTarget): ShellCommands {
+/**
+ * `kill`, `restart`, `wipe`, `partition`, `heal` and `link`.
+ *
+ * @param injected Receives the network faults of this session for `status`, because the cluster
+ * cannot list them. The key names the partition or the link, and the value has its settings.
+ */
+export function faultCommands(
+  { network, node }: ShellTarget,
+  injected: Map<string, string>,
+): ShellCommands {
   const nodeCommand = (
     about: string,
     past: string,
@@ -27,7 +36,13 @@ export function faultCommands({ network, node }: ShellTarget): ShellCommands {
       about: 'partition the network into groups of nodes that cannot reach each other',
       async run(text) {
         const groups = text!.split('|').map((group) => group.split(',').map((id) => id.trim()));
+        if (groups.flat().some((id) => /\s/.test(id))) {
+          throw new InputError(
+            'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
+          );
+        }
         await network.partition(groups);
+        injected.set('partition', groups.map((ids) => ids.join(',')).join('|'));
         return done('network partitioned', 'links cut');
       },
     },
@@ -35,6 +50,7 @@ export function faultCommands({ network, node }: ShellTarget): ShellCommands {
       about: 'remove all network partitions and link faults',
       async run() {
         await network.heal();
+        injected.clear();
         return done('network healed', 'links healed');
       },
     },
@@ -44,7 +60,11 @@ export function faultCommands({ network, node }: ShellTarget): ShellCommands {
         'inject faults into the link from one node to another, such as latencyMs=40 jitterMs=10 loss=0.01',
       async run(from, to, settings) {
         await network.link(from!, to!).set(parseSettings(settings!));
-        return done('set');
+        injected.set(`link ${from} ${to}`, settings!);
+        return done(
+          `The link from ${from} to ${to} now has ${settings}. Use \`heal\` to reset it.`,
+          'set',
+        );
       },
     },
   };

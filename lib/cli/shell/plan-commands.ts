@@ -62,7 +62,10 @@ export function planCommands(
       // Check the change now, before it becomes part of the plan.
       planOf(more);
       steps = more;
-      return done('Added to the plan. Use `preview` to see its effect, or `commit` to start it.');
+      return done(
+        'Added to the plan. Use `preview` to see its effect, or `commit` to start it.',
+        'planned; `preview` shows the effect of the plan, `commit` starts it',
+      );
     },
   });
   return {
@@ -105,7 +108,10 @@ export function planCommands(
       async run() {
         if (steps !== null) return showPlan();
         steps = [];
-        return done('Ring changes are now collected until you `commit` or `discard` them.');
+        return done(
+          'Ring changes are now collected until you `commit` or `discard` them.',
+          'changes of the ring now wait for `commit`; `discard` drops them',
+        );
       },
     },
     preview: {

@@ -13,6 +13,13 @@ import {
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
+// Scripts compare the `--json` results, so these keep their released wording.
+const NOTHING_CHANGED_RESULT = 'no change of the ring is under way, and none was started here';
+const changeResults = { paused: 'is paused', resumed: 'goes on', canceled: 'is taken back' };
+const transferResults = { paused: 'paused', resumed: 'resumed', canceled: 'cancelled' };
+
+type Outcome = keyof typeof changeResults;
+
 /** `transfers` lists this many copies, and counts the others. */
 const TRANSFER_COUNT_MAX = 16;
 
@@ -30,7 +37,7 @@ export function changeCommands(
   const control = async (
     id: string,
     partition: string,
-    past: string,
+    outcome: Outcome,
     act: (transfer: RingTransfer) => Promise<boolean>,
   ): Promise<Answer> => {
     const transfers = (await lastChange()?.transfers()) ?? [];
@@ -40,22 +47,26 @@ export function changeCommands(
         `Partition ${partition} is not being transferred to node ${id}. Use \`transfers\` to list the transfers.`,
       );
     }
-    const isDone = await act(transfer);
+    if (!(await act(transfer))) {
+      return done(
+        'This transfer has nothing to copy at the moment.',
+        'there is nothing to copy now',
+      );
+    }
     return done(
-      isDone
-        ? `transfer of partition ${partition} to ${id} ${past}`
-        : 'This transfer has nothing to copy at the moment.',
+      `transfer of partition ${partition} to ${id} ${outcome}`,
+      `partition ${partition} of ${id} ${transferResults[outcome]}`,
     );
   };
   /** Acts on the last change as a whole. */
   const controlLast = async (
-    now: string,
+    outcome: Outcome,
     act: (change: RingTransition) => Promise<void>,
   ): Promise<Answer> => {
     const change = lastChange();
     if (change === null) throw new InputError(NOTHING_CHANGED);
     await act(change);
-    return done(`ring change ${now}`);
+    return done(`ring change ${outcome}`, `the last change ${changeResults[outcome]}`);
   };
   /** Fails if a script would wait for ever: what the change needs could only be done by the script's next line. */
   const checkMoves = async (change: RingTransition): Promise<void> => {
@@ -111,7 +122,7 @@ export function changeCommands(
       about: 'show the progress of the latest ring change',
       async run() {
         const change = lastChange();
-        if (change === null) return done(NOTHING_CHANGED);
+        if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
         return follow(screen, () => describeTransfers(change));
       },
     },
@@ -119,7 +130,7 @@ export function changeCommands(
       about: 'wait until the latest ring change has finished',
       async run() {
         const change = lastChange();
-        if (change === null) return done(NOTHING_CHANGED);
+        if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
         // A person sees what the change waits for, and may stop waiting.
         const seen = await follow(screen, async () => {
           const answer = await describeTransfers(change);

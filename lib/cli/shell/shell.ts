@@ -1,6 +1,7 @@
 /** The prompt without its terminal: finds the command of a line, checks its words and runs it. */
 import { suggestion } from '../../base/suggestion.ts';
-import type { RingTransition } from '../../index.ts';
+import { messageOf } from '../../errors.ts';
+import type { RingTransition, Trace } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import {
   type Answer,
@@ -46,7 +47,7 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
       const trace = await target.trace(() => shell.execute(line!));
       // Without a request there is only the command's own answer, or its error.
       if (trace.spans.length === 0) return trace.result;
-      return { text: String(trace).split('\n'), result: trace.spans };
+      return { text: [...String(trace).split('\n'), ...errorLines(trace)], result: trace.spans };
     },
   };
   const help: ShellCommand = {
@@ -58,15 +59,16 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
     about: 'close the cluster and exit',
     run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
   };
+  const networkFaults = new Map<string, string>();
   const sections: Record<string, ShellCommands> = {
     'Read and write': entryCommands(target, screen),
     'Job queues': jobCommands(target),
-    'Fault injection': faultCommands(target),
+    'Fault injection': faultCommands(target, networkFaults),
     'Add and remove nodes (ring changes)': planCommands(target, (change) => {
       committed = change;
     }),
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
-    'Diagnostics and maintenance': { ...viewCommands(target), trace },
+    'Diagnostics and maintenance': { ...viewCommands(target, networkFaults), trace },
     Session: { help, quit },
   };
   const commands: ShellCommands = Object.assign({}, ...Object.values(sections));
@@ -104,6 +106,17 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
     },
   };
   return shell;
+}
+
+/** Returns the error message of the traced command, or no lines if the command succeeded. */
+function errorLines(trace: Trace<Answer>): string[] {
+  try {
+    // The getter throws the command's error.
+    void trace.result;
+    return [];
+  } catch (error) {
+    return [messageOf(error)];
+  }
 }
 
 /** How many words a usage has. Settings are the last one. */

@@ -7,8 +7,27 @@ import { nameOfItem } from './map-entries.ts';
 /** `repair` lists this many damaged keys, and counts the others. */
 const NAMED_COUNT_MAX = 20;
 
-/** `verify`, `repair`, `backup`, `status` and `stats`. */
-export function viewCommands(target: ShellTarget): ShellCommands {
+const VERIFY_NOTE = [
+  'keyCount includes deleted keys and the internal records of maps. divergedCount',
+  'counts keys whose replicas differ, and strayCount counts records on nodes that',
+  'should not store them. In a healthy, idle cluster, only keyCount is above 0.',
+];
+
+const REPAIR_NOTE = [
+  'comparedCount counts the keys in ranges that differed between replicas, and',
+  'sentCount and receivedCount count the records that were copied. isComplete is',
+  'true if all replicas were compared and every record has an intact replica.',
+];
+
+/**
+ * `verify`, `repair`, `backup`, `status` and `stats`.
+ *
+ * @param injected The network faults of this session, as `faultCommands` records them.
+ */
+export function viewCommands(
+  target: ShellTarget,
+  injected: ReadonlyMap<string, string>,
+): ShellCommands {
   const report = <Result extends object>(
     about: string,
     create: () => Promise<Result>,
@@ -24,7 +43,7 @@ export function viewCommands(target: ShellTarget): ShellCommands {
     verify: report(
       'compare the replicas of every key and count the differences',
       () => target.verify(),
-      formatCounts,
+      (counts) => [...formatCounts(counts), '', ...VERIFY_NOTE],
     ),
     repair: report(
       'run anti-entropy now, which repairs stale and missing replicas',
@@ -40,7 +59,8 @@ export function viewCommands(target: ShellTarget): ShellCommands {
       },
     },
     status: {
-      about: 'show which nodes are running, and how many links have dropped messages',
+      about:
+        'show which nodes are running, the network faults that this session injected, and how many links have dropped messages',
       async run() {
         const nodes = await Promise.all(target.nodeIds.map((id) => nodeStatus(target, id)));
         const links = await target.network.counters();
@@ -48,8 +68,11 @@ export function viewCommands(target: ShellTarget): ShellCommands {
         const lost = links.filter(({ dropped }) =>
           Object.values(dropped).some((count) => count > 0),
         );
-        const faults = lost.length === 0 ? [] : [`${plural(lost.length, 'link')} dropped messages`];
-        return { text: [...formatTable(rows), ...faults], result: { nodes, links } };
+        const drops = lost.length === 0 ? [] : [`${plural(lost.length, 'link')} dropped messages`];
+        const faults = [...injected].map(
+          ([name, settings]) => `network fault injected in this session: ${name} ${settings}`,
+        );
+        return { text: [...formatTable(rows), ...faults, ...drops], result: { nodes, links } };
       },
     },
     stats: {
@@ -84,7 +107,7 @@ function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): s
     .map((name) => `corrupt, with no intact replica: ${name}`);
   const leftCount = damaged.length - names.length;
   const rest = leftCount === 0 ? [] : [`and ${plural(leftCount, 'more key')}`];
-  return [...formatCounts(counts), ...names, ...rest];
+  return [...formatCounts(counts), ...names, ...rest, '', ...REPAIR_NOTE];
 }
 
 async function nodeStatus(target: ShellTarget, id: string): Promise<{ id: string; state: string }> {

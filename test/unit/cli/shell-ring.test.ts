@@ -1,9 +1,10 @@
 /** The prompt of `ringlet start`: changes of the ring. */
 import test from 'ava';
 import type { Screen } from '../../../lib/cli/shell/command.ts';
+import { createShell } from '../../../lib/cli/shell/shell.ts';
 import type { JoinOptions, RingPlan } from '../../../lib/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../../../lib/cluster/ring/ring-transition.ts';
-import { openShell, plansOn } from '../../helpers/command/shell-target.ts';
+import { createTarget, openShell, plansOn } from '../../helpers/command/shell-target.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
@@ -215,4 +216,38 @@ test('prompt: the last change is held up and taken back as a whole', async (t) =
   await t.throwsAsync(run('cancel a'), {
     message: 'Invalid arguments. Usage: cancel [NODE PARTITION]',
   });
+});
+
+test('REPL: the JSON results of ring commands keep their released wording', async (t) => {
+  const controls = (isDone: boolean) => {
+    const act = async () => isDone;
+    return { pause: act, resume: act, cancel: act };
+  };
+  const change = {
+    ...controls(true),
+    transfers: async () => [
+      { to: 'f', partition: 7, ...controls(true) },
+      { to: 'f', partition: 8, ...controls(false) },
+    ],
+  };
+  const idle = createShell(createTarget({ plan: plansOn([]) }));
+  const busy = createShell(createTarget({ transition: () => change as unknown as RingTransition }));
+  for (const [shell, line, result] of [
+    [idle, 'transfers', 'no change of the ring is under way, and none was started here'],
+    [idle, 'wait', 'no change of the ring is under way, and none was started here'],
+    [idle, 'plan', 'changes of the ring now wait for `commit`; `discard` drops them'],
+    [idle, 'join f', 'planned; `preview` shows the effect of the plan, `commit` starts it'],
+    [idle, 'discard', 'plan dropped'],
+    [busy, 'pause', 'the last change is paused'],
+    [busy, 'resume', 'the last change goes on'],
+    [busy, 'cancel', 'the last change is taken back'],
+    [busy, 'pause a', 'a paused'],
+    [busy, 'resume a', 'a resumed'],
+    [busy, 'pause f 7', 'partition 7 of f paused'],
+    [busy, 'resume f 7', 'partition 7 of f resumed'],
+    [busy, 'cancel f 7', 'partition 7 of f cancelled'],
+    [busy, 'cancel f 8', 'there is nothing to copy now'],
+  ] as const) {
+    t.is((await shell.execute(line)).result, result, line);
+  }
 });

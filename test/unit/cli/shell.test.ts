@@ -7,6 +7,7 @@ import type { Screen } from '../../../lib/cli/shell/command.ts';
 import { mapEntries } from '../../../lib/cli/shell/map-entries.ts';
 import { createShell } from '../../../lib/cli/shell/shell.ts';
 import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
+import { Trace } from '../../../lib/cluster/trace.ts';
 import { ClusterMap } from '../../../lib/map/cluster-map.ts';
 import { openItems } from '../../../lib/map/open-items.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
@@ -87,8 +88,10 @@ test('prompt: words are completed', (t) => {
 
 test('prompt: copies are compared and repaired', async (t) => {
   const run = openShell();
+  const verified = await run('verify');
+  t.regex(verified.join(' '), /keyCount includes .* internal records of maps/);
   t.deepEqual(
-    (await run('verify')).map((line) => line.split(/\s+/)),
+    verified.slice(0, 2).map((line) => line.split(/\s+/)),
     [
       ['keyCount', '3'],
       ['divergedCount', '0'],
@@ -96,7 +99,9 @@ test('prompt: copies are compared and repaired', async (t) => {
   );
   const repaired = await run('repair');
   t.regex(repaired.join(), /isComplete +false/);
-  t.deepEqual(repaired.slice(-3), [
+  const end = repaired.indexOf('');
+  t.regex(repaired.slice(end).join(' '), /isComplete is true if/);
+  t.deepEqual(repaired.slice(end - 3, end), [
     'corrupt, with no intact replica: b k18',
     'corrupt, with no intact replica: map orders ["ann","1"]',
     'and 2 more keys',
@@ -300,8 +305,58 @@ test('REPL: help lists every command within 80 columns', async (t) => {
     );
 });
 
-test('REPL: the JSON results of `partition` and `heal` do not follow their wording', async (t) => {
+test('REPL: the JSON results of `partition`, `heal` and `link` do not follow their wording', async (t) => {
   const { execute } = createShell(createTarget());
   t.is((await execute('partition a|b')).result, 'links cut');
   t.is((await execute('heal')).result, 'links healed');
+  t.deepEqual(await execute('link a b loss=0.5'), {
+    text: ['The link from a to b now has loss=0.5. Use `heal` to reset it.'],
+    result: 'set',
+  });
+});
+
+test('REPL: `partition` explains its separators', async (t) => {
+  const log: string[] = [];
+  await t.throwsAsync(openShell({ log })('partition a b'), {
+    message: /with commas and the groups with `\|`, as in `partition a,b\|c`/,
+  });
+  t.deepEqual(log, []);
+});
+
+test('REPL: `status` lists the network faults of the session until `heal`', async (t) => {
+  const { execute } = createShell(createTarget());
+  const healthy = await execute('status');
+  for (const line of [
+    'partition a|b',
+    'partition a, b|c',
+    'link a b loss=1',
+    'link a b loss=0.5',
+  ]) {
+    await execute(line);
+  }
+  t.deepEqual(await execute('status'), {
+    text: [
+      ...healthy.text,
+      'network fault injected in this session: partition a,b|c',
+      'network fault injected in this session: link a b loss=0.5',
+    ],
+    result: healthy.result,
+  });
+  await execute('heal');
+  t.deepEqual(await execute('status'), healthy);
+});
+
+test('REPL: `trace` prints the error of a failed request below the tree', async (t) => {
+  const target = createTarget();
+  const { spans } = await target.trace(async () => {});
+  const failed = new Trace<never>(
+    { status: 'rejected', reason: new Error('No quorum.') },
+    spans,
+    0,
+  );
+  const { execute } = createShell({ ...target, trace: async () => failed });
+  t.deepEqual(await execute('trace set k 1'), {
+    text: [String(failed), 'No quorum.'],
+    result: spans,
+  });
 });
