@@ -9,7 +9,9 @@ import {
 } from '../../workers/instruments.ts';
 import { quote } from '../errors.ts';
 import { InputError } from './terminal/exit.ts';
+import { plural } from './terminal/output.ts';
 import { showProgress } from './terminal/progress.ts';
+import { timedNames } from './timed-folders.ts';
 
 /**
  * The contents of a data folder. Commands that only read one look first, since opening a cluster would create it.
@@ -23,6 +25,16 @@ export function surveyFolder(folder: string): DirectorySurvey {
   if (fs.existsSync(path.join(latest, 'cluster.json'))) {
     throw new InputError(
       `${quote(folder)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
+    );
+  }
+  // An interrupted backup has no cluster.json.
+  const backups = timedNames(folder)
+    .map((name) => path.join(folder, name))
+    .filter((backup) => fs.existsSync(path.join(backup, 'cluster.json')))
+    .sort();
+  if (backups.length > 0) {
+    throw new InputError(
+      `${quote(folder)} holds ${plural(backups.length, 'backup')} and is not itself a data directory. Pass the path of a backup. The latest is ${quote(backups.at(-1)!)}.`,
     );
   }
   throw new InputError(

@@ -23,7 +23,7 @@ export const programHelp = {
 Examples:
   ringlet tour                Watch a cluster survive failures
   ringlet start --page        Start a cluster with a REPL and the web UI
-  ringlet try -- npm test     Run your tests with injected DynamoDB faults
+  ringlet try -- npm test     Run your tests with DynamoDB and Redis faults
   ringlet backup --help       Show the options of one command
 
 ${exitStatuses({ 0: 'success', 1: 'the command failed, or a check found a problem' })}`,
@@ -86,7 +86,12 @@ Common properties for -p:
   recordcount       number of records to load (default: 1000)
   operationcount    number of operations to run (default: 1000; with --compare,
                     200000 or 8 seconds per setting, whichever comes first)
-  maxexecutiontime  time limit for the run, in seconds (default: none)
+  maxexecutiontime  time limit for the run, in seconds (default: none); the run
+                    also ends after operationcount, so increase that too
+
+With --data, the benchmark writes its records to the bucket "usertable" in that
+directory (with --compare, to one bucket per setting) and leaves them there. Do
+not use the data directory of an application.
 
 Examples:
   ringlet bench -P workloada -p operationcount=200000
@@ -161,7 +166,7 @@ ${exitStatuses({
 };
 
 export const tryHelp: CommandHelp = {
-  summary: 'Run your tests with injected DynamoDB faults',
+  summary: 'Run your tests with injected DynamoDB and Redis faults',
   description:
     'Run your test command against a local DynamoDB and Redis server, first without faults and then with the faults that occur in production. The command reports each call site in your code that mishandles a fault. It confirms each finding with three runs that have the fault and three that do not.',
   details: `
@@ -252,9 +257,13 @@ export const backupHelp: CommandHelp = {
   description:
     'Copy a data directory, even while an application has it open. A backup is itself a data directory: an application can open it, and "ringlet inspect" can check it. To restore a backup, stop the application and replace its data directory with the backup.',
   details: `
-If the directory is in use, items may be copied at different times during the
-backup. For a consistent snapshot of all items, use --follow, or call
-cluster.backup() in the application.
+The backup is a consistent snapshot if the directory is not in use, or if the
+application opened it with shared: true. Otherwise, items may be copied at
+different times. To get a consistent snapshot in that case, use --follow, or
+call cluster.backup() in the application.
+
+The target is a local path, not a URL. To keep a backup in S3 or on another
+machine, upload the finished backup with another tool.
 
 Continuous backup (--follow):
   <target>/latest is a consistent snapshot of the whole cluster, normally a few

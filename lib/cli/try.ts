@@ -94,7 +94,8 @@ export async function tryCommand(
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.couldMeet(fault)) ?? []);
   const tried: Tried[] = [];
   for (const plan of plans) tried.push(await runs.try(plan));
-  for (const line of linesOfEnd(wanted, tried, stories, only !== null)) output.say(line);
+  for (const line of linesOfEnd(wanted, tried, stories, only !== null, first.asked))
+    output.say(line);
   const findings = tried.flatMap((one) => one.findings);
   output.result({
     command,

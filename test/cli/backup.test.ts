@@ -46,7 +46,12 @@ test('a folder is copied at rest and in use, and the latest copies are kept', as
   t.deepEqual(await teasIn(copy), { green: 2, black: 4 });
   t.deepEqual(await teasIn(path.join(target, names[1]!)), { green: 2 });
 
+  // An interrupted backup is neither counted nor recommended.
+  fs.mkdirSync(path.join(target, '2999-01-01T00-00-00Z'));
   await t.throwsAsync(backup(target, copy, {}, session), {
+    message: new RegExp(`holds 2 backups and is not .* The latest is ".*${names[1]}"\\.$`),
+  });
+  await t.throwsAsync(backup(parent, copy, {}, session), {
     message: /is not a Ringlet data directory/,
   });
   await t.throwsAsync(backup(dataDir, copy, { keep: 2 }, session), {

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { shorten } from '../../base/check.ts';
+import { quote } from '../../errors.ts';
 import type { ClusterConfig, Replication } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../terminal/options.ts';
@@ -125,8 +126,11 @@ const NAMES_LISTED = 10;
 /** Reads a workload. A file is preferred to the standard workload of the same name. */
 async function readWorkload(name: string, output: Output): Promise<SourcedProperties> {
   const standard = standardWorkloads.get(name);
-  if (standard !== undefined && !existsSync(name)) {
-    return { properties: standard, source: BUILT_IN };
+  if (!existsSync(name)) {
+    if (standard !== undefined) return { properties: standard, source: BUILT_IN };
+    throw new InputError(
+      `Cannot read the workload file ${quote(name)}: it was not found. Pass -P the path of a YCSB property file, or one of the built-in workloads: ${[...standardWorkloads.keys()].join(', ')}.`,
+    );
   }
   const text = await readText(name, FORM, WORKLOAD_BYTES_MAX);
   const { own, foreign } = separateForeign(parseProperties(text, name));

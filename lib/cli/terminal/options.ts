@@ -39,7 +39,7 @@ export function addClusterOptionsWithoutFolder(
     .optionsGroup('Cluster options:')
     .option(
       '--nodes <count>',
-      'number of nodes in a new cluster; an existing data directory keeps its nodes (default: 5)',
+      'number of nodes in a new cluster; for an existing data directory, omit it (default: 5)',
       whole(1, NODE_COUNT_MAX),
     )
     .option(

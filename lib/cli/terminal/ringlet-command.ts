@@ -3,6 +3,9 @@ import { Command, type ErrorOptions } from 'commander';
 import { equivalentName, intendedName, suggestion } from '../../base/suggestion.ts';
 import { asSentence } from '../../errors.ts';
 
+/** Flags with which other benchmark tools limit the duration of a run. */
+const DURATION_FLAGS = ['--duration', '--seconds', '--time'];
+
 export class RingletCommand extends Command {
   constructor(name?: string) {
     super(name);
@@ -27,12 +30,19 @@ export class RingletCommand extends Command {
     const seeHelp = `Run \`${pathOf(this)} --help\``;
     switch (code) {
       case 'commander.unknownCommand': {
+        if (this.parent === null && word === 'restore') {
+          return 'To restore, run `ringlet backup BACKUP NEW_DIR`.';
+        }
         const names = help.visibleCommands(this).map((command) => command.name());
         return suggestion(word, names) || `${seeHelp} to list the commands.`;
       }
       case 'commander.unknownOption': {
+        const given = word.replace(/=.*/, '');
+        if (this.name() === 'bench' && DURATION_FLAGS.includes(given)) {
+          return 'To run for a fixed time, use `-p maxexecutiontime=SECONDS` with a large `-p operationcount=COUNT`.';
+        }
         const flags = help.visibleOptions(this).flatMap(({ long }) => long ?? []);
-        const flag = intendedFlag(word.replace(/=.*/, ''), flags);
+        const flag = intendedFlag(given, flags);
         return suggestion(flag, flags) || `${seeHelp} to list the options.`;
       }
       case 'commander.invalidArgument':

@@ -1,7 +1,7 @@
 /** What `ringlet try` prints for people. */
 import path from 'node:path';
 import { shorten } from '../../base/check.ts';
-import type { TrialOptions } from '../../serve/tried/trial.ts';
+import type { Asked } from '../../serve/tried/trial.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { WHOLE_RUN } from './causes.ts';
 import { metCountOf, resultOf, unexplainedIn } from './described-runs.ts';
@@ -12,8 +12,15 @@ import type { Finding, Tried } from './trial-runs.ts';
 /** Tests that are named. */
 export const NAMED_COUNT_MAX = 5;
 
-/** Faults that depend on who has written what is read. */
-const oldReads: readonly string[] = ['late-indexes', 'stale-reads'];
+/**
+ * The faults that hide earlier writes from a read, each with the requests that it can affect. A
+ * request on an index is named like `Query orders/byState`, and `read` is a Redis read. The name of
+ * a PartiQL request does not show what it reads.
+ */
+const oldReads: Readonly<Record<string, RegExp>> = {
+  'late-indexes': /^(?:(?:Query|Scan) \S+\/|(?:Batch)?ExecuteStatement )/,
+  'stale-reads': /^(?:(?:Batch)?(?:GetItem|ExecuteStatement)|Query|Scan|read) /,
+};
 
 /** The story has all of it. */
 const ERROR_LENGTH_MAX = 100;
@@ -48,13 +55,15 @@ export function lineOfFinding(finding: Finding): string {
 
 /**
  * @param wanted Also those that were not tried, because no request could meet their faults.
- * @param missesEarlierCalls See {@link TrialOptions}.
+ * @param missesEarlierCalls See `TrialOptions`.
+ * @param asked The requests of the baseline run.
  */
 export function linesOfEnd(
   wanted: readonly Plan[],
   tried: readonly Tried[],
   stories: readonly string[],
   missesEarlierCalls: boolean,
+  asked: readonly Pick<Asked, 'request'>[],
 ): string[] {
   const [story] = stories;
   const files = stories.length === 1 ? story : `${path.dirname(story ?? '')}/*.md`;
@@ -64,7 +73,7 @@ export function linesOfEnd(
     ...(story === undefined
       ? []
       : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
-    ...linesOfMet(wanted, tried, missesEarlierCalls),
+    ...linesOfMet(wanted, tried, missesEarlierCalls, asked),
     ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
       ? ['No test failed because of an injected fault.']
       : []),
@@ -100,6 +109,7 @@ function linesOfMet(
   wanted: readonly Plan[],
   tried: readonly Tried[],
   missesEarlierCalls: boolean,
+  asked: readonly Pick<Asked, 'request'>[],
 ): string[] {
   const counts = wanted.flatMap((plan) =>
     (plan.isByRequest ? plan.kinds : [null]).map((kind) => {
@@ -109,7 +119,9 @@ function linesOfMet(
   );
   const met = counts.filter(({ count }) => count > 0);
   const unmet = counts.filter(({ count }) => count === 0);
-  const old = unmet.flatMap(({ name }) => (oldReads.includes(name) ? [name] : []));
+  const old = unmet
+    .map(({ name }) => name)
+    .filter((name) => asked.some(({ request }) => oldReads[name]?.test(request)));
   const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
   return [
     ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),

@@ -1,9 +1,22 @@
 /** The runs of `ringlet try`. */
 import test from 'ava';
 import { plansOf } from '../../../lib/cli/try/plans.ts';
+import { linesOfEnd } from '../../../lib/cli/try/report.ts';
 
 test('no run refuses so many requests that tests take too long', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);
   t.is(Math.max(...shares), 0.2);
   t.true(shares.filter((share) => share > 0).length > 50);
+});
+
+test('the report recommends --only just for faults that could affect a request', (t) => {
+  const recommended = (request: string) => {
+    const lines = linesOfEnd(plansOf(null, 1, 0), [], [], false, [{ request }]);
+    return /--only (\S+)\.$/.exec(lines.at(-1)!)?.[1];
+  };
+  t.is(recommended('PutItem orders'), undefined);
+  t.is(recommended('GetItem orders'), 'stale-reads');
+  t.is(recommended('Query orders'), 'stale-reads');
+  t.is(recommended('Query orders/byState'), 'late-indexes,stale-reads');
+  t.is(recommended('ExecuteStatement SELECT'), 'late-indexes,stale-reads');
 });
