@@ -16,6 +16,7 @@ export { copyDirectory } from './inspect/directory-copy.ts';
 export {
   type DirectoryReport,
   type DirectorySurvey,
+  FOREIGN_DETAIL_PREFIX,
   findLosses,
   inspectNode,
   judgeDirectory,

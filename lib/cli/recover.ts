@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   acceptLosses,
   type DirectorySurvey,
+  FOREIGN_DETAIL_PREFIX,
   findLosses,
   isWritable,
   type Losses,
@@ -69,7 +70,7 @@ export async function recover(
     return ExitStatus.Failed;
   }
   const lost = losses.lost.map(({ id }) => id);
-  const foreign = nodes.filter(({ opening }) => opening.detail.startsWith('it belongs to node'));
+  const foreign = nodes.filter(({ opening }) => opening.detail.startsWith(FOREIGN_DETAIL_PREFIX));
   await acceptLosses(survey.path, { cluster, lost, foreign: foreign.map(({ id }) => id), moves });
   const options = { dataDir: survey.path, create: false };
   const isRecovered = await withCluster(options, terminal, (opened) => makeCopies(opened, signal));

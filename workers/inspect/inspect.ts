@@ -304,6 +304,9 @@ function refuseAsOpened(
   }
 }
 
+/** The first words of the `detail` for a file that belongs to another node or cluster. */
+export const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
+
 /** Refuses a file that belongs to another node or cluster. */
 function foreignness(
   { clusterId, nodeId }: StoreMeta,
@@ -311,8 +314,7 @@ function foreignness(
   { id }: SurveyedNode,
 ): Opening | null {
   if (nodeId === id && clusterId === (cluster?.clusterId ?? clusterId)) return null;
-  // `ringlet recover` recognizes such a file by the first words of this detail.
-  const detail = `it belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`;
+  const detail = `${FOREIGN_DETAIL_PREFIX} ${quote(nodeId)} of cluster ${quote(clusterId)}`;
   return { status: 'refused', detail };
 }
 
