@@ -26,43 +26,40 @@ test.after.always(() => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-test.serial(
-  'a comparison is a table, and its report replaces an earlier one only [slow]',
-  async (t) => {
-    const out = path.join(folder, 'plain.html');
-    const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
-    fs.writeFileSync(out, 'a page of my own');
-    const refused = await runBriefly(args);
-    t.is(refused.status, 2);
-    t.regex(
-      refused.stderr,
-      /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
-    );
-    t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
+test.serial('a comparison is a table, and its report replaces an earlier one only', async (t) => {
+  const out = path.join(folder, 'plain.html');
+  const args = ['bench', ...SMALL, '-p', 'recordcount=20', '--out', out];
+  fs.writeFileSync(out, 'a page of my own');
+  const refused = await runBriefly(args);
+  t.is(refused.status, 2);
+  t.regex(
+    refused.stderr,
+    /^ringlet: Cannot write the report to .*plain\.html.*not a benchmark report.*\n$/,
+  );
+  t.is(fs.readFileSync(out, 'utf8'), 'a page of my own');
 
-    fs.rmSync(out);
-    const single = await runBriefly(args);
-    t.is(single.status, 0, single.stderr);
-    t.true(single.stdout.endsWith(`report  ${out}\n`));
-    t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
+  fs.rmSync(out);
+  const single = await runBriefly(args);
+  t.is(single.status, 0, single.stderr);
+  t.true(single.stdout.endsWith(`report  ${out}\n`));
+  t.regex(fs.readFileSync(out, 'utf8'), /<h1>Throughput: [\d,]+ ops\/s<\/h1>/);
 
-    const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
-    t.is(status, 0, stderr);
-    t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
-    t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
-    t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
-    const report = fs.readFileSync(out, 'utf8');
-    t.true(report.includes('N=3 R=3 W=3'));
+  const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
+  t.is(status, 0, stderr);
+  t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
+  t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
+  t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
+  const report = fs.readFileSync(out, 'utf8');
+  t.true(report.includes('N=3 R=3 W=3'));
 
-    const interrupted = await runCommand(
-      ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
-      { signalAfter: { text: 'clients', signal: 'SIGINT' } },
-    );
-    t.is(interrupted.status, 130);
-    t.is(interrupted.stderr, 'ringlet: interrupted\n');
-    t.is(fs.readFileSync(out, 'utf8'), report);
-  },
-);
+  const interrupted = await runCommand(
+    ['bench', ...COMPARE, '-p', 'operationcount=1000000000', '--threads', '1', '--out', out],
+    { signalAfter: { text: 'clients', signal: 'SIGINT' } },
+  );
+  t.is(interrupted.status, 130);
+  t.is(interrupted.stderr, 'ringlet: interrupted\n');
+  t.is(fs.readFileSync(out, 'utf8'), report);
+});
 
 test.serial('records of a comparison serve the next one [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'data'), '-p', 'recordcount=20'];
@@ -101,62 +98,65 @@ const lookAtPage = `({
 const browserCommand = findBrowser();
 const testInBrowser = needing('chromium', browserCommand !== null, test.serial);
 
-testInBrowser('the report has the numbers of the JSON, and needs nothing else', async (t) => {
-  const name = 'half & <i>half</i>';
-  const workload = path.join(folder, name.replace('/', ':'));
-  fs.writeFileSync(workload, 'recordcount=20\nreadproportion=0.5\nupdateproportion=0.5\n');
-  const out = path.join(folder, 'report.html');
-  const { status, stdout, stderr } = await runBriefly([
-    ...['bench', '-P', 'workloada', '-P', workload, ...SMALL, ...COMPARE, '--out', out, '--json'],
-  ]);
-  t.is(status, 0, stderr);
-  const result = JSON.parse(stdout) as {
-    readonly comparison: readonly SettingFigures[];
-    readonly command: string;
-  };
-  t.deepEqual(
-    result.comparison.map(({ replication, operations }) => ({ replication, operations })),
-    [
-      { replication: { n: 3, r: 1, w: 1 }, operations: 210 },
-      { replication: { n: 3, r: 3, w: 3 }, operations: 210 },
-    ],
-  );
-  t.regex(
-    result.command,
-    /^npx ringlet bench -p recordcount=20 .*requestdistribution=zipfian .*--compare "3,1,1 3,3,3" /,
-  );
+testInBrowser(
+  'the report has the numbers of the JSON, and needs nothing else [slow]',
+  async (t) => {
+    const name = 'half & <i>half</i>';
+    const workload = path.join(folder, name.replace('/', ':'));
+    fs.writeFileSync(workload, 'recordcount=20\nreadproportion=0.5\nupdateproportion=0.5\n');
+    const out = path.join(folder, 'report.html');
+    const { status, stdout, stderr } = await runBriefly([
+      ...['bench', '-P', 'workloada', '-P', workload, ...SMALL, ...COMPARE, '--out', out, '--json'],
+    ]);
+    t.is(status, 0, stderr);
+    const result = JSON.parse(stdout) as {
+      readonly comparison: readonly SettingFigures[];
+      readonly command: string;
+    };
+    t.deepEqual(
+      result.comparison.map(({ replication, operations }) => ({ replication, operations })),
+      [
+        { replication: { n: 3, r: 1, w: 1 }, operations: 210 },
+        { replication: { n: 3, r: 3, w: 3 }, operations: 210 },
+      ],
+    );
+    t.regex(
+      result.command,
+      /^npx ringlet bench -p recordcount=20 .*requestdistribution=zipfian .*--compare "3,1,1 3,3,3" /,
+    );
 
-  const html = fs.readFileSync(out, 'utf8');
-  t.notRegex(html, /\b(?:src|href|srcset)=|url\(|@import/);
-  t.false(html.includes(folder), 'no path of the machine');
+    const html = fs.readFileSync(out, 'utf8');
+    t.notRegex(html, /\b(?:src|href|srcset)=|url\(|@import/);
+    t.false(html.includes(folder), 'no path of the machine');
 
-  const browser = await TestBrowser.open(browserCommand!);
-  t.teardown(() => browser.close());
-  await browser.resize({ width: 390, height: 844, isPhone: true });
-  await browser.goTo(pathToFileURL(out).href);
-  const page = await browser.evaluate<Page>(lookAtPage);
-  t.like(page, {
-    title: `Ringlet benchmark: workloada+${path.basename(workload)}`,
-    markup: 0,
-    loaded: 0,
-  });
-  t.is(page.width, 390);
-  t.true(
-    page.terms.includes(
-      `Ringlet ${JSON.parse(fs.readFileSync('package.json', 'utf8')).version}, Node.js ${process.version}`,
-    ),
-  );
-  const expected = [
-    result.comparison.map(({ opsPerSecond }) => formatCount(opsPerSecond.median)),
-    ...['READ', 'UPDATE'].map((kind) =>
-      result.comparison.map(({ byOperation }) => formatMs(byOperation[kind]!.p50!.median)),
-    ),
-  ];
-  t.deepEqual(
-    page.tables.map(([, ...rows]) => rows.map(([, number]) => number)),
-    expected,
-  );
-  for (const [index, numbers] of expected.entries()) {
-    for (const number of numbers) t.true(page.charts[index]!.includes(number), number);
-  }
-});
+    const browser = await TestBrowser.open(browserCommand!);
+    t.teardown(() => browser.close());
+    await browser.resize({ width: 390, height: 844, isPhone: true });
+    await browser.goTo(pathToFileURL(out).href);
+    const page = await browser.evaluate<Page>(lookAtPage);
+    t.like(page, {
+      title: `Ringlet benchmark: workloada+${path.basename(workload)}`,
+      markup: 0,
+      loaded: 0,
+    });
+    t.is(page.width, 390);
+    t.true(
+      page.terms.includes(
+        `Ringlet ${JSON.parse(fs.readFileSync('package.json', 'utf8')).version}, Node.js ${process.version}`,
+      ),
+    );
+    const expected = [
+      result.comparison.map(({ opsPerSecond }) => formatCount(opsPerSecond.median)),
+      ...['READ', 'UPDATE'].map((kind) =>
+        result.comparison.map(({ byOperation }) => formatMs(byOperation[kind]!.p50!.median)),
+      ),
+    ];
+    t.deepEqual(
+      page.tables.map(([, ...rows]) => rows.map(([, number]) => number)),
+      expected,
+    );
+    for (const [index, numbers] of expected.entries()) {
+      for (const number of numbers) t.true(page.charts[index]!.includes(number), number);
+    }
+  },
+);

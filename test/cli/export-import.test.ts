@@ -159,22 +159,20 @@ test.serial('what nodes hold for others is in the file too [slow]', async (t) =>
   t.deepEqual(await exported(t, dataDir), new Map(keys.sort().map((key) => [key, key])));
 });
 
-test.serial('an export does not begin while a node reports hints, unless it warns', async (t) => {
+test.serial('an export does not begin while a node reports hints', async (t) => {
   const dataDir = quickFolder(t);
   const { cluster } = await openThreads(t, { dataDir, nodes: 1, ...patient });
   await cluster.close();
 
   // Real hints may be delivered before an export could miss them, so the first report has a fake one.
-  const { stats, export: exportLines } = Cluster.prototype;
+  // The reports do not involve the nodes, so a slow node cannot use up the export's time limit.
+  const { export: exportLines } = Cluster.prototype;
   const steps: string[] = [];
-  Cluster.prototype.stats = async function () {
-    const threads = await stats.call(this);
+  Cluster.prototype.stats = async () => {
     const hintCount = steps.length === 0 ? 1 : 0;
     steps.push(hintCount === 0 ? 'no hints' : 'hints');
-    return threads.map((thread) => ({
-      ...thread,
-      nodes: thread.nodes.map((node) => ({ ...node, counters: { ...node.counters, hintCount } })),
-    }));
+    const threads = [{ nodes: [{ counters: { hintCount, behindCount: 0 } }] }];
+    return threads as unknown as Awaited<ReturnType<Cluster['stats']>>;
   };
   Cluster.prototype.export = function (options) {
     steps.push('export');
@@ -185,10 +183,8 @@ test.serial('an export does not begin while a node reports hints, unless it warn
   });
   const session = createSession();
   await exportFolder(dataDir, path.join(quickFolder(t), 'lines.jsonl'), { bucket: [] }, session);
-  t.deepEqual(
-    steps,
-    session.remarks.some(isHintWarning) ? ['hints', 'export'] : ['hints', 'no hints', 'export'],
-  );
+  t.deepEqual(steps, ['hints', 'no hints', 'export']);
+  t.deepEqual(session.remarks, ['Exported 0 keys.']);
 });
 
 test.serial(
