@@ -227,7 +227,7 @@ const bad: readonly [options: object, code: ErrorCode, message: RegExp][] = [
   [{ limits: { bufferCount: 1 } }, 'RINGLET_OPTION_UNKNOWN', /Did you mean `bufferCountMax`/],
   [{ durabilty: 'full' }, 'RINGLET_OPTION_UNKNOWN', /"durabilty"\. Did you mean `durability`/],
   [{ dir: './data' }, 'RINGLET_OPTION_UNKNOWN', /"dir"\. Did you mean `dataDir`/],
-  ['./data', 'RINGLET_OPTION_INVALID', /pass its path as `\{ dataDir: path \}`/],
+  ['./data' as never, 'RINGLET_OPTION_INVALID', /pass its path as `\{ dataDir: path \}`/],
   [{ timeout: 5 }, 'RINGLET_OPTION_UNKNOWN', /"timeout"\. Did you mean `requestTimeoutMs`/],
   [{ color: 2 }, 'RINGLET_OPTION_UNKNOWN', /^Unknown option "color"\. Valid names are: dataDir, /],
 ];
