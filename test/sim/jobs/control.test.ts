@@ -146,16 +146,17 @@ test('drain waits for jobs that jobs have added', async (t) => {
 test("unknown options suggest Ringlet's name for another library's option", async (t) => {
   const { cluster, queue } = new SimulatedJobs<string>();
   const code = 'RINGLET_OPTION_UNKNOWN';
+  const unitOf = (ours: string) => (ours.endsWith('Ms') ? ' Its value is in milliseconds.' : '');
   for (const [name, ours] of Object.entries({ maxAttempts: 'attemptsMax', backoff: 'retryMs' })) {
     t.throws(() => new JobQueue(cluster, 'jobs', { [name]: 1 }), {
       code,
-      message: `Unknown job queue option "${name}". Did you mean \`${ours}\`?`,
+      message: `Unknown job queue option "${name}". Did you mean \`${ours}\`?${unitOf(ours)}`,
     });
   }
   for (const [name, ours] of Object.entries({ runAt: 'dueMs', delay: 'delayMs', jobId: 'id' })) {
     await t.throwsAsync(queue.add('x', { [name]: 1 }), {
       code,
-      message: `Unknown job option "${name}". Did you mean \`${ours}\`?`,
+      message: `Unknown job option "${name}". Did you mean \`${ours}\`?${unitOf(ours)}`,
     });
   }
 });
