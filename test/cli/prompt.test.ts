@@ -99,7 +99,7 @@ testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
 
 testWithTerminal('lines stay above a progress bar, and when it goes', async (t) => {
   const printed = await text(spawnTerminal(['tour', '--seconds', '3', '--threads', '1']).stdout);
-  t.regex(printed, /`npx ringlet start --page`/, 'it says how to go on');
+  t.regex(printed, /npm run ringlet -- start --page/, 'it says how to go on');
   const events = [...printed.matchAll(/(.{4}) *\d\.\d s {2}(?:Network|The network|Node)/gs)];
   t.is(events.length, 4);
   t.true(
