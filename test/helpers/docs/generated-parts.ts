@@ -50,9 +50,10 @@ async function cliSections(): Promise<string> {
 async function helpScreens(words: readonly string[]): Promise<{ command: string; text: string }[]> {
   const stdout = await outputOf([...words, '--help']);
   const screens = [{ command: ['ringlet', ...words].join(' '), text: stdout }];
+  if (!stdout.includes('[command]\n')) return screens;
   // Commands are listed between the options and the examples, under one heading or several.
-  const [, commands = ''] =
-    stdout.match(/\[command\]\n[\s\S]*?^Options:$([\s\S]*?)^Examples:$/m) ?? [];
+  const [, commands] = stdout.match(/^Options:$([\s\S]*?)^Examples?:$/m) ?? [];
+  if (commands === undefined) throw new Error(`Cannot find the commands in this help:\n${stdout}`);
   for (const [, name] of commands.matchAll(/^ {2}(\w+)/gm)) {
     if (name !== 'help') screens.push(...(await helpScreens([...words, name!])));
   }
