@@ -2,7 +2,7 @@
 
 export const HELP_COLUMNS = 80;
 
-/** What each exit status means for one command. */
+/** The meaning of each exit status for one command. */
 interface StatusMeanings {
   readonly 0: string;
   readonly 1: string;
