@@ -5,14 +5,14 @@
  * Only news goes the other way. If the ring has changed, or a peer is back, the last parts to be
  * built tell the others.
  */
-import type { ActorAddress } from '../lib/base/address.ts';
-import type { ClusterConfig } from '../lib/config.ts';
-import type { MembershipRecord } from '../lib/ring/membership.ts';
-import type { RingCache, RingView } from '../lib/ring/ring-view.ts';
-import type { Context } from '../lib/runtime/actor.ts';
-import type { PartitionStore } from '../lib/store/contract.ts';
-import { digestBytes } from '../lib/store/digest.ts';
-import type { StoreLoss } from '../lib/store/opening.ts';
+import type { ActorAddress } from '../lib/core/base/address.ts';
+import type { ClusterConfig } from '../lib/core/config/config.ts';
+import type { MembershipRecord } from '../lib/core/ring/membership.ts';
+import type { RingCache, RingView } from '../lib/core/ring/ring-view.ts';
+import type { Context } from '../lib/core/runtime/actor.ts';
+import type { PartitionStore } from '../lib/core/store/contract.ts';
+import { digestBytes } from '../lib/core/store/digest.ts';
+import type { StoreLoss } from '../lib/core/store/opening.ts';
 import { Admission } from './replica/admission.ts';
 import { CollectedRecords } from './replica/collected-records.ts';
 import { DeletedRuns } from './replica/deleted-runs.ts';

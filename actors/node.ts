@@ -10,9 +10,9 @@
  * - `upkeep/`: hinted handoff, anti-entropy, the scrub and the collector. They run in the
  *   background, and get the time that requests leave over.
  */
-import { type ActorAddress, isClientAddress } from '../lib/base/address.ts';
-import { assert, unreachable } from '../lib/base/assert.ts';
-import { isHeartbeat } from '../lib/protocol/heartbeat.ts';
+import { type ActorAddress, isClientAddress } from '../lib/core/base/address.ts';
+import { assert, unreachable } from '../lib/core/base/assert.ts';
+import { isHeartbeat } from '../lib/core/protocol/heartbeat.ts';
 import {
   backgroundTimeout,
   type ClientGet,
@@ -23,11 +23,11 @@ import {
   type RoutedRequest,
   routedRequest,
   type TracedRequest,
-} from '../lib/protocol/messages.ts';
-import { refusalOfRequest } from '../lib/protocol/refusals.ts';
-import { TRACE_ID_COUNT } from '../lib/protocol/trace-ids.ts';
-import type { Actor, Context } from '../lib/runtime/actor.ts';
-import type { NodeRingReport } from '../lib/runtime/host.ts';
+} from '../lib/core/protocol/messages.ts';
+import { refusalOfRequest } from '../lib/core/protocol/refusals.ts';
+import { TRACE_ID_COUNT } from '../lib/core/protocol/trace-ids.ts';
+import type { Actor, Context } from '../lib/core/runtime/actor.ts';
+import type { NodeRingReport } from '../lib/core/runtime/host.ts';
 import { addressesOf, NodeParts } from './node-parts.ts';
 import type { AdmissionStats } from './replica/admission.ts';
 import type { PeerStats } from './replica/failure-detector.ts';

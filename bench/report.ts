@@ -10,7 +10,7 @@ import { type Axis, drawChart, type Point, type Series } from '../lib/cli/charts
 import { Markup, markup } from '../lib/cli/charts/markup.ts';
 import { InputError } from '../lib/cli/terminal/exit.ts';
 import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
-import { messageOf } from '../lib/errors.ts';
+import { messageOf } from '../lib/core/errors.ts';
 import { runCommand } from './harness/command.ts';
 import { goalTable } from './harness/goals.ts';
 import {

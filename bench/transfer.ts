@@ -7,9 +7,9 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
-import { nodeAddress } from '../lib/base/address.ts';
+import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
-import { RunningCluster } from '../lib/cluster/cluster.ts';
+import { nodeAddress } from '../lib/core/base/address.ts';
 import { type OpenedThreads, openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/link/thread-messages.ts';
 import { readArguments } from './harness/command.ts';

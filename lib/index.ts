@@ -14,12 +14,12 @@ import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
 import type { LatencyReport, RequestLatencies } from '../workers/link/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/link/thread-messages.ts';
-import { checkWhole, readOptions } from './base/check.ts';
-import { formatMetrics, type MetricFamily } from './base/metric-text.ts';
-import { RunningCluster } from './cluster/cluster.ts';
-import { type ClusterOptions, resolveConfig } from './config.ts';
-import { RingletError } from './errors.ts';
-import type { DiskReport } from './runtime/host.ts';
+import { RunningCluster } from './api/cluster/cluster.ts';
+import { checkWhole, readOptions } from './core/base/check.ts';
+import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
+import { type ClusterOptions, resolveConfig } from './core/config/config.ts';
+import { RingletError } from './core/errors.ts';
+import type { DiskReport } from './core/runtime/host.ts';
 
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { AdmissionStats } from '../actors/replica/admission.ts';
@@ -27,16 +27,11 @@ export type { BackupOptions, BackupResult } from '../workers/host/cluster-backup
 export type { RemoteClient } from '../workers/link/remote-client.ts';
 export type { LatencyReport, LatencySummary } from '../workers/link/request-latencies.ts';
 export type { BackupProgress, NodeStats, ThreadStats } from '../workers/link/thread-messages.ts';
-export type { Codec } from './base/codec.ts';
-export { bytes, string } from './base/codecs.ts';
-export { json } from './base/json.ts';
-export type { GroupedKey, ItemKey, Key } from './base/key.ts';
-export type { HistogramSample, MetricFamily, MetricSample } from './base/metric-text.ts';
-export type { BatchOperation, BatchOutcome } from './bucket/batch.ts';
-export { Bucket, type ListedKey, type ListedValue } from './bucket/bucket.ts';
-export { type BucketSource, Counters, type CountersOptions } from './bucket/counters.ts';
-export { Entry, type PutResult } from './bucket/entry.ts';
-export type { BucketsOptions } from './bucket/names.ts';
+export type { BatchOperation, BatchOutcome } from './api/bucket/batch.ts';
+export { Bucket, type ListedKey, type ListedValue } from './api/bucket/bucket.ts';
+export { type BucketSource, Counters, type CountersOptions } from './api/bucket/counters.ts';
+export { Entry, type PutResult } from './api/bucket/entry.ts';
+export type { BucketsOptions } from './api/bucket/names.ts';
 export type {
   BucketOptions,
   DeleteOptions,
@@ -48,22 +43,22 @@ export type {
   SetOptions,
   UpdateOptions,
   WriteBasis,
-} from './bucket/options.ts';
-export type { Page, PageOptions } from './bucket/page.ts';
-export { type FieldResolvers, resolvers } from './bucket/resolvers.ts';
-export type { ScanOptions } from './bucket/scan.ts';
-export { Session } from './client/session.ts';
+} from './api/bucket/options.ts';
+export type { Page, PageOptions } from './api/bucket/page.ts';
+export { type FieldResolvers, resolvers } from './api/bucket/resolvers.ts';
+export type { ScanOptions } from './api/bucket/scan.ts';
+export { Session } from './api/client/session.ts';
 export type {
   ClusterNetwork,
   LinkControl,
   LinkStats,
   MessageFilter,
   ObservedVerdict,
-} from './cluster/cluster-network.ts';
-export type { ClusterNode } from './cluster/cluster-node.ts';
-export type { ClusterEvent, ClusterEvents } from './cluster/events.ts';
-export type { ExportOptions } from './cluster/export.ts';
-export type { ImportOptions, ImportResult } from './cluster/import.ts';
+} from './api/cluster/cluster-network.ts';
+export type { ClusterNode } from './api/cluster/cluster-node.ts';
+export type { ClusterEvent, ClusterEvents } from './api/cluster/events.ts';
+export type { ExportOptions } from './api/cluster/export.ts';
+export type { ImportOptions, ImportResult } from './api/cluster/import.ts';
 export type {
   DamagedItem,
   DamagedKey,
@@ -71,36 +66,25 @@ export type {
   RepairOptions,
   RepairProgress,
   RepairResult,
-} from './cluster/repair.ts';
-export type { ReplicaView, SiblingView } from './cluster/replica-view.ts';
-export type { JoinOptions, RingPlan } from './cluster/ring/ring-plan.ts';
-export type { BeforeAfter, RingMove, RingPreview } from './cluster/ring/ring-preview.ts';
-export type { RingProgress, RingTransfer } from './cluster/ring/ring-progress.ts';
+} from './api/cluster/repair.ts';
+export type { ReplicaView, SiblingView } from './api/cluster/replica-view.ts';
+export type { JoinOptions, RingPlan } from './api/cluster/ring/ring-plan.ts';
+export type { BeforeAfter, RingMove, RingPreview } from './api/cluster/ring/ring-preview.ts';
+export type { RingProgress, RingTransfer } from './api/cluster/ring/ring-progress.ts';
 export type {
   ClusterRing,
   ClusterRingChange,
   ClusterRingMember,
-} from './cluster/ring/ring-status.ts';
-export type { RingTransition } from './cluster/ring/ring-transition.ts';
-export type { Trace, TraceSpan, TraceSpanType } from './cluster/trace.ts';
-export type { TraceOptions } from './cluster/tracing.ts';
-export type { VerifyOptions, VerifyReport } from './cluster/verification.ts';
-export type {
-  Background,
-  ClusterConfig,
-  ClusterOptions,
-  Durability,
-  Limits,
-  NodeConfig,
-  NodeOptions,
-  Replication,
-} from './config.ts';
-export { type ErrorCode, errorCodes, isRingletError, RingletError } from './errors.ts';
-export type { ClusterMap } from './map/cluster-map.ts';
-export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './map/expiry.ts';
-export type { IndexOptions } from './map/index/map-index.ts';
-export type { IndexedValue } from './map/index/ordered-value.ts';
-export type { MapStore } from './map/map-access.ts';
+} from './api/cluster/ring/ring-status.ts';
+export type { RingTransition } from './api/cluster/ring/ring-transition.ts';
+export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
+export type { TraceOptions } from './api/cluster/tracing.ts';
+export type { VerifyOptions, VerifyReport } from './api/cluster/verification.ts';
+export type { ClusterMap } from './api/map/cluster-map.ts';
+export { type ExpiryOptions, type ValueWithExpiry, withExpiry } from './api/map/expiry.ts';
+export type { IndexOptions } from './api/map/index/map-index.ts';
+export type { IndexedValue } from './api/map/index/ordered-value.ts';
+export type { MapStore } from './api/map/map-access.ts';
 export type {
   ChangeOptions,
   ClearOptions,
@@ -120,7 +104,7 @@ export type {
   StoreOptions,
   TransactionOptions,
   WatchOptions,
-} from './map/options.ts';
+} from './api/map/options.ts';
 export type {
   ChangedValuesOf,
   ChangeEntries,
@@ -128,16 +112,32 @@ export type {
   EntriesOf,
   ItemOf,
   ValuesOf,
-} from './map/transact.ts';
-export type { ItemChange, ItemChanges } from './map/watch/changes.ts';
-export type { DropReason } from './network/link.ts';
-export type { Verdict } from './network/observers.ts';
-export type { LinkSettings, RuleVerdict } from './network/rules.ts';
-export type { MessageKindName } from './protocol/message-kind.ts';
-export type { Steward } from './ring/steward.ts';
-export type { DiskReport, FolderReport } from './runtime/host.ts';
-export type { TransferStatus } from './runtime/transfer.ts';
-export type { StoreStats } from './store/contract.ts';
+} from './api/map/transact.ts';
+export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
+export type { Codec } from './core/base/codec.ts';
+export { bytes, string } from './core/base/codecs.ts';
+export { json } from './core/base/json.ts';
+export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
+export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
+export type {
+  Background,
+  ClusterConfig,
+  ClusterOptions,
+  Durability,
+  Limits,
+  NodeConfig,
+  NodeOptions,
+  Replication,
+} from './core/config/config.ts';
+export { type ErrorCode, errorCodes, isRingletError, RingletError } from './core/errors.ts';
+export type { DropReason } from './core/network/link.ts';
+export type { Verdict } from './core/network/observers.ts';
+export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
+export type { MessageKindName } from './core/protocol/message-kind.ts';
+export type { Steward } from './core/ring/steward.ts';
+export type { DiskReport, FolderReport } from './core/runtime/host.ts';
+export type { TransferStatus } from './core/runtime/transfer.ts';
+export type { StoreStats } from './core/store/contract.ts';
 
 /**
  * A replicated key-value store whose nodes run inside this process. Create one with

@@ -3,16 +3,11 @@
  * your application's code. It does not depend on Node.js, so it also runs in a browser.
  */
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
-export type { Codec } from './base/codec.ts';
-export { bytes, string } from './base/codecs.ts';
-export { json } from './base/json.ts';
-export type { Key } from './base/key.ts';
-export { Prng } from './base/prng.ts';
-export type { BatchOperation, BatchOutcome } from './bucket/batch.ts';
-export { Bucket, type ListedKey, type ListedValue } from './bucket/bucket.ts';
-export { Counters, type CountersOptions } from './bucket/counters.ts';
-export { Entry, type PutResult } from './bucket/entry.ts';
-export type { BucketsOptions } from './bucket/names.ts';
+export type { BatchOperation, BatchOutcome } from './api/bucket/batch.ts';
+export { Bucket, type ListedKey, type ListedValue } from './api/bucket/bucket.ts';
+export { Counters, type CountersOptions } from './api/bucket/counters.ts';
+export { Entry, type PutResult } from './api/bucket/entry.ts';
+export type { BucketsOptions } from './api/bucket/names.ts';
 export type {
   BucketOptions,
   DeleteOptions,
@@ -22,37 +17,27 @@ export type {
   Resolver,
   SetOptions,
   UpdateOptions,
-} from './bucket/options.ts';
-export type { Page, PageOptions } from './bucket/page.ts';
-export { type FieldResolvers, resolvers } from './bucket/resolvers.ts';
-export type { ScanOptions } from './bucket/scan.ts';
-export { Session } from './client/session.ts';
+} from './api/bucket/options.ts';
+export type { Page, PageOptions } from './api/bucket/page.ts';
+export { type FieldResolvers, resolvers } from './api/bucket/resolvers.ts';
+export type { ScanOptions } from './api/bucket/scan.ts';
+export { Session } from './api/client/session.ts';
 export type {
   ClusterNetwork,
   LinkControl,
   LinkStats,
   MessageFilter,
   ObservedVerdict,
-} from './cluster/cluster-network.ts';
-export type { ClusterEvent, ClusterEvents } from './cluster/events.ts';
-export type { ReplicaView, SiblingView } from './cluster/replica-view.ts';
-export type { ClusterRingMember } from './cluster/ring/ring-status.ts';
-export type { Trace, TraceSpan, TraceSpanType } from './cluster/trace.ts';
-export type { TraceOptions } from './cluster/tracing.ts';
-export type {
-  Background,
-  ClusterConfig,
-  ClusterOptions,
-  Durability,
-  Limits,
-  NodeOptions,
-  Replication,
-} from './config.ts';
-export { type ErrorCode, errorCodes, isRingletError, RingletError } from './errors.ts';
-export type { ClusterMap } from './map/cluster-map.ts';
-export { withExpiry } from './map/expiry.ts';
-export type { IndexOptions } from './map/index/map-index.ts';
-export type { IndexedValue } from './map/index/ordered-value.ts';
+} from './api/cluster/cluster-network.ts';
+export type { ClusterEvent, ClusterEvents } from './api/cluster/events.ts';
+export type { ReplicaView, SiblingView } from './api/cluster/replica-view.ts';
+export type { ClusterRingMember } from './api/cluster/ring/ring-status.ts';
+export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';
+export type { TraceOptions } from './api/cluster/tracing.ts';
+export type { ClusterMap } from './api/map/cluster-map.ts';
+export { withExpiry } from './api/map/expiry.ts';
+export type { IndexOptions } from './api/map/index/map-index.ts';
+export type { IndexedValue } from './api/map/index/ordered-value.ts';
 export type {
   IndexQuery,
   ItemListOptions,
@@ -61,11 +46,26 @@ export type {
   MapOptions,
   MapPageOptions,
   WatchOptions,
-} from './map/options.ts';
-export type { ItemChange, ItemChanges } from './map/watch/changes.ts';
-export type { LinkSettings, RuleVerdict } from './network/rules.ts';
-export type { DiskReport, FolderReport } from './runtime/host.ts';
-export type { TransferStatus } from './runtime/transfer.ts';
+} from './api/map/options.ts';
+export type { ItemChange, ItemChanges } from './api/map/watch/changes.ts';
+export type { Codec } from './core/base/codec.ts';
+export { bytes, string } from './core/base/codecs.ts';
+export { json } from './core/base/json.ts';
+export type { Key } from './core/base/key.ts';
+export { Prng } from './core/base/prng.ts';
+export type {
+  Background,
+  ClusterConfig,
+  ClusterOptions,
+  Durability,
+  Limits,
+  NodeOptions,
+  Replication,
+} from './core/config/config.ts';
+export { type ErrorCode, errorCodes, isRingletError, RingletError } from './core/errors.ts';
+export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
+export type { DiskReport, FolderReport } from './core/runtime/host.ts';
+export type { TransferStatus } from './core/runtime/transfer.ts';
 export { drawPlan } from './sim/plan/draw-plan.ts';
 export { type FaultKind, faultKinds, type Plan } from './sim/plan/plan.ts';
 export {

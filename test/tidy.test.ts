@@ -54,15 +54,15 @@ const fileRules: readonly FileRule[] = [
     title: 'a file imports from its own layer or a lower rank',
     check: checkRanks,
     bad: [
-      ['lib/errors.ts', "import { resolveConfig } from './config.ts';"],
-      ['lib/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
-      ['lib/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
+      ['lib/core/errors.ts', "import { resolveConfig } from './config.ts';"],
+      ['lib/core/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
+      ['lib/core/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
       ['lib/cli/workload/ledger.ts', "import type { Turn } from '../runtime/turn.ts';"],
       ['lib/sim/world/world.ts', "import { simulate } from '../simulate.ts';"],
       ['workers/store/store-file.ts', "import { lock } from '../folder/directory-lock.ts';"],
-      ['actors/node.ts', "import { Network } from '../lib/network/network.ts';"],
-      ['actors/node.ts', "import type { LinkSettings } from '../lib/network/rules.ts';"],
-      ['actors/node.ts', "export { Bucket } from '../lib/bucket/bucket.ts';"],
+      ['actors/node.ts', "import { Network } from '../lib/core/network/network.ts';"],
+      ['actors/node.ts', "import type { LinkSettings } from '../lib/core/network/rules.ts';"],
+      ['actors/node.ts', "export { Bucket } from '../lib/api/bucket/bucket.ts';"],
       ['lib/sim/sim.ts', "const load = () => import('../../workers/host/thread-host.ts');"],
       ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
@@ -76,13 +76,13 @@ const fileRules: readonly FileRule[] = [
       'below the host there is no Node.js, package, clock or chance, and nothing waits in actors',
     check: checkForbidden,
     bad: [
-      ['lib/base/prng.ts', "import { randomInt } from 'node:crypto';"],
-      ['lib/cluster/cluster.ts', "import { Piscina } from 'piscina';"],
-      ['lib/client/client.ts', 'const nowMs = performance.now();'],
+      ['lib/core/base/prng.ts', "import { randomInt } from 'node:crypto';"],
+      ['lib/api/cluster/cluster.ts', "import { Piscina } from 'piscina';"],
+      ['lib/api/client/client.ts', 'const nowMs = performance.now();'],
       ['lib/sim/sim.ts', 'const now = new Date();'],
-      ['lib/network/network.ts', 'const draw = Math.random();'],
-      ['lib/network/latency.ts', 'const delay = -Math.log(draw);'],
-      ['lib/base/bytes.ts', 'const bytes = Buffer.alloc(1);'],
+      ['lib/core/network/network.ts', 'const draw = Math.random();'],
+      ['lib/core/network/latency.ts', 'const delay = -Math.log(draw);'],
+      ['lib/core/base/bytes.ts', 'const bytes = Buffer.alloc(1);'],
       ['actors/node.ts', 'const year = Date.UTC(2026);'],
       ['actors/node.ts', 'let reply: Promise<void>;'],
       ['actors/node.ts', 'async function receive() {}'],
@@ -115,19 +115,19 @@ const fileRules: readonly FileRule[] = [
     title: 'an error that replaces a caught one keeps it as its cause',
     check: checkCauses,
     bad: [
-      ['lib/map/a.ts', "try { f(); } catch { throw new Error('failed'); }"],
+      ['lib/api/map/a.ts', "try { f(); } catch { throw new Error('failed'); }"],
       ['workers/a.ts', 'try { f(); } catch (cause) { throw new RingletError(a, b, { advice }); }'],
     ],
   },
   {
     title: 'there is no any',
     check: checkAny,
-    bad: [['lib/errors.ts', 'export let error: any;']],
+    bad: [['lib/core/errors.ts', 'export let error: any;']],
   },
   {
     title: 'there is no enum',
     check: checkEnums,
-    bad: [['lib/errors.ts', 'export enum Code { A }']],
+    bad: [['lib/core/errors.ts', 'export enum Code { A }']],
   },
   {
     title: 'no test waits without end',
@@ -150,21 +150,21 @@ const fileRules: readonly FileRule[] = [
     title: 'comments silence nothing and leave nothing without an owner',
     check: checkComments,
     bad: [
-      ['lib/errors.ts', '// FIXME: later'],
-      ['lib/errors.ts', 'const a = 1; // TODO: later'],
-      ['lib/errors.ts', '/* @ts-ignore */ const a: string = 1;'],
-      ['lib/errors.ts', 'function f() {\n  // @ts-expect-error\n}'],
+      ['lib/core/errors.ts', '// FIXME: later'],
+      ['lib/core/errors.ts', 'const a = 1; // TODO: later'],
+      ['lib/core/errors.ts', '/* @ts-ignore */ const a: string = 1;'],
+      ['lib/core/errors.ts', 'function f() {\n  // @ts-expect-error\n}'],
     ],
   },
   {
     title: 'files that comments name are there',
     check: (file) => checkPathsInComments(file, isThere),
-    bad: [['lib/errors.ts', '/** See `lib/no-such-file.ts`. */']],
+    bad: [['lib/core/errors.ts', '/** See `lib/no-such-file.ts`. */']],
   },
   {
     title: 'every file opens with a block that says what it is',
     check: checkFileBlock,
-    bad: [['lib/errors.ts', "import { a } from './a.ts';\n/** What it is. */"]],
+    bad: [['lib/core/errors.ts', "import { a } from './a.ts';\n/** What it is. */"]],
   },
 ];
 
@@ -201,7 +201,7 @@ test('fake timers of an application do not reach what it loads', (t) => {
     'lib/index.ts',
     "const load = () => import('../workers/link/loaded.ts');",
   );
-  const source = 'lib/base/time.ts, workers/system/host-time.ts';
+  const source = 'lib/core/base/time.ts, workers/system/host-time.ts';
   t.deepEqual(checkTime([loaded], [entry]), [
     `workers/link/loaded.ts:3: Date.now is not that of ${source}`,
     `workers/link/loaded.ts:4: performance is not that of ${source}`,

@@ -2,8 +2,8 @@
  * An inner entry, which the package does not export: what the commands of `ringlet` and the experiments of the paper need
  * of threads and data folders, and no application does. Nothing here is promised to stay.
  */
-export { isBlank, problemOfLine } from '../lib/cluster/import.ts';
-export { spaceNames } from '../lib/store/place.ts';
+export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
+export { spaceNames } from '../lib/core/store/place.ts';
 export { acceptLosses } from './folder/accept-losses.ts';
 export {
   checkName,

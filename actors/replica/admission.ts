@@ -30,7 +30,7 @@
  * 3. No kind starves another: all buckets that are not full get equal parts of the flow. A kind
  *    that asks for nothing has a full bucket, and so takes nothing from the others.
  */
-import { assert } from '../../lib/base/assert.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 
 const backgroundWorks = ['handoff', 'anti-entropy', 'scrub', 'collection', 'transfer'] as const;
 

@@ -10,8 +10,8 @@
  * 2. It forgets a record after {@link KEEP_MS}. An owner that still has its copy by then can
  *    collect it only if other owners take the copy too and confirm it.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { type Digest, isEqualDigest, recordDigest } from '../../lib/store/digest.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { type Digest, isEqualDigest, recordDigest } from '../../lib/core/store/digest.ts';
 
 /** A collection takes no longer than this. */
 export const KEEP_MS = 5000;

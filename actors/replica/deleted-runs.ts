@@ -18,11 +18,11 @@ import {
   keyAfter,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import { firstIndexOf } from '../../lib/base/search.ts';
-import { isGone } from '../../lib/clock/item-mark.ts';
-import type { PageRequest } from '../../lib/protocol/messages.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/store/contract.ts';
+} from '../../lib/core/base/address.ts';
+import { firstIndexOf } from '../../lib/core/base/search.ts';
+import { isGone } from '../../lib/core/clock/item-mark.ts';
+import type { PageRequest } from '../../lib/core/protocol/messages.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 
 /** The keys from `from` to the last one before `to`. */
 interface Run {

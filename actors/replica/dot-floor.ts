@@ -18,23 +18,23 @@
  * There is one floor per partition and not one per node, so that a timestamp from far in the future
  * affects few keys.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { ByteReader, ByteWriter } from '../../lib/base/bytes.ts';
-import type { Prng } from '../../lib/base/prng.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
+import type { Prng } from '../../lib/core/base/prng.ts';
 import {
   contextOf,
   greatestCounter,
   siblingsOf,
   type VersionSet,
-} from '../../lib/clock/version-set.ts';
+} from '../../lib/core/clock/version-set.ts';
 import {
   type ActorId,
   counterOf,
   createActorId,
   drawIncarnation,
   type VersionVector,
-} from '../../lib/clock/version-vector.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/store/contract.ts';
+} from '../../lib/core/clock/version-vector.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 
 /** The greatest counters that were removed from a partition. */
 interface Floor {

@@ -20,8 +20,8 @@
  * 4. Time in which this node itself did not run counts against no peer.
  * 5. Every change of a peer's health is returned exactly once, by the call that made it.
  */
-import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
+import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 
 /**
  * The failure detector's verdict on a peer. Coordinators query `slow` peers last, and replace

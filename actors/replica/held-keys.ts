@@ -2,8 +2,8 @@
  * Tells which of many keys a partition has. The keys come in their order, so the store is read in
  * slices and not once for each key.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import type { StoreEntry } from '../../lib/store/contract.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { StoreEntry } from '../../lib/core/store/contract.ts';
 import type { RecordSource } from './record-walk.ts';
 
 /** Records that are read at once. */

@@ -11,12 +11,17 @@
  *
  * A hint is stored as the number of its targets, the targets, and the record.
  */
-import type { ActorAddress, KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { ByteReader, ByteWriter, equalBytes } from '../../lib/base/bytes.ts';
-import { decodeVersionSet } from '../../lib/clock/version-set.ts';
-import type { Limits } from '../../lib/config.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/store/contract.ts';
+import type {
+  ActorAddress,
+  KeyOrder,
+  PartitionId,
+  RecordKey,
+} from '../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
+import { decodeVersionSet } from '../../lib/core/clock/version-set.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { PartitionNotes } from './partition-notes.ts';
 import type { PublishedCopies } from './published-copies.ts';

@@ -12,9 +12,9 @@
  * Invariant: the remembered progress of an incarnation never goes back. Messages may arrive late
  * and out of order, so a member's last few incarnations are remembered.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { StoreProgress } from '../../lib/protocol/messages.ts';
-import type { PartitionStore } from '../../lib/store/contract.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { StoreProgress } from '../../lib/core/protocol/messages.ts';
+import type { PartitionStore } from '../../lib/core/store/contract.ts';
 
 /** Incarnations that are remembered of each member. */
 const INCARNATION_COUNT_MAX = 4;
@@ -40,7 +40,7 @@ export class MemberProgress {
   /**
    * This node's progress after this turn's commit, for the copies of a write. They may leave before
    * that commit is durable. If the power then fails, the store may lose the commit that its peers
-   * have heard of; it begins a new incarnation in any case: see `lib/store/opening.ts`.
+   * have heard of; it begins a new incarnation in any case: see `lib/core/store/opening.ts`.
    * A turn may commit nothing, if the node already has a write that was passed on to it.
    */
   get next(): StoreProgress {

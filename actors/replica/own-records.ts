@@ -6,10 +6,10 @@
  * Invariant: a record of the node's own changes only here, so all of these agree with the store at
  * the end of each turn.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { isLastingValue } from '../../lib/clock/version-set.ts';
-import type { SharedCopies } from '../../lib/runtime/shared-copies.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/store/contract.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { isLastingValue } from '../../lib/core/clock/version-set.ts';
+import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DeletedRuns } from './deleted-runs.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';

@@ -20,12 +20,12 @@ import {
   keyAfter,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import { isGone } from '../../lib/clock/item-mark.ts';
-import { mergeRecords, withoutValues } from '../../lib/clock/version-set.ts';
-import { emptyPage, type PageRequest, type RecordPage } from '../../lib/protocol/messages.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/store/contract.ts';
+} from '../../lib/core/base/address.ts';
+import { isGone } from '../../lib/core/clock/item-mark.ts';
+import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
+import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
 import { type DeletedRuns, KEPT_COUNT, placeAfter } from './deleted-runs.ts';
 import type { HintTable } from './hint-table.ts';
 import { type RecordSource, RecordWalk } from './record-walk.ts';

@@ -25,14 +25,14 @@
  * 3. In a suspect partition every record is either from before or noted as written since. Those
  *    written since are never given up.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { ByteReader, ByteWriter } from '../../lib/base/bytes.ts';
-import { upperBound } from '../../lib/base/search.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/config.ts';
-import type { CollectionEpoch } from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/store/contract.ts';
-import type { StoreLoss } from '../../lib/store/opening.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
+import { upperBound } from '../../lib/core/base/search.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/contract.ts';
+import type { StoreLoss } from '../../lib/core/store/opening.ts';
 
 /** Why a partition must be compared with its other owners. */
 type SyncReason = 'behind' | 'missed';

@@ -2,10 +2,10 @@
  * Watches the other members: sends and answers probes, and tells the failure detector what it sees
  * (Dynamo §4.8.3). Probes also say how far a node's store has got: see {@link MemberProgress}.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { type Ping, type PingReply, ping, pingReply } from '../../lib/protocol/messages.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import type { OwnLoad } from '../../lib/runtime/load.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { type Ping, type PingReply, ping, pingReply } from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { OwnLoad } from '../../lib/core/runtime/load.ts';
 import type { FailureDetector, HealthChange } from './failure-detector.ts';
 import type { MemberProgress } from './member-progress.ts';
 import type { RequestIds } from './request-ids.ts';

@@ -1,7 +1,7 @@
 /**
  * The copies that clients may read from a node without a message: records that it was lately asked
  * for, in memory that all threads share. The read gate tells clients whether R such copies are as
- * good as a quorum (see `lib/runtime/read-gate.ts`). The node does not publish what it writes: that
+ * good as a quorum (see `lib/core/runtime/read-gate.ts`). The node does not publish what it writes: that
  * costs every write more than it gains for reads.
  *
  * Invariants:
@@ -10,10 +10,10 @@
  * 2. The gate is closed from the turn in which the node gets a hint or hears of another ring. It
  *    opens when the node has no hints and knows only one ring.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import type { ReadGate } from '../../lib/runtime/read-gate.ts';
-import type { SharedCopies } from '../../lib/runtime/shared-copies.ts';
-import type { PartitionStore } from '../../lib/store/contract.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
+import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
+import type { PartitionStore } from '../../lib/core/store/contract.ts';
 
 /** The shared memory of a node. */
 export interface NodeMemory {

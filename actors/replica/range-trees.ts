@@ -19,15 +19,15 @@
  *    another key, the trees still contain the original record: they are given up until the next
  *    scan.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/config.ts';
-import type { RangeName } from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/store/contract.ts';
-import type { Digest } from '../../lib/store/digest.ts';
-import { HashTree } from '../../lib/store/hash-tree.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import type { RangeName } from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
+import type { Digest } from '../../lib/core/store/digest.ts';
+import { HashTree } from '../../lib/core/store/hash-tree.ts';
 
 interface RangeTreesOptions {
   readonly self: ActorAddress;

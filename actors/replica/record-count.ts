@@ -8,9 +8,9 @@
  *    {@link DRIFT_COUNT_MIN} records.
  * 3. The note is written with changes of records alone, so it costs no commit of its own.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { ByteReader, ByteWriter } from '../../lib/base/bytes.ts';
-import { CORRUPT, type PartitionStore, type StoredRecord } from '../../lib/store/contract.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
+import { CORRUPT, type PartitionStore, type StoredRecord } from '../../lib/core/store/contract.ts';
 import type { RangeTrees } from './range-trees.ts';
 
 interface RecordCountOptions {

@@ -6,15 +6,15 @@
  * 1. The dots of a removed record are not made again: see {@link DotFloor}.
  * 2. On a full disk a record stays, with everything that is known of it.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import {
   contextOf,
   decodeVersionSet,
   encodeVersionSet,
   withoutUnusedEntries,
-} from '../../lib/clock/version-set.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/store/contract.ts';
+} from '../../lib/core/clock/version-set.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';

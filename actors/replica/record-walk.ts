@@ -8,9 +8,9 @@ import {
   type KeyOrder,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import type { KeyInterval } from '../../lib/base/key-interval.ts';
-import type { StoreEntry } from '../../lib/store/contract.ts';
+} from '../../lib/core/base/address.ts';
+import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
+import type { StoreEntry } from '../../lib/core/store/contract.ts';
 
 /** Where the records come from: the whole store, or a part of it. */
 export interface RecordSource {

@@ -30,15 +30,15 @@ import {
   type KeyOrder,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import { equalBytes } from '../../lib/base/bytes.ts';
-import { HybridClock } from '../../lib/clock/hybrid-clock.ts';
+} from '../../lib/core/base/address.ts';
+import { equalBytes } from '../../lib/core/base/bytes.ts';
+import { HybridClock } from '../../lib/core/clock/hybrid-clock.ts';
 import {
   isNextWrite,
   type NextRecord,
   recordAfter,
   vectorCountOf,
-} from '../../lib/clock/next-write.ts';
+} from '../../lib/core/clock/next-write.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -54,27 +54,27 @@ import {
   updateVersionSet,
   type VersionSet,
   withoutExpired,
-} from '../../lib/clock/version-set.ts';
+} from '../../lib/core/clock/version-set.ts';
 import {
   counterOf,
   joinVectors,
   VECTOR_COUNT_MAX,
   type VersionVector,
   type VersionVectorEntry,
-} from '../../lib/clock/version-vector.ts';
+} from '../../lib/core/clock/version-vector.ts';
 import type {
   ClientPut,
   CollectionEpoch,
   CopyAnswer,
   CopyStatus,
-} from '../../lib/protocol/messages.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
   CORRUPT,
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
-} from '../../lib/store/contract.ts';
+} from '../../lib/core/store/contract.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import { HeldKeys } from './held-keys.ts';

@@ -5,10 +5,10 @@
  * Invariant: ids start at a random number, so a reply to an earlier life of the node matches no
  * request. No request has the id 0: a message with this id wants no reply.
  */
-import type { RequestId } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { Prng } from '../../lib/base/prng.ts';
-import { TRACED_MIN, traceIdOf, withTraceId } from '../../lib/protocol/trace-ids.ts';
+import type { RequestId } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { Prng } from '../../lib/core/base/prng.ts';
+import { TRACED_MIN, traceIdOf, withTraceId } from '../../lib/core/protocol/trace-ids.ts';
 
 /**
  * The id of a message that wants no reply. If such a message is lost, a later repair makes up for

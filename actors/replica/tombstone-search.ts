@@ -13,18 +13,18 @@
  *
  * Which partitions have deleted keys is not remembered over a restart: all are read through once.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import {
   decodeVersionSet,
   expiryOf,
   NO_EXPIRY,
   unusedEntryCount,
   type VersionSet,
-} from '../../lib/clock/version-set.ts';
-import type { Background, Limits } from '../../lib/config.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
+} from '../../lib/core/clock/version-set.ts';
+import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { Admission } from './admission.ts';
 import type { RecordSource } from './record-walk.ts';
 

@@ -2,8 +2,8 @@
  * Remembers which traced writes have left hints at this node, so that their traces show the
  * handoff. It is kept in memory only, because a trace ends long before most hints do.
  */
-import type { RequestId } from '../../lib/base/address.ts';
-import { withTraceId } from '../../lib/protocol/trace-ids.ts';
+import type { RequestId } from '../../lib/core/base/address.ts';
+import { withTraceId } from '../../lib/core/protocol/trace-ids.ts';
 import type { HintName } from './hint-table.ts';
 
 /** Above this number the oldest write is forgotten. */

@@ -5,17 +5,17 @@
  *
  * Invariant: while a request is under way the timer is set.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
   type ClientGet,
   type ClientPut,
   type ClientScan,
   coordinatorTimeout,
-} from '../../lib/protocol/messages.ts';
-import type { MembershipView } from '../../lib/ring/membership.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context, TimerId } from '../../lib/runtime/actor.ts';
-import { COORDINATOR_WORK, LoadEstimates, OwnLoad } from '../../lib/runtime/load.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { MembershipView } from '../../lib/core/ring/membership.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
+import { COORDINATOR_WORK, LoadEstimates, OwnLoad } from '../../lib/core/runtime/load.ts';
 import { GetCoordinator } from './reads/get-coordinator.ts';
 import type { CoordinatorCounters, CoordinatorOptions } from './request-services.ts';
 import { ScanCoordinator } from './scan-coordinator.ts';

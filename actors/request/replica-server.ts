@@ -2,8 +2,8 @@
  * Answers the coordinators of other nodes: reads a record or a page for them, and stores copies
  * (Dynamo §4.5, §4.6).
  */
-import type { ActorAddress, RequestId } from '../../lib/base/address.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
+import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import {
   type CopyStatus,
   emptyPage,
@@ -18,12 +18,12 @@ import {
   replicaGetReply,
   replicaPutReply,
   replicaScanReply,
-} from '../../lib/protocol/messages.ts';
-import { traceIdOf } from '../../lib/protocol/trace-ids.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { type OwnLoad, REPLICA_WORK } from '../../lib/runtime/load.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+} from '../../lib/core/protocol/messages.ts';
+import { traceIdOf } from '../../lib/core/protocol/trace-ids.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { type OwnLoad, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';

@@ -6,11 +6,11 @@
  * 1. Everything leaves in the turn that added it.
  * 2. An answer counts only if it comes from the node that was asked.
  */
-import type { ActorAddress, RequestId } from '../../lib/base/address.ts';
-import type { Message, ReplicaPutReply } from '../../lib/protocol/messages.ts';
-import { TRACED_MIN } from '../../lib/protocol/trace-ids.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { RequestTable } from '../../lib/runtime/request-table.ts';
+import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
+import type { Message, ReplicaPutReply } from '../../lib/core/protocol/messages.ts';
+import { TRACED_MIN } from '../../lib/core/protocol/trace-ids.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { RequestTable } from '../../lib/core/runtime/request-table.ts';
 import type { RequestServices } from './request-services.ts';
 
 /**

@@ -5,17 +5,17 @@
  * Invariant: no request is sent to a node that the failure detector considers down. Copies for another
  * disk are the exception: see `writes/disk-rule.ts`.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import {
   type ClientGet,
   type ClientPut,
   type ClientScan,
   MessageKind,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import type { LoadEstimates, OwnLoad } from '../../lib/runtime/load.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { LoadEstimates, OwnLoad } from '../../lib/core/runtime/load.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';

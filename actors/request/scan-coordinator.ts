@@ -23,7 +23,7 @@
  *    therefore has the last version of each key that W owners acknowledged before the request.
  * 3. A page that announces more has got beyond the point where it began.
  */
-import { type ActorAddress, keyAfter, type RequestId } from '../../lib/base/address.ts';
+import { type ActorAddress, keyAfter, type RequestId } from '../../lib/core/base/address.ts';
 import {
   type ClientScan,
   type CollectionEpoch,
@@ -34,10 +34,10 @@ import {
   replicaScan,
   requestStalled,
   type ScanStatus,
-} from '../../lib/protocol/messages.ts';
-import { refusalOfRequest } from '../../lib/protocol/refusals.ts';
-import type { MembershipView } from '../../lib/ring/membership.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
+} from '../../lib/core/protocol/messages.ts';
+import { refusalOfRequest } from '../../lib/core/protocol/refusals.ts';
+import type { MembershipView } from '../../lib/core/ring/membership.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import {
   ask,

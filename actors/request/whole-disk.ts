@@ -1,10 +1,10 @@
 /**
  * Reads in a ring on two disks, while the nodes of one catch up. The host may have excused them
- * (`lib/runtime/disk-cover.ts`), and then writes were acknowledged by the other disk alone. Unlike a
+ * (`lib/core/runtime/disk-cover.ts`), and then writes were acknowledged by the other disk alone. Unlike a
  * loss, this breaks no promise only if a read fails when it cannot reach that disk.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { RingDisks } from '../../lib/ring/disks.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { RingDisks } from '../../lib/core/ring/disks.ts';
 import { isWholeQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**

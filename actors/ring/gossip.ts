@@ -6,9 +6,9 @@
  *
  * A node stores what it knows before it tells others: see {@link KnownRing}.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { Prng } from '../../lib/base/prng.ts';
-import type { Background } from '../../lib/config.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { Prng } from '../../lib/core/base/prng.ts';
+import type { Background } from '../../lib/core/config/config.ts';
 import {
   type ChangeRing,
   changeRingReply,
@@ -17,7 +17,7 @@ import {
   gossipDigest,
   gossipState,
   ringUpdate,
-} from '../../lib/protocol/messages.ts';
+} from '../../lib/core/protocol/messages.ts';
 import {
   CHANGE_COUNT_MAX,
   type LocalState,
@@ -25,15 +25,15 @@ import {
   type MembershipRecord,
   type MembershipState,
   type MembershipView,
-} from '../../lib/ring/membership.ts';
+} from '../../lib/core/ring/membership.ts';
 import {
   decodeMembershipState,
   encodeMembershipState,
   encodeRing,
-} from '../../lib/ring/membership-codec.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import { type Steward, stewardOf } from '../../lib/ring/steward.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
+} from '../../lib/core/ring/membership-codec.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import { type Steward, stewardOf } from '../../lib/core/ring/steward.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { KnownRing } from './known-ring.ts';
 

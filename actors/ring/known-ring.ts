@@ -1,15 +1,18 @@
 /**
  * The ring and its members as a node knows them. It is kept in the node's store, so that the node
- * goes by it after a restart too. `lib/ring/membership.ts` says what members agree on, and why that
+ * goes by it after a restart too. `lib/core/ring/membership.ts` says what members agree on, and why that
  * is safe.
  *
  * Invariant: what cannot be stored, because the disk is full, is not told to others.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { Membership, type MembershipRecord } from '../../lib/ring/membership.ts';
-import { decodeMembershipRecord, encodeMembershipRecord } from '../../lib/ring/membership-codec.ts';
-import { type RingCache, RingView } from '../../lib/ring/ring-view.ts';
-import type { RecordSpace } from '../../lib/store/contract.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { Membership, type MembershipRecord } from '../../lib/core/ring/membership.ts';
+import {
+  decodeMembershipRecord,
+  encodeMembershipRecord,
+} from '../../lib/core/ring/membership-codec.ts';
+import { type RingCache, RingView } from '../../lib/core/ring/ring-view.ts';
+import type { RecordSpace } from '../../lib/core/store/contract.ts';
 
 /** The note of the ring is kept with partition 0. */
 const RING = 'ring' as RecordKey;

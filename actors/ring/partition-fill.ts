@@ -7,9 +7,9 @@
  * acknowledged before all members wrote to the owners of both rings. Later writes were sent to this
  * node too.
  */
-import type { ActorAddress, PartitionId } from '../../lib/base/address.ts';
-import type { MembershipView } from '../../lib/ring/membership.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
+import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import type { MembershipView } from '../../lib/core/ring/membership.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Transfers } from './transfer.ts';
 

@@ -13,9 +13,14 @@
  * 2. A record that has changed since it was offered stays.
  * 3. A node that is leaving asks to depart only when it holds no records of its own and no hints.
  */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../lib/base/address.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import type { Limits } from '../../lib/config.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../lib/core/base/address.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
 import {
   type ReplicaPutReply,
   rangeOwed,
@@ -25,11 +30,16 @@ import {
   type TransferOfferReply,
   transferOffer,
   transferOfferReply,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
-import { DIGEST_BYTES, isDigestOf, recordDigest, writeDigest } from '../../lib/store/digest.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
+import {
+  DIGEST_BYTES,
+  isDigestOf,
+  recordDigest,
+  writeDigest,
+} from '../../lib/core/store/digest.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';

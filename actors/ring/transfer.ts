@@ -18,20 +18,29 @@
  *    the one before ended.
  * 3. A partition is compared with others only when it is filled, or when its transfer was given up.
  */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../lib/base/address.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import { type Limits, REPLICATION_FACTOR_MAX } from '../../lib/config.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../lib/core/base/address.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import { type Limits, REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
 import {
   emptyPage,
   type TransferRead,
   type TransferReadReply,
   transferRead,
   transferReadReply,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import type { TransferAction, TransferState, TransferStatus } from '../../lib/runtime/transfer.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import type {
+  TransferAction,
+  TransferState,
+  TransferStatus,
+} from '../../lib/core/runtime/transfer.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';

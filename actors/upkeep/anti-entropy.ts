@@ -22,9 +22,9 @@
  * 2. An owed partition is settled only when every other owner was compared and found in sync.
  * 3. A client that asked for a sweep by hand gets one reply, by its deadline.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { intervalOf, wholePartition } from '../../lib/base/key-interval.ts';
-import type { Background, Limits } from '../../lib/config.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { intervalOf, wholePartition } from '../../lib/core/base/key-interval.ts';
+import type { Background, Limits } from '../../lib/core/config/config.ts';
 import {
   type RangeRoot,
   type RangeState,
@@ -40,10 +40,10 @@ import {
   syncKeysReply,
   syncLeavesReply,
   syncRootsReply,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { isEqualDigest } from '../../lib/store/digest.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';

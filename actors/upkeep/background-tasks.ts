@@ -5,8 +5,8 @@
  *
  * Invariant: once started, each task has exactly one timer, or it sleeps.
  */
-import { type BackgroundTask, backgroundTimeout } from '../../lib/protocol/messages.ts';
-import type { Context, TimerId } from '../../lib/runtime/actor.ts';
+import { type BackgroundTask, backgroundTimeout } from '../../lib/core/protocol/messages.ts';
+import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 
 /** A part of a node that works by itself, when its timer fires. */
 interface BackgroundPart {

@@ -8,10 +8,10 @@
  * 2. A member that knew the epoch before is not clear: what it sent in between could be old.
  * 3. Only records are removed that are still those that were named.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { equalBytes, NO_BYTES } from '../../lib/base/bytes.ts';
-import { decodeVersionSet, expiryOf } from '../../lib/clock/version-set.ts';
-import type { Limits } from '../../lib/config.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
+import { decodeVersionSet, expiryOf } from '../../lib/core/clock/version-set.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
 import {
   type Collect,
   type CollectCheck,
@@ -19,12 +19,12 @@ import {
   type CollectionEpoch,
   collectCheckReply,
   collectReply,
-} from '../../lib/protocol/messages.ts';
-import type { Membership } from '../../lib/ring/membership.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/store/contract.ts';
-import { DIGEST_BYTES } from '../../lib/store/digest.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { Membership } from '../../lib/core/ring/membership.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT, type StoredRecord } from '../../lib/core/store/contract.ts';
+import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';

@@ -58,9 +58,9 @@
  * `actors/replica/tombstone-search.ts` finds the keys, `collection-member.ts` has what every member does, and this
  * file leads collections.
  */
-import type { ActorAddress, PartitionId, RequestId } from '../../lib/base/address.ts';
-import { NO_BYTES } from '../../lib/base/bytes.ts';
-import type { Background } from '../../lib/config.ts';
+import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
+import { NO_BYTES } from '../../lib/core/base/bytes.ts';
+import type { Background } from '../../lib/core/config/config.ts';
 import {
   type Collect,
   type CollectCheck,
@@ -69,10 +69,10 @@ import {
   type CollectReply,
   collect,
   collectCheck,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { DIGEST_BYTES } from '../../lib/store/digest.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Replica } from '../replica/replica.ts';

@@ -24,20 +24,20 @@ import {
   type PartitionId,
   type RecordKey,
   type RequestId,
-} from '../../lib/base/address.ts';
-import { unreachable } from '../../lib/base/assert.ts';
-import { equalBytes } from '../../lib/base/bytes.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import type { Background, Limits } from '../../lib/config.ts';
+} from '../../lib/core/base/address.ts';
+import { unreachable } from '../../lib/core/base/assert.ts';
+import { equalBytes } from '../../lib/core/base/bytes.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import type { Background, Limits } from '../../lib/core/config/config.ts';
 import {
   type ReplicaPutReply,
   rangeOwed,
   replicaPut,
   statusOfCopy,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { Hint, HintName, HintTable } from '../replica/hint-table.ts';

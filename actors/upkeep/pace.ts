@@ -8,9 +8,9 @@
  *
  * Invariant: once started, a node has exactly one timer for its next look.
  */
-import type { Background } from '../../lib/config.ts';
-import { backgroundTimeout } from '../../lib/protocol/messages.ts';
-import type { Context, TimerId } from '../../lib/runtime/actor.ts';
+import type { Background } from '../../lib/core/config/config.ts';
+import { backgroundTimeout } from '../../lib/core/protocol/messages.ts';
+import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 
 type Periods = Pick<
   Background,

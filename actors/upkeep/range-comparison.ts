@@ -19,11 +19,11 @@
  *    leaves differed.
  * 2. No key of an equal range is read, unless the comparison is thorough.
  */
-import type { ActorAddress, RecordKey, RequestId } from '../../lib/base/address.ts';
-import { assert, unreachable } from '../../lib/base/assert.ts';
-import { equalBytes } from '../../lib/base/bytes.ts';
-import type { KeyInterval } from '../../lib/base/key-interval.ts';
-import type { Limits } from '../../lib/config.ts';
+import type { ActorAddress, RecordKey, RequestId } from '../../lib/core/base/address.ts';
+import { assert, unreachable } from '../../lib/core/base/assert.ts';
+import { equalBytes } from '../../lib/core/base/bytes.ts';
+import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
 import {
   type Message,
   MessageKind,
@@ -36,9 +36,9 @@ import {
   syncKeys,
   syncLeaves,
   syncRoots,
-} from '../../lib/protocol/messages.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { allLeaves } from '../../lib/store/hash-tree.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { allLeaves } from '../../lib/core/store/hash-tree.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Replica } from '../replica/replica.ts';

@@ -12,15 +12,20 @@
  *    record because it did not name the key. It also counts as a difference if the other owner has
  *    no such record. Otherwise a range that has lost records would pass for in sync.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import type { KeyInterval } from '../../lib/base/key-interval.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import type { Limits } from '../../lib/config.ts';
-import { type RangeName, replicaPut, type SyncKeys } from '../../lib/protocol/messages.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
-import { DIGEST_BYTES, isDigestOf, recordDigest, writeDigest } from '../../lib/store/digest.ts';
-import { hasLeaf, leafOf } from '../../lib/store/hash-tree.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
+import { type RangeName, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
+import {
+  DIGEST_BYTES,
+  isDigestOf,
+  recordDigest,
+  writeDigest,
+} from '../../lib/core/store/digest.ts';
+import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';

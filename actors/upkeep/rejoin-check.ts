@@ -24,16 +24,16 @@
  *    one case in which a deleted key may come back: the node had forgotten the delete, found no
  *    member that knew of it, and was written to.
  */
-import type { ActorAddress, PartitionId, RequestId } from '../../lib/base/address.ts';
+import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import {
   type CollectionEpoch,
   type RecallEpochs,
   type RecallEpochsReply,
   recallEpochs,
   recallEpochsReply,
-} from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
+} from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';

@@ -12,10 +12,10 @@
  *    records back.
  * 2. A damaged hint is dropped, because it cannot be delivered.
  */
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import type { Background, Limits } from '../../lib/config.ts';
-import type { Context } from '../../lib/runtime/actor.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/store/contract.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';

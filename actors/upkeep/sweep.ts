@@ -6,11 +6,16 @@
  * Invariant: at the end every partition that was not found to be in sync with each of the peers is
  * in {@link Sweep.unsynced}.
  */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../lib/base/address.ts';
-import type { KeyInterval } from '../../lib/base/key-interval.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/config.ts';
-import type { RangeName } from '../../lib/protocol/messages.ts';
-import type { RingView } from '../../lib/ring/ring-view.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../lib/core/base/address.ts';
+import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import type { RangeName } from '../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';

@@ -2,7 +2,7 @@
  * The keys and values of all measurements that are compared with each other: random keys of 16 bytes, a pool of random
  * values of 100 bytes, and a random order of keys.
  */
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 
 export interface Dataset {
   readonly keys: readonly Uint8Array[];

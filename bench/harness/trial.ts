@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { isRingletError, messageOf } from '../../lib/errors.ts';
+import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import type { Measurement } from './measurement.ts';
 
 /** A file that calls {@link runAsTrial} or prints its results by itself, as a URL or relative to this folder, and its options. */

@@ -1,5 +1,5 @@
 /** From which length on does a call into native code beat a loop over the characters? */
-import { readBinaryString, writeBinaryString } from '../../lib/base/bytes.ts';
+import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { measure, repeat } from './harness.ts';
 
 const COUNT = 1000;

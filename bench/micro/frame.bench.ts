@@ -1,8 +1,8 @@
 /** What does it cost to pack a message into a frame and to read it again? */
-import type { PartitionId, RecordKey, RequestId } from '../../lib/base/address.ts';
-import { nodeAddress } from '../../lib/base/address.ts';
-import { FrameBuilder, FrameReader } from '../../lib/protocol/frame.ts';
-import { replicaPut, replicaPutReply } from '../../lib/protocol/messages.ts';
+import type { PartitionId, RecordKey, RequestId } from '../../lib/core/base/address.ts';
+import { nodeAddress } from '../../lib/core/base/address.ts';
+import { FrameBuilder, FrameReader } from '../../lib/core/protocol/frame.ts';
+import { replicaPut, replicaPutReply } from '../../lib/core/protocol/messages.ts';
 import { measure } from './harness.ts';
 
 const COUNT = 128;

@@ -1,17 +1,17 @@
 /** What do hash trees cost: a digest, a put that changes them, a scan that builds them, an answer to a question? */
 import { RangeTrees } from '../../actors/replica/range-trees.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../lib/base/address.ts';
-import { createHashSeed, hashEntry } from '../../lib/base/hash.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
+import { createHashSeed, hashEntry } from '../../lib/core/base/hash.ts';
 import {
   contextOf,
   emptyVersionSet,
   encodeVersionSet,
   updateVersionSet,
-} from '../../lib/clock/version-set.ts';
-import { createActorId } from '../../lib/clock/version-vector.ts';
-import { createMembers, createRing } from '../../lib/ring/ring.ts';
-import { RingCache, RingView } from '../../lib/ring/ring-view.ts';
-import { HashTree } from '../../lib/store/hash-tree.ts';
+} from '../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../lib/core/clock/version-vector.ts';
+import { createMembers, createRing } from '../../lib/core/ring/ring.ts';
+import { RingCache, RingView } from '../../lib/core/ring/ring-view.ts';
+import { HashTree } from '../../lib/core/store/hash-tree.ts';
 import { measure } from './harness.ts';
 
 const COUNT = 1000;

@@ -1,7 +1,7 @@
 /** What does hashing a key cost, what does the second half of the hash add, and what would Node.js's own functions take? */
 import crypto from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { createHashSeed, hashKey, hashKeyHigh, hashString } from '../../lib/base/hash.ts';
+import { createHashSeed, hashKey, hashKeyHigh, hashString } from '../../lib/core/base/hash.ts';
 import { measure } from './harness.ts';
 
 const COUNT = 1000;

@@ -3,14 +3,14 @@
  * one put in ten has no context and leaves siblings until the next.
  */
 
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import {
   contextOf,
   emptyVersionSet,
   updateVersionSet,
   type VersionSet,
-} from '../../lib/clock/version-set.ts';
-import { createActorId } from '../../lib/clock/version-vector.ts';
+} from '../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../lib/core/clock/version-vector.ts';
 import { Oracle, type Write } from '../../lib/sim/judge/oracle.ts';
 import { measure } from './harness.ts';
 

@@ -5,9 +5,9 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import type { PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import { type Durability, defaultLimits } from '../../lib/config.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { type Durability, defaultLimits } from '../../lib/core/config/config.ts';
 import { type NodeStore, openNodeStore } from '../../workers/store/open-store.ts';
 import { measure } from './harness.ts';
 

@@ -2,8 +2,8 @@
  * What do a message and an idle second of a simulated world cost? The world alone, without oracle and invariants: sessions
  * in a closed loop, half reads and half writes.
  */
-import { bucketPrefix, recordKey } from '../../lib/base/address.ts';
-import { partitionOf } from '../../lib/ring/ring.ts';
+import { bucketPrefix, recordKey } from '../../lib/core/base/address.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { World } from '../../lib/sim/world/world.ts';
 import { measure } from './harness.ts';
 

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Prng } from '../../lib/base/prng.ts';
+import type { Prng } from '../../lib/core/base/prng.ts';
 
 export const ringlet = fileURLToPath(import.meta.resolve('../../lib/cli/main.ts'));
 const POLL_MS = 5;

@@ -2,11 +2,11 @@
  * The entry `ringlet/keyv`: a store for Keyv and for its sister `@keyvhq/core`. It imports neither
  * of them.
  */
-import { checkBoolean, invalidOption, noOptions, readOptions } from '../base/check.ts';
-import { string } from '../base/codecs.ts';
-import { requestEach } from '../base/lists.ts';
-import { TTL_MS_MAX } from '../config.ts';
-import { indefinite, RingletError } from '../errors.ts';
+import { checkBoolean, invalidOption, noOptions, readOptions } from '../core/base/check.ts';
+import { string } from '../core/base/codecs.ts';
+import { requestEach } from '../core/base/lists.ts';
+import { TTL_MS_MAX } from '../core/config/config.ts';
+import { indefinite, RingletError } from '../core/errors.ts';
 import type { MapStore } from '../index.ts';
 import { type BucketSource, deleteRange, lastValues } from './last-values.ts';
 

@@ -5,8 +5,8 @@
  *
  * Invariant: an error is never called definite if a part of the operation may have been done.
  */
-import type { Codec } from '../base/codec.ts';
-import { indefinite } from '../errors.ts';
+import type { Codec } from '../core/base/codec.ts';
+import { indefinite } from '../core/errors.ts';
 import type { BatchOperation, Bucket, BucketOptions, ScanOptions } from '../index.ts';
 
 /** An object that can open buckets: a cluster, or a client in another thread. */

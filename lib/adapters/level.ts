@@ -12,9 +12,9 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level';
-import { binaryStringOf } from '../base/bytes.ts';
-import { bytes } from '../base/codecs.ts';
-import type { Key } from '../base/key.ts';
+import { binaryStringOf } from '../core/base/bytes.ts';
+import { bytes } from '../core/base/codecs.ts';
+import type { Key } from '../core/base/key.ts';
 import type { Bucket, ScanOptions } from '../index.ts';
 import { type BucketSource, deleteRange, lastValues, writeAll } from './last-values.ts';
 

@@ -9,9 +9,9 @@
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { invalidOption, noOptions, readOptions } from '../base/check.ts';
-import { requestEach } from '../base/lists.ts';
-import { isRingletError, messageOf, RingletError } from '../errors.ts';
+import { invalidOption, noOptions, readOptions } from '../core/base/check.ts';
+import { requestEach } from '../core/base/lists.ts';
+import { isRingletError, messageOf, RingletError } from '../core/errors.ts';
 import type { ClusterMap, MapStore } from '../index.ts';
 
 /** A session as the store holds it: the cookie's attributes, plus your application's fields. */

@@ -6,9 +6,9 @@
  * have a form of their own, because that of V8 would also hold the rest of their memory.
  */
 import { Deserializer, Serializer } from 'node:v8';
-import type { Codec } from '../base/codec.ts';
-import { classOf, hidesContent } from '../base/json.ts';
-import { messageOf, RingletError, typeName } from '../errors.ts';
+import type { Codec } from '../core/base/codec.ts';
+import { classOf, hidesContent } from '../core/base/json.ts';
+import { messageOf, RingletError, typeName } from '../core/errors.ts';
 
 const FORMAT = 1;
 

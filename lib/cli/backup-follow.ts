@@ -19,7 +19,7 @@ import {
 } from '../../workers/instruments.ts';
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
-import { asSentence, codeOf, isRingletError, messageOf, problemOf, quote } from '../errors.ts';
+import { asSentence, codeOf, isRingletError, messageOf, problemOf, quote } from '../core/errors.ts';
 import { surveyFolder } from './folder-survey.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';
 import type { Output } from './terminal/output.ts';

@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { quote } from '../errors.ts';
+import { quote } from '../core/errors.ts';
 import type { Cluster, ClusterConfig, Replication } from '../index.ts';
 import { figuresOf, type Measure } from './bench/figures.ts';
 import { type PhaseReport, runLoad, runTransactions } from './bench/phase.ts';

@@ -3,7 +3,7 @@
  * for DynamoDB. If another process has the folder open, or the folder is read-only, the command exports a copy of it.
  */
 import { open, rm } from 'node:fs/promises';
-import { codeOf } from '../errors.ts';
+import { codeOf } from '../core/errors.ts';
 import type { Replication } from '../index.ts';
 import { DynamoService } from '../serve/dynamo/service.ts';
 import { noFaults } from '../serve/faults.ts';

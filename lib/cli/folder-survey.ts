@@ -8,7 +8,7 @@ import {
   surveyDirectory,
   timedNames,
 } from '../../workers/instruments.ts';
-import { quote } from '../errors.ts';
+import { quote } from '../core/errors.ts';
 import { InputError } from './terminal/exit.ts';
 import { plural } from './terminal/output.ts';
 import { showProgress } from './terminal/progress.ts';

@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import { isBlank, problemOfLine } from '../../workers/instruments.ts';
-import { untilAborted } from '../base/until-aborted.ts';
-import type { RingletError } from '../errors.ts';
+import { untilAborted } from '../core/base/until-aborted.ts';
+import type { RingletError } from '../core/errors.ts';
 import { contentOf } from './tables/exported-items.ts';
 import { importTables } from './tables/table-import.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';

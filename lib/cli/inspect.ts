@@ -11,7 +11,7 @@ import {
   probeCluster,
   spaceNames,
 } from '../../workers/instruments.ts';
-import { isRingletError, quote } from '../errors.ts';
+import { isRingletError, quote } from '../core/errors.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 import { ExitStatus, inputErrorOf } from './terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from './terminal/output.ts';

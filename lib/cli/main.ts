@@ -3,7 +3,7 @@
  * The command `ringlet`. It checks the version of Node.js before it loads anything else: on a version that is too old
  * the native module of the store would end the process without a message.
  */
-import { checkNodeVersion } from '../base/node-version.ts';
+import { checkNodeVersion } from '../core/base/node-version.ts';
 
 const problem = checkNodeVersion(process.versions.node);
 if (problem === null) {

@@ -1,8 +1,8 @@
 /** `ringlet move`: copies tables from one server of DynamoDB's API to another, or maps between stores, and says what differs. */
 
 import { realpathSync } from 'node:fs';
-import { untilAborted } from '../base/until-aborted.ts';
-import { quote } from '../errors.ts';
+import { untilAborted } from '../core/base/until-aborted.ts';
+import { quote } from '../core/errors.ts';
 import { ApiClient, ApiError, UnreachableError } from '../serve/move/api-client.ts';
 import { showKey } from '../serve/move/items.ts';
 import { listTables, type MoveOptions, moveTables, type TableResult } from '../serve/move/move.ts';

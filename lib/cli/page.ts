@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote } from '../errors.ts';
+import { quote } from '../core/errors.ts';
 import { staticFiles } from '../page/files.ts';
 import { LocalPages } from '../page/local-pages.ts';
 import { ExitStatus, InputError, inputErrorOf } from './terminal/exit.ts';

@@ -1,7 +1,7 @@
 /** `ringlet paper`: repeats an experiment of the Dynamo paper, and writes a table, a CSV file and a chart. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { quote } from '../errors.ts';
+import { quote } from '../core/errors.ts';
 import { drawChart } from './charts/line-chart.ts';
 import type { Experiment, ExperimentReport } from './paper/experiment.ts';
 import { asInput, ExitStatus } from './terminal/exit.ts';

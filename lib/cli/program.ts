@@ -4,7 +4,7 @@
  */
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { readVersion } from '../../workers/system/version.ts';
-import { isRingletError, stacksOf } from '../errors.ts';
+import { isRingletError, stacksOf } from '../core/errors.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
 import * as help from './help.ts';
 import { experiments } from './paper/experiments.ts';

@@ -16,7 +16,7 @@ import {
   probeCluster,
   surveyDirectory,
 } from '../../workers/instruments.ts';
-import { asSentence, quote } from '../errors.ts';
+import { asSentence, quote } from '../core/errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 import { ExitStatus, InputError } from './terminal/exit.ts';

@@ -4,9 +4,9 @@
  */
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { shorten } from '../base/check.ts';
-import { bytes, string } from '../base/codecs.ts';
-import { messageOf } from '../errors.ts';
+import { shorten } from '../core/base/check.ts';
+import { bytes, string } from '../core/base/codecs.ts';
+import { messageOf } from '../core/errors.ts';
 import type { EntryPlace, ShellTarget } from './shell/command.ts';
 import { LineScreen } from './shell/line-screen.ts';
 import { mapEntries } from './shell/map-entries.ts';

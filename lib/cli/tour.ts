@@ -6,12 +6,12 @@
  * one, so that values stay small. At the end the tour reads every basket and looks for these numbers.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { ByteReader, ByteWriter } from '../base/bytes.ts';
-import type { Codec } from '../base/codec.ts';
-import { inParallel } from '../base/parallel.ts';
-import { Prng } from '../base/prng.ts';
-import { runOperations } from '../base/runner.ts';
-import { isRingletError } from '../errors.ts';
+import { ByteReader, ByteWriter } from '../core/base/bytes.ts';
+import type { Codec } from '../core/base/codec.ts';
+import { inParallel } from '../core/base/parallel.ts';
+import { Prng } from '../core/base/prng.ts';
+import { runOperations } from '../core/base/runner.ts';
+import { isRingletError } from '../core/errors.ts';
 import { Faults, halves } from './chaos/faults.ts';
 import { ExitStatus } from './terminal/exit.ts';
 import { addCounts, Latencies, type OperationSummary } from './terminal/latencies.ts';

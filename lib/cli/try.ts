@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { suggestion } from '../base/suggestion.ts';
-import { quote } from '../errors.ts';
+import { suggestion } from '../core/base/suggestion.ts';
+import { quote } from '../core/errors.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
 import { asInput, ExitStatus, InputError } from './terminal/exit.ts';
 import type { Output } from './terminal/output.ts';

@@ -4,11 +4,12 @@
  * Invariant: jobs that are added in one run of the caller's code are stored in their order, and many of them in one
  * transaction. So no worker in any process hears of the second one before the first.
  */
-import { checkBoolean, checkNumber } from '../base/check.ts';
-import { json } from '../base/json.ts';
-import { queueMicrotask } from '../base/time.ts';
-import { RingletError } from '../errors.ts';
-import { encodeItem } from '../map/instruments.ts';
+
+import { encodeItem } from '../api/map/instruments.ts';
+import { checkBoolean, checkNumber } from '../core/base/check.ts';
+import { json } from '../core/base/json.ts';
+import { queueMicrotask } from '../core/base/time.ts';
+import { RingletError } from '../core/errors.ts';
 import {
   isJob,
   type Job,

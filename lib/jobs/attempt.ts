@@ -1,8 +1,8 @@
 /** One call of a handler: its signal, its progress, and how it ends. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { invalidOption } from '../base/check.ts';
-import { json } from '../base/json.ts';
-import { RingletError } from '../errors.ts';
+import { invalidOption } from '../core/base/check.ts';
+import { json } from '../core/base/json.ts';
+import { RingletError } from '../core/errors.ts';
 import { failureOf } from './failure.ts';
 import { type Job, MADE_PREFIX } from './job.ts';
 import type { Outcome } from './job-store.ts';

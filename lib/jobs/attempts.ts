@@ -1,5 +1,5 @@
 /** The running attempts of one worker. Each is aborted at its deadline, or when the worker stops. */
-import type { HostTime } from '../base/time.ts';
+import type { HostTime } from '../core/base/time.ts';
 import { ABORT_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
 import { GIVEN_BACK, type Outcome } from './job-store.ts';
 import type { QueueSettings } from './options.ts';

@@ -1,6 +1,6 @@
 /** Converts whatever a handler throws into the fields that a job stores, and back into an error. */
-import { shorten } from '../base/check.ts';
-import { isError, messageOf, typeName } from '../errors.ts';
+import { shorten } from '../core/base/check.ts';
+import { isError, messageOf, typeName } from '../core/errors.ts';
 import { boundedJson } from './thrown-text.ts';
 
 /**

@@ -3,8 +3,8 @@
  *
  * Invariant: nothing is written. A `JobQueue` gives its map an index, so only a map that passes {@link isQueue} may get one.
  */
-import { bytes } from '../base/codecs.ts';
-import { textOf } from '../base/json-form.ts';
+import { bytes } from '../core/base/codecs.ts';
+import { textOf } from '../core/base/json-form.ts';
 import type { Cluster } from '../index.ts';
 import type { DoneJob, Job } from './job.ts';
 import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, type JobSource, LINE_INDEX } from './job-store.ts';

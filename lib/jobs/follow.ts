@@ -2,9 +2,10 @@
  * Follows the changes of a queue's map through outages and failovers. On a table, a follower
  * without `initial` receives only the changes of its own store, and must poll for the others.
  */
-import { isRingletError } from '../errors.ts';
+
+import { queueWatcherOf, surroundingsOf } from '../api/map/instruments.ts';
+import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
-import { queueWatcherOf, surroundingsOf } from '../map/instruments.ts';
 import { isClosed, isFatal, TROUBLE_MS } from './waiter.ts';
 
 export interface Follower<T> {

@@ -5,8 +5,8 @@
  * A **barrier** is a gate that blocks jobs for as long as its record exists. A worker only reads it.
  */
 import type { ProcessName } from '../../workers/system/processes.ts';
-import { hashString } from '../base/hash.ts';
-import type { GroupedKey } from '../base/key.ts';
+import { hashString } from '../core/base/hash.ts';
+import type { GroupedKey } from '../core/base/key.ts';
 import type { QueueSettings } from './options.ts';
 
 /** A worker writes this again and again. It holds its jobs as long as this exists. */

@@ -2,11 +2,12 @@
  * Pages of a queue's jobs, in the order of their ids. A job's id does not change with its state, so
  * a job that moves between the queue's maps keeps its position.
  */
-import { bytesOfBinaryString } from '../base/bytes.ts';
-import { checkOneOf, readOptions } from '../base/check.ts';
-import { binaryKey } from '../base/key.ts';
+
+import { pageOptionNames, readPage, surroundingsOf } from '../api/map/instruments.ts';
+import { bytesOfBinaryString } from '../core/base/bytes.ts';
+import { checkOneOf, readOptions } from '../core/base/check.ts';
+import { binaryKey } from '../core/base/key.ts';
 import type { ClusterMap, Page, PageOptions } from '../index.ts';
-import { pageOptionNames, readPage, surroundingsOf } from '../map/instruments.ts';
 import { type DoneJob, isJob, type Job, type JobState, jobStates } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import { type ListedJob, listedDone, listedJob } from './overview.ts';

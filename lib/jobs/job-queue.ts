@@ -9,9 +9,9 @@ import {
   invalidOption,
   noOptions,
   readOptions,
-} from '../base/check.ts';
-import { inParallel, partsOf } from '../base/parallel.ts';
-import { indefinite } from '../errors.ts';
+} from '../core/base/check.ts';
+import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { indefinite } from '../core/errors.ts';
 import type { ClusterMap, ItemOf, Page } from '../index.ts';
 import { Additions, type Draft } from './additions.ts';
 import { handled, type RunningJob } from './attempt.ts';

@@ -7,16 +7,17 @@
  * 2. A running job is taken from its worker only in a step that finds the worker's record gone.
  * 3. A job is not taken if one of its barriers existed before the step began.
  */
-import { backoffMs } from '../base/backoff.ts';
-import { invalidOption } from '../base/check.ts';
-import { isRingletError, problemOf } from '../errors.ts';
-import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
+
 import {
   encodeItem,
   registerQueueMap,
   type Surroundings,
   surroundingsOf,
-} from '../map/instruments.ts';
+} from '../api/map/instruments.ts';
+import { backoffMs } from '../core/base/backoff.ts';
+import { invalidOption } from '../core/base/check.ts';
+import { isRingletError, problemOf } from '../core/errors.ts';
+import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
 import type { Failure } from './failure.ts';
 import {
   barriersOf,

@@ -1,5 +1,5 @@
 /** Jobs in words, for the page and the prompt. Browsers load this file, so it imports only types from this folder. */
-import { shorten } from '../base/check.ts';
+import { shorten } from '../core/base/check.ts';
 import type { JobState } from './job.ts';
 import type { Repetition } from './repetition.ts';
 

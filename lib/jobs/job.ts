@@ -5,8 +5,8 @@
  * with the moment at which it is due. An index lists jobs by both. A **plain** job, one without id, delay and priority,
  * has its place in its key instead. That spares it the two writes of an entry in the index.
  */
-import type { Prng } from '../base/prng.ts';
-import type { Clocks } from '../base/time.ts';
+import type { Prng } from '../core/base/prng.ts';
+import type { Clocks } from '../core/base/time.ts';
 import { nextTime, type Repetition, SET_BACK_MS_MAX } from './repetition.ts';
 
 /** A job as it is stored in the queue's maps. Timestamps are Unix time in milliseconds. */

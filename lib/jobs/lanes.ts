@@ -1,5 +1,5 @@
 /** Reads for a worker's {@link Line} what the queue has stored. */
-import { inParallel, partsOf } from '../base/parallel.ts';
+import { inParallel, partsOf } from '../core/base/parallel.ts';
 import { isJob, MADE_END, MADE_PREFIX, PLAIN_PREFIX, placeOf } from './job.ts';
 import { type JobStore, LINE_INDEX } from './job-store.ts';
 import type { PageItem } from './line.ts';

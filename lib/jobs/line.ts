@@ -7,8 +7,8 @@
  *
  * Invariant: no job is offered while a lane may have a better one that is due and not read yet.
  */
-import { hashString } from '../base/hash.ts';
-import { firstIndexOf } from '../base/search.ts';
+import { hashString } from '../core/base/hash.ts';
+import { firstIndexOf } from '../core/base/search.ts';
 import { barriersOf, keyGateName, QUEUE_GATE, workerName } from './holds.ts';
 import { dueOf, type Job, placeOf } from './job.ts';
 import { type Sighting, WORKER_LOST } from './job-store.ts';

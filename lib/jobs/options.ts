@@ -1,7 +1,13 @@
 /** The options of job queues, and their checks. */
-import { checkNumber, checkWhole, invalidOption, isWhole, readOptions } from '../base/check.ts';
-import { equivalentName } from '../base/suggestion.ts';
-import { isRingletError, problemOf, RingletError } from '../errors.ts';
+import {
+  checkNumber,
+  checkWhole,
+  invalidOption,
+  isWhole,
+  readOptions,
+} from '../core/base/check.ts';
+import { equivalentName } from '../core/base/suggestion.ts';
+import { isRingletError, problemOf, RingletError } from '../core/errors.ts';
 import { DELAY_MS_MAX, type Repetition } from './repetition.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Lists and counts the jobs of a queue. All of it reads the jobs one by one, and is no snapshot. */
-import { formatMetrics, type MetricFamily } from '../base/metric-text.ts';
+import { formatMetrics, type MetricFamily } from '../core/base/metric-text.ts';
 import { HOLD_GROUP, WORKER_PREFIX } from './holds.ts';
 import { type DoneJob, dueOf, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
 import type { JobStore } from './job-store.ts';

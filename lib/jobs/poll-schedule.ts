@@ -1,5 +1,5 @@
 /** Decides when a worker on a table reads the queue again, because it is not told of other processes' changes. */
-import type { Clocks } from '../base/time.ts';
+import type { Clocks } from '../core/base/time.ts';
 
 /** After a slow poll, the worker waits this many times as long as the poll took, which limits its cost. */
 const PAUSE_FACTOR = 4;

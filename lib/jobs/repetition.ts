@@ -1,7 +1,7 @@
 /** The schedules of recurring jobs: fixed intervals and cron expressions. */
 import { Cron } from 'croner';
-import { checkNumber, invalidOption, show } from '../base/check.ts';
-import { messageOf, RingletError } from '../errors.ts';
+import { checkNumber, invalidOption, show } from '../core/base/check.ts';
+import { messageOf, RingletError } from '../core/errors.ts';
 
 /** The schedule of a recurring job. Set exactly one of `everyMs` and `cron`. */
 export interface Repetition {

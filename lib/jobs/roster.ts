@@ -11,9 +11,9 @@
  * slept, a clock was set, or the nodes were away.
  */
 import { isAlive, ownProcessName } from '../../workers/system/processes.ts';
-import { isRingletError } from '../errors.ts';
+import { tie } from '../api/map/instruments.ts';
+import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
-import { tie } from '../map/instruments.ts';
 import { follow } from './follow.ts';
 import {
   type Gate,

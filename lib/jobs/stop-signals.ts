@@ -1,7 +1,7 @@
 /** Stops a worker when its AbortSignal aborts or the process receives one of its `endOn` signals. */
 import { setTimeout } from '../../workers/system/host-time.ts';
 import { SAME_SIGNAL_MS, type StopSignal, stopSignals } from '../../workers/system/signals.ts';
-import { checkOneOf, invalidOption } from '../base/check.ts';
+import { checkOneOf, invalidOption } from '../core/base/check.ts';
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkEndOn(endOn: unknown = []): StopSignal[] {

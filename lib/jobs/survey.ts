@@ -4,9 +4,10 @@
  * Invariant: the work and the answer have limits, however many jobs there are and however large. A count that has met a
  * limit says so.
  */
-import { shorten } from '../base/check.ts';
-import { bytes } from '../base/codecs.ts';
-import { surroundingsOf } from '../map/instruments.ts';
+
+import { surroundingsOf } from '../api/map/instruments.ts';
+import { shorten } from '../core/base/check.ts';
+import { bytes } from '../core/base/codecs.ts';
 import { parseJob } from './find-queues.ts';
 import { HOLD_GROUP, keyOfHold, PAUSE_BARRIER, WORKER_PREFIX } from './holds.ts';
 import { dueOf, type JobState } from './job.ts';

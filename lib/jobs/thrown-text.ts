@@ -4,7 +4,7 @@
  * Invariant: serialization stops at that length. `JSON.stringify` would first serialize the whole
  * value, and would turn each Buffer into an array that takes many times its size.
  */
-import { typeName } from '../errors.ts';
+import { typeName } from '../core/errors.ts';
 
 /** Deeper values are elided, so that the call stack cannot overflow. */
 const DEPTH_MAX = 32;

@@ -1,7 +1,7 @@
 /** The pauses of a loop that works until it is ended, and the errors after which it goes on. */
-import { Alarm } from '../base/alarm.ts';
-import type { HostTime } from '../base/time.ts';
-import { isRingletError, type RingletError } from '../errors.ts';
+import { Alarm } from '../core/base/alarm.ts';
+import type { HostTime } from '../core/base/time.ts';
+import { isRingletError, type RingletError } from '../core/errors.ts';
 
 /** The pause after nodes have not answered. */
 export const TROUBLE_MS = 1000;

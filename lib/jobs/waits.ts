@@ -1,6 +1,6 @@
 /** Calls that wait for jobs: for the end of one, or of all. */
-import { checkSignal, readOptions, show } from '../base/check.ts';
-import { checkAborted, RingletError } from '../errors.ts';
+import { checkSignal, readOptions, show } from '../core/base/check.ts';
+import { checkAborted, RingletError } from '../core/errors.ts';
 import type { ItemChange, WatchOptions } from '../index.ts';
 import { errorOf } from './failure.ts';
 import { follow } from './follow.ts';

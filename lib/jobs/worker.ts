@@ -7,8 +7,8 @@
  * Invariant: it has at most one attempt of a job at a time. It stores the end of each, through any outage, unless it
  * ends itself first. Then its record goes, and the job is free.
  */
-import { type Backoff, backoffMs } from '../base/backoff.ts';
-import { show } from '../base/check.ts';
+import { type Backoff, backoffMs } from '../core/base/backoff.ts';
+import { show } from '../core/base/check.ts';
 import type { ItemChange } from '../index.ts';
 import type { RunningJob } from './attempt.ts';
 import { Attempts } from './attempts.ts';

@@ -2,8 +2,8 @@
  * The calls of the page to a cluster, besides its views. Behind a server each call is a POST, and
  * in the browser's own simulator it is a plain call.
  */
-import type { Clocks } from '../base/time.ts';
-import { RingletError } from '../errors.ts';
+import type { Clocks } from '../core/base/time.ts';
+import { RingletError } from '../core/errors.ts';
 import { type Action, type ActionTarget, isAction, runAction } from './actions.ts';
 import { createFaultCalls, type FaultCalls, type FaultyServer } from './faults/fault-calls.ts';
 import {

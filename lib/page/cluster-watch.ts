@@ -1,5 +1,5 @@
 /** Reads what the page shows from a running cluster. Nothing is read, counted or kept while nobody asks. */
-import type { Clocks } from '../base/time.ts';
+import type { Clocks } from '../core/base/time.ts';
 import type {
   ClusterConfig,
   ClusterEvents,

@@ -1,7 +1,7 @@
 /** A steady load for a cluster that has none: customers who look into their carts, and put something in. */
-import { Prng } from '../base/prng.ts';
-import { runOperations } from '../base/runner.ts';
-import type { Timing } from '../base/time.ts';
+import { Prng } from '../core/base/prng.ts';
+import { runOperations } from '../core/base/runner.ts';
+import type { Timing } from '../core/base/time.ts';
 import type { Bucket } from '../simulator.ts';
 
 const CUSTOMER_COUNT = 12;

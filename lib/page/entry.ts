@@ -1,5 +1,5 @@
 /** The `ringlet/page` entry point, which serves a web UI for a running cluster on localhost. */
-import { checkWhole, invalidOption, readOptions } from '../base/check.ts';
+import { checkWhole, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
 import type { ServedCluster } from '../serve/serve.ts';
 import { PageServer } from './server.ts';

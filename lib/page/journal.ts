@@ -2,8 +2,8 @@
  * The events of a cluster since its page was opened: what nodes and buckets report, and what people
  * did on any page, as code. Each page that is opened, or loaded again, gets all of it.
  */
-import type { Clocks } from '../base/time.ts';
-import { messageOf } from '../errors.ts';
+import type { Clocks } from '../core/base/time.ts';
+import { messageOf } from '../core/errors.ts';
 import type { ClusterEvent, ClusterEvents } from '../simulator.ts';
 
 export interface JournalEntry {

@@ -1,6 +1,6 @@
 /** The load that a person switches on, to see a cluster at work that has no program of its own. */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { json } from '../base/json.ts';
+import { json } from '../core/base/json.ts';
 import { openShop } from './customers.ts';
 import { LOAD_BUCKET } from './own-buckets.ts';
 import type { RequestTarget } from './requests/request-calls.ts';

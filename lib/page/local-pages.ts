@@ -7,7 +7,7 @@
  * 2. Files are only read.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { isRingletError, messageOf } from '../errors.ts';
+import { isRingletError, messageOf } from '../core/errors.ts';
 import { authorityOf, closeServer, listenLocally } from '../serve/loopback.ts';
 import type { PageFiles } from './files.ts';
 

@@ -18,7 +18,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '../core/errors.ts';
 import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
 import type { MapSource } from '../serve/redis/keyspace.ts';

@@ -1,7 +1,7 @@
 /** Work in the background, which outlasts nodes that are down and ends with a signal. */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { untilAborted } from '../base/until-aborted.ts';
-import { isRingletError } from '../errors.ts';
+import { untilAborted } from '../core/base/until-aborted.ts';
+import { isRingletError } from '../core/errors.ts';
 
 /** Does something that may fail, since the next attempt may find the nodes up again. @returns false if the cluster is closed */
 export async function attempt(work: () => Promise<void>): Promise<boolean> {

@@ -13,7 +13,7 @@
  * requests that could change something, also if the page's own name leads to this server.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { isRingletError, messageOf } from '../errors.ts';
+import { isRingletError, messageOf } from '../core/errors.ts';
 import { RequestBodies } from './dynamo/request-memory.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 

@@ -6,8 +6,14 @@
  * other requests there are, as long as few of them wait for their second attempt. Each kind has draws of its own, so switching one on does not change another.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { checkBoolean, checkNumber, invalidOption, readOptions, shorten } from '../base/check.ts';
-import { Prng } from '../base/prng.ts';
+import {
+  checkBoolean,
+  checkNumber,
+  invalidOption,
+  readOptions,
+  shorten,
+} from '../core/base/check.ts';
+import { Prng } from '../core/base/prng.ts';
 import type { Cluster } from '../index.ts';
 import type { Lags } from './dynamo/tables/catalogue.ts';
 import {

@@ -1,5 +1,5 @@
 /** The servers of a cluster, one for each protocol, and the faults that both have. */
-import { checkOneOf, invalidOption, readOptions } from '../base/check.ts';
+import { checkOneOf, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
 import { createControl } from './control.ts';
 import { refuseAsAlternator } from './dynamo/alternator.ts';

@@ -1,6 +1,6 @@
 /** Messages between a program that is tested and the thread of its server. */
 import type { MessagePort } from 'node:worker_threads';
-import type { ErrorCode } from '../errors.ts';
+import type { ErrorCode } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { OpenedTests } from './tried/tried-tests.ts';
 

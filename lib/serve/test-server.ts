@@ -16,7 +16,7 @@ import {
   threadId,
   Worker,
 } from 'node:worker_threads';
-import { isRingletError, RingletError } from '../errors.ts';
+import { isRingletError, RingletError } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 import { leadClients } from './test-environment.ts';

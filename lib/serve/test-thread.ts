@@ -3,7 +3,7 @@
  * does what the program asks for. It ends with the program, which may be killed at any time.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { adviceOf, isRingletError, messageOf, problemOf } from '../errors.ts';
+import { adviceOf, isRingletError, messageOf, problemOf } from '../core/errors.ts';
 import {
   type FaultOptions,
   openOwnCluster,

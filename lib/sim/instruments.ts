@@ -8,39 +8,44 @@
 // Functions that describe messages and records in words.
 export { decodeHint } from '../../actors/replica/hint-table.ts';
 // The parts of a cluster that the experiments measure alone.
-export type { ClientWrite, RequestSettings } from '../client/client.ts';
+export type { ClientWrite, RequestSettings } from '../api/client/client.ts';
 export {
   decodeVersionSet,
   replicationFactorOf,
   siblingCount,
   vectorOf,
-} from '../clock/version-set.ts';
-export { drawExponential } from '../network/latency.ts';
-export type { VerdictEvent } from '../network/observers.ts';
-export { type NetworkCommand, resolveCommand } from '../network/rules.ts';
+} from '../core/clock/version-set.ts';
+export { drawExponential } from '../core/network/latency.ts';
+export type { VerdictEvent } from '../core/network/observers.ts';
+export { type NetworkCommand, resolveCommand } from '../core/network/rules.ts';
 export {
   describe,
   describeAddress,
   describeDot,
   describeKey,
   describeRecord,
-} from '../protocol/describe.ts';
-export { isHeartbeat } from '../protocol/heartbeat.ts';
-export { clientGet, kindName, MessageKind, type ProposedChange } from '../protocol/messages.ts';
-export { PARTITION_COUNT_MAX, placePartitions } from '../ring/placement.ts';
-export { roundShares } from '../ring/quota.ts';
+} from '../core/protocol/describe.ts';
+export { isHeartbeat } from '../core/protocol/heartbeat.ts';
+export {
+  clientGet,
+  kindName,
+  MessageKind,
+  type ProposedChange,
+} from '../core/protocol/messages.ts';
+export { PARTITION_COUNT_MAX, placePartitions } from '../core/ring/placement.ts';
+export { roundShares } from '../core/ring/quota.ts';
 export {
   createMembers,
   createRing,
   PreferenceLists,
   partitionOf,
   type Ring,
-} from '../ring/ring.ts';
-export { applyChanges, type RingChange } from '../ring/ring-change.ts';
-export { countNear } from '../ring/spacing.ts';
-export { stewardOf } from '../ring/steward.ts';
-export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../runtime/load.ts';
-export { CORRUPT, type StoredRecord } from '../store/contract.ts';
+} from '../core/ring/ring.ts';
+export { applyChanges, type RingChange } from '../core/ring/ring-change.ts';
+export { countNear } from '../core/ring/spacing.ts';
+export { stewardOf } from '../core/ring/steward.ts';
+export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
+export { CORRUPT, type StoredRecord } from '../core/store/contract.ts';
 // Simulated hosts, and what can be watched in them.
 export type { CommittedPut } from './disk/disk-file.ts';
 export type { Write, WriteOutcome } from './judge/oracle.ts';

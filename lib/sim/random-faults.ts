@@ -2,9 +2,9 @@
  * The faults of `simulate`: the user decides what the cluster is like, and the seed decides what
  * goes wrong in it.
  */
-import type { PartitionId } from '../base/address.ts';
-import { Prng } from '../base/prng.ts';
-import type { LinkSettings } from '../network/rules.ts';
+import type { PartitionId } from '../core/base/address.ts';
+import { Prng } from '../core/base/prng.ts';
+import type { LinkSettings } from '../core/network/rules.ts';
 import { FaultModel, type PartitionCopies } from './faults/fault-model.ts';
 import { linkSettingsOf } from './faults/link-faults.ts';
 import { Nemesis } from './faults/nemesis.ts';

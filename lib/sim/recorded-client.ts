@@ -9,17 +9,18 @@
  * 2. Callers go on between two steps of the world. What they do in the middle of one, a fork could not
  *    do at the same place.
  */
-import { queueMicrotask } from '../base/time.ts';
+
 import type {
   Client,
   ClientPutResult,
   ClientRepairResult,
   GetResult,
   ScanResult,
-} from '../client/client.ts';
-import { NOT_SENT } from '../client/request.ts';
-import type { RingletError } from '../errors.ts';
-import type { Ring } from '../ring/ring.ts';
+} from '../api/client/client.ts';
+import { NOT_SENT } from '../api/client/request.ts';
+import { queueMicrotask } from '../core/base/time.ts';
+import type { RingletError } from '../core/errors.ts';
+import type { Ring } from '../core/ring/ring.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
 import type { RequestWatch, WatchedRequest } from './request-watch.ts';
 

@@ -6,9 +6,9 @@
  * Invariant: as long as the world is changed only through {@link RecordedWorld.act}, a replay has
  * the same fingerprint.
  */
-import { assert } from '../base/assert.ts';
-import { Prng } from '../base/prng.ts';
-import { RingletError } from '../errors.ts';
+import { assert } from '../core/base/assert.ts';
+import { Prng } from '../core/base/prng.ts';
+import { RingletError } from '../core/errors.ts';
 import type { DiskImage } from './disk/disk.ts';
 import type { World, WorldObserver } from './world/world.ts';
 

@@ -2,8 +2,8 @@
  * Makes all replicas agree at once, for checks that judge what a cluster comes to. Nodes get there
  * by themselves, but slowly (Dynamo §4.6, §4.7).
  */
-import { inParallel } from '../base/parallel.ts';
-import { RingletError } from '../errors.ts';
+import { inParallel } from '../core/base/parallel.ts';
+import { RingletError } from '../core/errors.ts';
 import type { RecordedClient } from './recorded-client.ts';
 import type { VirtualTime } from './virtual-time.ts';
 import {

@@ -9,13 +9,19 @@
  * Invariant: promises that rest on surviving copies are checked only where the fault model covers
  * them: for keys with the cluster's N and at least its W.
  */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../base/address.ts';
-import type { ClientPutResult, ClientWrite, GetResult, RequestSettings } from '../client/client.ts';
-import { contextOf, decodeVersionSet, NO_EXPIRY } from '../clock/version-set.ts';
-import type { VersionVector } from '../clock/version-vector.ts';
-import type { Replication } from '../config.ts';
-import type { RingletError } from '../errors.ts';
-import { describeKey } from '../protocol/describe.ts';
+
+import type {
+  ClientPutResult,
+  ClientWrite,
+  GetResult,
+  RequestSettings,
+} from '../api/client/client.ts';
+import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../core/base/address.ts';
+import { contextOf, decodeVersionSet, NO_EXPIRY } from '../core/clock/version-set.ts';
+import type { VersionVector } from '../core/clock/version-vector.ts';
+import type { Replication } from '../core/config/config.ts';
+import type { RingletError } from '../core/errors.ts';
+import { describeKey } from '../core/protocol/describe.ts';
 import type { FaultModel } from './faults/fault-model.ts';
 import { mergedCopies } from './judge/convergence.ts';
 import { DotBinder } from './judge/dots.ts';

@@ -8,13 +8,13 @@
  * that they are given.
  */
 
-import { checkBoolean, checkFunction, checkNumber, checkWhole } from '../base/check.ts';
-import { Prng } from '../base/prng.ts';
-import type { Bucket } from '../bucket/bucket.ts';
-import type { BucketOptions } from '../bucket/options.ts';
-import { resolveConfig } from '../config.ts';
-import { isRingletError, messageOf } from '../errors.ts';
-import type { LinkSettings } from '../network/rules.ts';
+import type { Bucket } from '../api/bucket/bucket.ts';
+import type { BucketOptions } from '../api/bucket/options.ts';
+import { checkBoolean, checkFunction, checkNumber, checkWhole } from '../core/base/check.ts';
+import { Prng } from '../core/base/prng.ts';
+import { resolveConfig } from '../core/config/config.ts';
+import { isRingletError, messageOf } from '../core/errors.ts';
+import type { LinkSettings } from '../core/network/rules.ts';
 import { drawPlan } from './plan/draw-plan.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
 import { RandomFaults } from './random-faults.ts';

@@ -6,30 +6,31 @@
  * How promises and virtual time go together is in `lib/sim/virtual-time.ts`, and how a cluster is
  * forked in `lib/sim/recorded-world.ts`.
  */
-import { type ActorAddress, nodeAddress } from '../base/address.ts';
-import { unreachable } from '../base/assert.ts';
-import { checkNumber, checkWhole } from '../base/check.ts';
-import { inspect } from '../base/console.ts';
-import type { Key } from '../base/key.ts';
-import { Prng } from '../base/prng.ts';
-import { queueMicrotask } from '../base/time.ts';
-import { Bucket } from '../bucket/bucket.ts';
-import { BucketFormat, type Located } from '../bucket/format.ts';
-import type { BucketOptions } from '../bucket/options.ts';
-import { Session } from '../client/session.ts';
-import { WriteQueue } from '../client/write-queue.ts';
-import { ClusterNetwork, type NetworkHost } from '../cluster/cluster-network.ts';
-import { type ClusterEvent, ClusterEvents, fewerCopiesListener } from '../cluster/events.ts';
-import { NodeNames } from '../cluster/node-names.ts';
-import { type ReplicaView, viewRecord } from '../cluster/replica-view.ts';
-import type { Trace as RequestTrace } from '../cluster/trace.ts';
-import type { TraceOptions } from '../cluster/tracing.ts';
-import type { ClusterConfig, ClusterOptions } from '../config.ts';
-import { messageOf } from '../errors.ts';
-import { MapAccess } from '../map/map-access.ts';
-import type { MapEnvironment } from '../map/map-environment.ts';
-import { openItems } from '../map/open-items.ts';
-import type { LinkSettings, NetworkCommandOptions } from '../network/rules.ts';
+
+import { Bucket } from '../api/bucket/bucket.ts';
+import { BucketFormat, type Located } from '../api/bucket/format.ts';
+import type { BucketOptions } from '../api/bucket/options.ts';
+import { Session } from '../api/client/session.ts';
+import { WriteQueue } from '../api/client/write-queue.ts';
+import { ClusterNetwork, type NetworkHost } from '../api/cluster/cluster-network.ts';
+import { type ClusterEvent, ClusterEvents, fewerCopiesListener } from '../api/cluster/events.ts';
+import { NodeNames } from '../api/cluster/node-names.ts';
+import { type ReplicaView, viewRecord } from '../api/cluster/replica-view.ts';
+import type { Trace as RequestTrace } from '../api/cluster/trace.ts';
+import type { TraceOptions } from '../api/cluster/tracing.ts';
+import { MapAccess } from '../api/map/map-access.ts';
+import type { MapEnvironment } from '../api/map/map-environment.ts';
+import { openItems } from '../api/map/open-items.ts';
+import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
+import { unreachable } from '../core/base/assert.ts';
+import { checkNumber, checkWhole } from '../core/base/check.ts';
+import { inspect } from '../core/base/console.ts';
+import type { Key } from '../core/base/key.ts';
+import { Prng } from '../core/base/prng.ts';
+import { queueMicrotask } from '../core/base/time.ts';
+import type { ClusterConfig, ClusterOptions } from '../core/config/config.ts';
+import { messageOf } from '../core/errors.ts';
+import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
 import { RecordedClient } from './recorded-client.ts';
 import { type FaultSource, RecordedWorld } from './recorded-world.ts';
 import { repairReplicas } from './repair-replicas.ts';

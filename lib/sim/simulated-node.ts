@@ -4,15 +4,15 @@
  * once, so there is nothing to await; it does no harm either.
  */
 import type { NodeCounters } from '../../actors/node.ts';
-import type { ActorAddress } from '../base/address.ts';
-import { splitRecordKey } from '../base/address.ts';
-import { checkNumber, checkWhole } from '../base/check.ts';
-import { inspect } from '../base/console.ts';
-import { type Key, publicKey } from '../base/key.ts';
-import { RingletError } from '../errors.ts';
-import type { CellState } from '../runtime/node-cell.ts';
-import type { StoreStats } from '../store/contract.ts';
-import type { OpenReport } from '../store/opening.ts';
+import type { ActorAddress } from '../core/base/address.ts';
+import { splitRecordKey } from '../core/base/address.ts';
+import { checkNumber, checkWhole } from '../core/base/check.ts';
+import { inspect } from '../core/base/console.ts';
+import { type Key, publicKey } from '../core/base/key.ts';
+import { RingletError } from '../core/errors.ts';
+import type { CellState } from '../core/runtime/node-cell.ts';
+import type { StoreStats } from '../core/store/contract.ts';
+import type { OpenReport } from '../core/store/opening.ts';
 import type { CommitFailure } from './disk/disk-failures.ts';
 import type { RecordedWorld } from './recorded-world.ts';
 import type { NodeClock, World } from './world/world.ts';

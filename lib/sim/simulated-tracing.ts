@@ -3,17 +3,17 @@
  * changes the run, and is recorded like everything else that is done to the world: forks trace the
  * same requests.
  */
-import type { ClientTracer } from '../client/client.ts';
-import type { Trace } from '../cluster/trace.ts';
+import type { ClientTracer } from '../api/client/client.ts';
+import type { Trace } from '../api/cluster/trace.ts';
 import {
   type TraceOptions,
   type TraceRecorder,
   Tracing,
   type TracingOptions,
-} from '../cluster/tracing.ts';
-import { RingletError } from '../errors.ts';
-import { isTraceable, tracedRequest } from '../protocol/messages.ts';
-import { traceIdOfRequest } from '../protocol/trace-ids.ts';
+} from '../api/cluster/tracing.ts';
+import { RingletError } from '../core/errors.ts';
+import { isTraceable, tracedRequest } from '../core/protocol/messages.ts';
+import { traceIdOfRequest } from '../core/protocol/trace-ids.ts';
 import type { RecordedWorld } from './recorded-world.ts';
 
 interface SimulatedTracingOptions extends Pick<TracingOptions, 'host' | 'time' | 'nameOf'> {

@@ -12,8 +12,8 @@
  * Invariant: between two steps of the world callers have had their say about all that the first one
  * ended. So a run depends on what callers do, and not on how fast the machine is.
  */
-import { checkNumber } from '../base/check.ts';
-import { RingletError } from '../errors.ts';
+import { checkNumber } from '../core/base/check.ts';
+import { RingletError } from '../core/errors.ts';
 import type { World } from './world/world.ts';
 
 /**

@@ -10,11 +10,12 @@
  *    record first, {@link mergeRecords} combines the two.
  * 2. A table can contain items but no settings. `openTable` accepts it if the items are Ringlet's.
  */
-import { splitRecordKey } from '../base/address.ts';
-import { publicKey } from '../base/key.ts';
-import { defaultLimits } from '../config.ts';
-import { type DeclaredIndexes, type MapIndex, withIndexes } from '../map/index/map-index.ts';
-import { MapFormat } from '../map/map-format.ts';
+
+import { type DeclaredIndexes, type MapIndex, withIndexes } from '../api/map/index/map-index.ts';
+import { MapFormat } from '../api/map/map-format.ts';
+import { splitRecordKey } from '../core/base/address.ts';
+import { publicKey } from '../core/base/key.ts';
+import { defaultLimits } from '../core/config/config.ts';
 import { type Attributes, createTableRing, isRecord, itemLocationOf } from './table-format.ts';
 
 /** The partition key of a map's record, or one that starts with a map's name and a partition. */

@@ -11,15 +11,15 @@
  *    entries that were written in a transaction, because a plain read can see the entry before its item.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { type RecordKey, splitRecordKey } from '../base/address.ts';
-import { NO_BYTES } from '../base/bytes.ts';
-import { show } from '../base/check.ts';
-import { publicItemKey } from '../base/key.ts';
-import { asDefinite, problemOf, RingletError } from '../errors.ts';
-import type { Indexer } from '../map/index/item-indexes.ts';
-import { entryPlaces, type MapIndex } from '../map/index/map-index.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
-import type { Ring } from '../ring/ring.ts';
+import type { Indexer } from '../api/map/index/item-indexes.ts';
+import { entryPlaces, type MapIndex } from '../api/map/index/map-index.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { NO_BYTES } from '../core/base/bytes.ts';
+import { show } from '../core/base/check.ts';
+import { publicItemKey } from '../core/base/key.ts';
+import { asDefinite, problemOf, RingletError } from '../core/errors.ts';
+import type { Ring } from '../core/ring/ring.ts';
 import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
 import type { Call } from './table-requests.ts';

@@ -7,14 +7,14 @@
  */
 
 import { hostTime } from '../../workers/system/host-time.ts';
-import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../base/address.ts';
-import { KeyQueue } from '../base/key-queue.ts';
-import { keyAfterPrefix } from '../bucket/scan.ts';
-import { NO_EXPIRY } from '../clock/version-set.ts';
-import { asDefinite } from '../errors.ts';
-import type { DeclaredIndexes } from '../map/index/map-index.ts';
-import type { ItemScan } from '../map/item-reads.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
+import { keyAfterPrefix } from '../api/bucket/scan.ts';
+import type { DeclaredIndexes } from '../api/map/index/map-index.ts';
+import type { ItemScan } from '../api/map/item-reads.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { INDEXED_PREFIX, type PartitionId, type RecordKey } from '../core/base/address.ts';
+import { KeyQueue } from '../core/base/key-queue.ts';
+import { NO_EXPIRY } from '../core/clock/version-set.ts';
+import { asDefinite } from '../core/errors.ts';
 import { mergeRecords } from './emptied-table.ts';
 import type { TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';

@@ -10,11 +10,11 @@
  * converges on the current state within two listings.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import type { RecordKey } from '../base/address.ts';
-import type { RequestSettings } from '../client/client.ts';
-import type { Item } from '../map/item.ts';
-import { ChangeQueue } from '../map/watch/change-queue.ts';
-import type { ChangeSource, WatchRequest } from '../map/watch/change-source.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import type { Item } from '../api/map/item.ts';
+import { ChangeQueue } from '../api/map/watch/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
+import type { RecordKey } from '../core/base/address.ts';
 import { isPassing } from './table-errors.ts';
 import { NO_RECORD } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';

@@ -1,5 +1,5 @@
 /** Tells which errors of the SDK pass, and turns the others into errors that say what to do. */
-import { codeOf, type ErrorCode, isRingletError, messageOf, RingletError } from '../errors.ts';
+import { codeOf, type ErrorCode, isRingletError, messageOf, RingletError } from '../core/errors.ts';
 
 /** An error of the SDK: a refusal of the server, or trouble on the way to it. */
 export interface ServiceError extends Error {

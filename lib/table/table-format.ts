@@ -20,21 +20,21 @@
  * A change of any of this, or of the hash that gives partitions, raises {@link FORMAT_VERSION}.
  */
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
+import type { ItemWrite } from '../api/map/item.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
 import {
   INDEXED_PREFIX,
   mapPrefix,
   type PartitionId,
   type RecordKey,
   splitRecordKey,
-} from '../base/address.ts';
-import { binaryStringOf, bytesOfBinaryString, NO_BYTES } from '../base/bytes.ts';
-import { createHashSeed } from '../base/hash.ts';
-import { publicKey } from '../base/key.ts';
-import { NO_EXPIRY } from '../clock/version-set.ts';
-import { RingletError } from '../errors.ts';
-import type { ItemWrite } from '../map/item.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
-import { createMembers, createRing, type Ring } from '../ring/ring.ts';
+} from '../core/base/address.ts';
+import { binaryStringOf, bytesOfBinaryString, NO_BYTES } from '../core/base/bytes.ts';
+import { createHashSeed } from '../core/base/hash.ts';
+import { publicKey } from '../core/base/key.ts';
+import { NO_EXPIRY } from '../core/clock/version-set.ts';
+import { RingletError } from '../core/errors.ts';
+import { createMembers, createRing, type Ring } from '../core/ring/ring.ts';
 
 export const FORMAT_VERSION = 2;
 

@@ -5,11 +5,12 @@
  * the catalog: after the first all writers know of it, and the second is for writes that were under way. A writer whose
  * answer comes later than that looks for new indexes itself: see `TableItems`.
  */
-import { splitRecordKey } from '../base/address.ts';
-import type { RequestSettings } from '../client/client.ts';
-import type { IndexAccess } from '../map/index/index-access.ts';
-import { withIndexes, withoutIndex, withWholeIndexes } from '../map/index/map-index.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
+
+import type { RequestSettings } from '../api/client/client.ts';
+import type { IndexAccess } from '../api/map/index/index-access.ts';
+import { withIndexes, withoutIndex, withWholeIndexes } from '../api/map/index/map-index.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { splitRecordKey } from '../core/base/address.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { isPassing } from './table-errors.ts';

@@ -8,17 +8,17 @@
  * 3. The changes of an item by one store follow each other.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { type RecordKey, splitRecordKey } from '../base/address.ts';
-import { withOwnBuffer } from '../base/bytes.ts';
-import { KeyQueue } from '../base/key-queue.ts';
-import type { RequestSettings } from '../client/client.ts';
-import { NO_EXPIRY } from '../clock/version-set.ts';
-import { indefinite, isRingletError, RingletError } from '../errors.ts';
-import type { Indexer } from '../map/index/item-indexes.ts';
-import { type Item, itemAt } from '../map/item.ts';
-import type { Decide, Decision, NewValue } from '../map/item-keeper.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
-import { type ItemWriter, type PlannedWrite, writeMany } from '../map/many-writes.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import type { Indexer } from '../api/map/index/item-indexes.ts';
+import { type Item, itemAt } from '../api/map/item.ts';
+import type { Decide, Decision, NewValue } from '../api/map/item-keeper.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { type ItemWriter, type PlannedWrite, writeMany } from '../api/map/many-writes.ts';
+import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { withOwnBuffer } from '../core/base/bytes.ts';
+import { KeyQueue } from '../core/base/key-queue.ts';
+import { NO_EXPIRY } from '../core/clock/version-set.ts';
+import { indefinite, isRingletError, RingletError } from '../core/errors.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { KnownMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, type TableRecord } from './table-format.ts';

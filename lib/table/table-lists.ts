@@ -1,11 +1,11 @@
 /** Lists the records of a range in the order of their keys: one query for each partition, merged page by page. */
 import { QueryCommand, type QueryCommandOutput } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { isBefore, type PartitionId, type RecordKey } from '../base/address.ts';
-import { binaryStringOf, bytesOfBinaryString } from '../base/bytes.ts';
-import type { RequestSettings } from '../client/client.ts';
-import { checkAborted } from '../errors.ts';
-import type { ItemScan } from '../map/item-reads.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import type { ItemScan } from '../api/map/item-reads.ts';
+import { isBefore, type PartitionId, type RecordKey } from '../core/base/address.ts';
+import { binaryStringOf, bytesOfBinaryString } from '../core/base/bytes.ts';
+import { checkAborted } from '../core/errors.ts';
 import {
   type Attributes,
   KEY_PROJECTION,

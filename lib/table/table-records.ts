@@ -19,12 +19,12 @@ import {
   TransactWriteItemsCommand,
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { binaryStringOf } from '../base/bytes.ts';
-import { inParallel } from '../base/parallel.ts';
-import type { Prng } from '../base/prng.ts';
-import { indefinite, RingletError } from '../errors.ts';
-import type { ItemValue } from '../map/item.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
+import type { ItemValue } from '../api/map/item.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { binaryStringOf } from '../core/base/bytes.ts';
+import { inParallel } from '../core/base/parallel.ts';
+import type { Prng } from '../core/base/prng.ts';
+import { indefinite, RingletError } from '../core/errors.ts';
 import { refusalOf, tableError } from './table-errors.ts';
 import {
   type Attributes,

@@ -8,10 +8,10 @@
  */
 
 import { clearTimeout, hostTime, setDeadline } from '../../workers/system/host-time.ts';
-import { callName } from '../base/check.ts';
-import type { Prng } from '../base/prng.ts';
-import type { RequestSettings } from '../client/client.ts';
-import { abortError, RingletError } from '../errors.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import { callName } from '../core/base/check.ts';
+import type { Prng } from '../core/base/prng.ts';
+import { abortError, RingletError } from '../core/errors.ts';
 import {
   clockAdvice,
   isRefusal,

@@ -14,7 +14,7 @@ import {
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { problemOf, RingletError } from '../errors.ts';
+import { problemOf, RingletError } from '../core/errors.ts';
 import { fitPartitions, isOwnItem } from './emptied-table.ts';
 import { isPassing, refusalOf } from './table-errors.ts';
 import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';

@@ -5,7 +5,15 @@
 import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
-import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../base/address.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import { itemAt } from '../api/map/item.ts';
+import type { ItemAccess } from '../api/map/item-access.ts';
+import type { ItemReader, ItemReads, ItemScan } from '../api/map/item-reads.ts';
+import { MapAccess, type MapStore } from '../api/map/map-access.ts';
+import type { QueueSupport, StoreEnvironment } from '../api/map/map-environment.ts';
+import type { ItemOptions } from '../api/map/options.ts';
+import type { CopyChoice } from '../api/map/single-copies.ts';
+import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../core/base/address.ts';
 import {
   checkBoolean,
   checkNumber,
@@ -13,23 +21,15 @@ import {
   invalidOption,
   noOptions,
   readOptions,
-} from '../base/check.ts';
-import { inspect } from '../base/console.ts';
-import { publicKey } from '../base/key.ts';
-import { checkEach } from '../base/lists.ts';
-import { inParallel } from '../base/parallel.ts';
-import { Prng } from '../base/prng.ts';
-import type { RequestSettings } from '../client/client.ts';
-import { NOTHING } from '../clock/version-vector.ts';
-import { checkTimeout, defaultLimits, defaultReplication } from '../config.ts';
-import { codeOf, RingletError, withCaller } from '../errors.ts';
-import { itemAt } from '../map/item.ts';
-import type { ItemAccess } from '../map/item-access.ts';
-import type { ItemReader, ItemReads, ItemScan } from '../map/item-reads.ts';
-import { MapAccess, type MapStore } from '../map/map-access.ts';
-import type { QueueSupport, StoreEnvironment } from '../map/map-environment.ts';
-import type { ItemOptions } from '../map/options.ts';
-import type { CopyChoice } from '../map/single-copies.ts';
+} from '../core/base/check.ts';
+import { inspect } from '../core/base/console.ts';
+import { publicKey } from '../core/base/key.ts';
+import { checkEach } from '../core/base/lists.ts';
+import { inParallel } from '../core/base/parallel.ts';
+import { Prng } from '../core/base/prng.ts';
+import { NOTHING } from '../core/clock/version-vector.ts';
+import { checkTimeout, defaultLimits, defaultReplication } from '../core/config/config.ts';
+import { codeOf, RingletError, withCaller } from '../core/errors.ts';
 import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
 import { PolledWatches } from './polled-watches.ts';

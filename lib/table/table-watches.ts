@@ -6,15 +6,15 @@
  * for that. So it hears of all that these change or have not yet seen.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { type RecordKey, splitRecordKey } from '../base/address.ts';
-import type { RequestSettings } from '../client/client.ts';
-import { NO_EXPIRY } from '../clock/version-set.ts';
-import { problemOf, RingletError } from '../errors.ts';
-import type { Item } from '../map/item.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
-import { ChangeQueue } from '../map/watch/change-queue.ts';
-import type { ChangeSource, WatchRequest } from '../map/watch/change-source.ts';
-import { ItemEnds } from '../map/watch/item-ends.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import type { Item } from '../api/map/item.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { ChangeQueue } from '../api/map/watch/change-queue.ts';
+import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
+import { ItemEnds } from '../api/map/watch/item-ends.ts';
+import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { NO_EXPIRY } from '../core/clock/version-set.ts';
+import { problemOf, RingletError } from '../core/errors.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
 import { isPassing, rewatchAdvice } from './table-errors.ts';

@@ -5,9 +5,9 @@
  * Invariant: sweeping is advisory. It runs in the background, and no scan fails because of it.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
-import { type RecordKey, splitRecordKey } from '../base/address.ts';
-import type { RequestSettings } from '../client/client.ts';
-import type { ItemLocation } from '../map/item-requests.ts';
+import type { RequestSettings } from '../api/client/client.ts';
+import type { ItemLocation } from '../api/map/item-requests.ts';
+import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import { runBriefly } from '../helpers/command/command.ts';
 import { destroyOnce } from '../helpers/follow/follow-kills.ts';
 import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';

@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import { Cluster } from '../../lib/index.ts';
 import { ApiClient } from '../../lib/serve/move/api-client.ts';
 import type { Item } from '../../lib/serve/move/items.ts';

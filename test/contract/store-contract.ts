@@ -1,5 +1,5 @@
 /**
- * The tests that every implementation of `lib/store/contract.ts` must pass. A world is a place
+ * The tests that every implementation of `lib/core/store/contract.ts` must pass. A world is a place
  * where a store can be opened again and again, such as a file.
  */
 import { fc } from '@fast-check/ava';
@@ -9,9 +9,9 @@ import {
   keyOrders,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import type { PartitionStore, RecordSpace, StoreEntry } from '../../lib/store/contract.ts';
-import { type SpaceName, spaceNames } from '../../lib/store/place.ts';
+} from '../../lib/core/base/address.ts';
+import type { PartitionStore, RecordSpace, StoreEntry } from '../../lib/core/store/contract.ts';
+import { type SpaceName, spaceNames } from '../../lib/core/store/place.ts';
 import { bytesOf, keyOf, partitionId, spaceOf, textOf } from '../helpers/store/store-fixture.ts';
 import '../helpers/runner/same-cases.ts';
 

@@ -1,6 +1,6 @@
 /** The store in memory fulfils the store contract. */
 import test from 'ava';
-import { createMemoryImage, openMemoryStore } from '../../lib/store/memory-store.ts';
+import { createMemoryImage, openMemoryStore } from '../../lib/core/store/memory-store.ts';
 import { storeContract } from './store-contract.ts';
 
 storeContract(test, {

@@ -3,7 +3,7 @@
  * late or never.
  */
 import test from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import type { SimulatedDisk } from '../../lib/sim/disk/disk.ts';
 import { createDisk, openDisk, Syncs } from '../helpers/store/disk-fixture.ts';
 import { type DiskFaults, storeContract } from './store-contract.ts';

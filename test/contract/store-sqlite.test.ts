@@ -5,8 +5,8 @@
 import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { type Durability, defaultLimits } from '../../lib/config.ts';
-import type { SpaceName } from '../../lib/store/place.ts';
+import { type Durability, defaultLimits } from '../../lib/core/config/config.ts';
+import type { SpaceName } from '../../lib/core/store/place.ts';
 import { openNodeStore } from '../../workers/store/open-store.ts';
 import { PackedRows } from '../../workers/store/packed-rows.ts';
 import { tableNames } from '../../workers/store/row-order.ts';

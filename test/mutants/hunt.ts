@@ -4,7 +4,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import { inParallel } from '../../lib/base/parallel.ts';
+import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
 import type { Mutant } from './mutant.ts';

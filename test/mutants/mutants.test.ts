@@ -2,7 +2,7 @@
  * Mutants still fit the sources. Whether the simulator finds them is tested by `npm run mutants`.
  */
 import test from 'ava';
-import { messageOf } from '../../lib/errors.ts';
+import { messageOf } from '../../lib/core/errors.ts';
 import { readText } from '../helpers/project/project-files.ts';
 import { gallery } from './gallery.ts';
 import { applyChanges } from './loader.ts';

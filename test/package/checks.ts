@@ -219,7 +219,7 @@ export const nativeCheck: PackageCheck = {
 export const refusalCheck: PackageCheck = {
   title: 'this unsupported Node.js version is rejected with a clear error',
   advice:
-    'Make sure that nothing loads better-sqlite3 before the check in lib/base/node-version.ts has run.',
+    'Make sure that nothing loads better-sqlite3 before the check in lib/core/base/node-version.ts has run.',
   check: async (run) => {
     await assert.rejects(run('node', 'module.mjs'), /RINGLET_NODE_VERSION/);
     await assert.rejects(run('npx', '--no', 'ringlet', '--', 'start'), /Ringlet needs Node\.js /);

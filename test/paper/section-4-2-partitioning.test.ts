@@ -1,7 +1,7 @@
 /** Dynamo §4.2, Partitioning Algorithm. Each test names the claim that it checks. */
 import test from 'ava';
-import type { PartitionId } from '../../lib/base/address.ts';
-import { partitionOfHash, ringBalance } from '../../lib/ring/ring.ts';
+import type { PartitionId } from '../../lib/core/base/address.ts';
+import { partitionOfHash, ringBalance } from '../../lib/core/ring/ring.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 test('"the output range of a hash function is treated as a fixed circular space or ring"', (t) => {

@@ -1,8 +1,8 @@
 /** Dynamo §4.3, Replication. Each test names the claim that it checks. */
 import test from 'ava';
-import { bucketPrefix, recordKey } from '../../lib/base/address.ts';
-import { string } from '../../lib/base/codecs.ts';
-import { partitionOf } from '../../lib/ring/ring.ts';
+import { bucketPrefix, recordKey } from '../../lib/core/base/address.ts';
+import { string } from '../../lib/core/base/codecs.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 test('"Each data item is replicated at N hosts, where N is a parameter configured per-instance" [slow]', async (t) => {

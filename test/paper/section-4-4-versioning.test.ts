@@ -1,9 +1,9 @@
 /** Dynamo §4.4, Data Versioning. Each test names the claim that it checks. */
 import test from 'ava';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { json } from '../../lib/base/json.ts';
-import { contextOf, decodeVersionSet, siblingsOf } from '../../lib/clock/version-set.ts';
-import { nodeOfActor, type VersionVector } from '../../lib/clock/version-vector.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { json } from '../../lib/core/base/json.ts';
+import { contextOf, decodeVersionSet, siblingsOf } from '../../lib/core/clock/version-set.ts';
+import { nodeOfActor, type VersionVector } from '../../lib/core/clock/version-vector.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 const encoder = new TextEncoder();

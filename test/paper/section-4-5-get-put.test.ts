@@ -1,7 +1,7 @@
 /** Dynamo §4.5, Execution of get() and put() operations. Each test names the claim that it checks. */
 import test from 'ava';
-import { isRingletError } from '../../lib/errors.ts';
-import { MessageKind } from '../../lib/protocol/messages.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
+import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 test('claim: the first of the top N nodes need not coordinate, any of them may', async (t) => {

@@ -1,7 +1,7 @@
 /** Dynamo §4.6, Handling Failures: Hinted Handoff. Each test names the claim that it checks. */
 import test from 'ava';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { isRingletError } from '../../lib/errors.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../helpers/protocol/copies.ts';
 

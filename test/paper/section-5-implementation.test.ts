@@ -1,6 +1,6 @@
 /** Dynamo §5, Implementation: request coordination. Each test names the claim that it checks. */
 import test from 'ava';
-import { nodeAddress } from '../../lib/base/address.ts';
+import { nodeAddress } from '../../lib/core/base/address.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 /** Switches off all repair but read repair. */

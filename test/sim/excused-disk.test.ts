@@ -1,7 +1,7 @@
 /** A cluster on two disks goes on without either of them. Nodes a and c are on x, node b is on y. */
 import test from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
-import type { ActorAddress } from '../../lib/base/address.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { a, aloneOf, b, c, openOnDisks } from '../helpers/cluster/on-disks.ts';
 import type { FixtureOptions, VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';

@@ -4,16 +4,16 @@
  * the client was told must be true of what is read afterwards.
  */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
-import { contextOf, decodeVersionSet, siblingsOf } from '../../lib/clock/version-set.ts';
-import type { VersionVector } from '../../lib/clock/version-vector.ts';
-import type { RingletError } from '../../lib/errors.ts';
-import { MessageKind } from '../../lib/protocol/messages.ts';
-import { partitionOf } from '../../lib/ring/ring.ts';
+import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
+import { contextOf, decodeVersionSet, siblingsOf } from '../../lib/core/clock/version-set.ts';
+import type { VersionVector } from '../../lib/core/clock/version-vector.ts';
+import type { RingletError } from '../../lib/core/errors.ts';
+import { MessageKind } from '../../lib/core/protocol/messages.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import { withForbiddenGlobals } from '../../lib/sim/world/forbidden-globals.ts';
 import type { SchedulerOptions } from '../../lib/sim/world/scheduler.ts';
 import { World } from '../../lib/sim/world/world.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { bytesOf, keyOf } from '../helpers/store/store-fixture.ts';
 

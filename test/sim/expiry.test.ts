@@ -4,10 +4,10 @@
  * are gone.
  */
 import test, { type ExecutionContext } from 'ava';
-import { string } from '../../lib/base/codecs.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import type { Bucket } from '../../lib/bucket/bucket.ts';
-import { type ErrorCode, isRingletError } from '../../lib/errors.ts';
+import type { Bucket } from '../../lib/api/bucket/bucket.ts';
+import { string } from '../../lib/core/base/codecs.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 
 const KEY_COUNT = 12;

@@ -2,12 +2,12 @@
 
 import test from 'ava';
 import { structured } from '../../lib/adapters/structured.ts';
-import { indexPrefix, type RecordKey } from '../../lib/base/address.ts';
-import { keyAfterPrefix, scanRecords } from '../../lib/bucket/scan.ts';
-import type { Client } from '../../lib/client/client.ts';
+import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
+import type { Client } from '../../lib/api/client/client.ts';
+import { nextId } from '../../lib/api/map/index/map-index.ts';
+import { findItem, headOf } from '../../lib/api/map/item.ts';
+import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { bytes, type ClusterMap, type IndexOptions } from '../../lib/index.ts';
-import { nextId } from '../../lib/map/index/map-index.ts';
-import { findItem, headOf } from '../../lib/map/item.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceKeeper } from '../helpers/cluster/replace-keeper.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';

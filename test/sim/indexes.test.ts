@@ -1,6 +1,6 @@
 /** Indexes of maps, in virtual time. `lib/sim/judge/index-entries.ts` judges them while nodes fail. */
 import test from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap } from '../../lib/index.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { seed as firstSeed } from '../helpers/runner/seed.ts';

@@ -1,6 +1,6 @@
 /** Items that expire at a time of their own, in virtual time. */
 import test from 'ava';
-import type { ItemKey } from '../../lib/base/key.ts';
+import type { ItemKey } from '../../lib/core/base/key.ts';
 import { SimulatedCluster, withExpiry } from '../../lib/simulator.ts';
 
 test('each item of a transaction expires when its value says so', async (t) => {

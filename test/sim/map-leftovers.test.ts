@@ -1,12 +1,12 @@
 /** What a process leaves to the next one when it dies, and when it closes. */
 
 import test from 'ava';
-import { type RecordKey, splitRecordKey } from '../../lib/base/address.ts';
-import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
-import { ClusterMap } from '../../lib/map/cluster-map.ts';
-import { MapFormat } from '../../lib/map/map-format.ts';
-import { openItems } from '../../lib/map/open-items.ts';
-import { transact } from '../../lib/map/transact.ts';
+import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
+import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
+import { MapFormat } from '../../lib/api/map/map-format.ts';
+import { openItems } from '../../lib/api/map/open-items.ts';
+import { transact } from '../../lib/api/map/transact.ts';
+import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';

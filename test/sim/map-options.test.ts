@@ -1,7 +1,6 @@
 /** Each option of maps and of their requests does something. */
 import test from 'ava';
-import { json } from '../../lib/base/json.ts';
-import type { ClusterMap } from '../../lib/map/cluster-map.ts';
+import type { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import type {
   changeOptionNames,
   clearOptionNames,
@@ -11,7 +10,8 @@ import type {
   removeOptionNames,
   storeOptionNames,
   updateOptionNames,
-} from '../../lib/map/options.ts';
+} from '../../lib/api/map/options.ts';
+import { json } from '../../lib/core/base/json.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 
 type Numbers = ClusterMap<number>;

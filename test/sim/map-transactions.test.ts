@@ -1,12 +1,12 @@
 /** The writes of transactions, and the intents that they leave to the next process. */
 import test from 'ava';
-import { splitRecordKey, TICKETS_KEY } from '../../lib/base/address.ts';
-import type { ClusterEnvironment } from '../../lib/cluster/cluster.ts';
-import { RingletError } from '../../lib/errors.ts';
-import { ClusterMap } from '../../lib/map/cluster-map.ts';
-import { MapFormat } from '../../lib/map/map-format.ts';
-import { openItems } from '../../lib/map/open-items.ts';
-import { transact } from '../../lib/map/transact.ts';
+import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
+import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
+import { MapFormat } from '../../lib/api/map/map-format.ts';
+import { openItems } from '../../lib/api/map/open-items.ts';
+import { transact } from '../../lib/api/map/transact.ts';
+import { splitRecordKey, TICKETS_KEY } from '../../lib/core/base/address.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
 

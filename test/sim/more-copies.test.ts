@@ -4,8 +4,8 @@
  * asked has it, and what was deleted meanwhile stays so.
  */
 import test from 'ava';
-import { string } from '../../lib/base/codecs.ts';
-import { isRingletError } from '../../lib/errors.ts';
+import { string } from '../../lib/core/base/codecs.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
 import { type SimulatedSession, simulate } from '../../lib/sim/simulate.ts';
 import type { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 

@@ -7,9 +7,9 @@
  * `npm run ring-crashes` tries every step; without `--all` it is one in {@link STRIDE}.
  */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
-import { partitionOf } from '../../lib/ring/ring.ts';
-import type { ChangeRequest } from '../../lib/ring/ring-change.ts';
+import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
 import { withForbiddenGlobals } from '../../lib/sim/world/forbidden-globals.ts';
 import { isEqualEverywhere, storedKeys } from '../../lib/sim/world/stored-keys.ts';
 import { World } from '../../lib/sim/world/world.ts';

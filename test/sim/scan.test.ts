@@ -4,12 +4,12 @@
  * last acknowledged value, because reads and writes are strict and R + W > N.
  */
 import test, { type ExecutionContext } from 'ava';
-import { string } from '../../lib/base/codecs.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import type { Bucket } from '../../lib/bucket/bucket.ts';
-import type { ScanOptions } from '../../lib/bucket/scan.ts';
-import { type ErrorCode, isRingletError } from '../../lib/errors.ts';
-import type { ChangeRequest } from '../../lib/ring/ring-change.ts';
+import type { Bucket } from '../../lib/api/bucket/bucket.ts';
+import type { ScanOptions } from '../../lib/api/bucket/scan.ts';
+import { string } from '../../lib/core/base/codecs.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { type ErrorCode, isRingletError } from '../../lib/core/errors.ts';
+import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
 import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 

@@ -3,7 +3,7 @@
  * ever read beside its own.
  */
 import test from 'ava';
-import { json } from '../../lib/base/json.ts';
+import { json } from '../../lib/core/base/json.ts';
 import { type SimulatedSession, simulate } from '../../lib/sim/simulate.ts';
 
 /** Virtual milliseconds. */

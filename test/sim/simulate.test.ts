@@ -1,7 +1,7 @@
 /** `simulate`: what it runs, what it finds, and that failures can be reproduced. */
 import test from 'ava';
-import { string } from '../../lib/base/codecs.ts';
-import { isRingletError } from '../../lib/errors.ts';
+import { string } from '../../lib/core/base/codecs.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
 import { faultKinds } from '../../lib/sim/plan/plan.ts';
 import {
   describeFailure,

@@ -8,10 +8,10 @@ import {
   bucketPrefix,
   type RecordKey,
   recordKey,
-} from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import { partitionOf } from '../../lib/ring/ring.ts';
-import type { ChangeRequest } from '../../lib/ring/ring-change.ts';
+} from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import { partitionOf } from '../../lib/core/ring/ring.ts';
+import type { ChangeRequest } from '../../lib/core/ring/ring-change.ts';
 import { World } from '../../lib/sim/world/world.ts';
 
 const replication = { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false };

@@ -2,12 +2,17 @@
 
 import { getEventListeners } from 'node:events';
 import test from 'ava';
-import { keyAfter, mapPrefix, type PartitionId, type RecordKey } from '../../lib/base/address.ts';
-import type { Client } from '../../lib/client/client.ts';
+import type { Client } from '../../lib/api/client/client.ts';
+import { ItemKeeper, type NewValue, REMOVAL } from '../../lib/api/map/item-keeper.ts';
+import { run } from '../../lib/api/map/steps.ts';
+import { ItemWatches } from '../../lib/api/map/watch/item-watches.ts';
+import {
+  keyAfter,
+  mapPrefix,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import type { ClusterMap, ItemChanges } from '../../lib/index.ts';
-import { ItemKeeper, type NewValue, REMOVAL } from '../../lib/map/item-keeper.ts';
-import { run } from '../../lib/map/steps.ts';
-import { ItemWatches } from '../../lib/map/watch/item-watches.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
 import { replaceKeeper } from '../helpers/cluster/replace-keeper.ts';
 

@@ -1,8 +1,8 @@
 /** What `map.watch` tells, in virtual time. `lib/sim/judge/told-changes.ts` judges it while nodes fail. */
 import test from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import type { ClusterMap, ItemChange, ItemChanges, ItemKey } from '../../lib/index.ts';
-import { MessageKind } from '../../lib/protocol/messages.ts';
 import type { WorldObserver } from '../../lib/sim/world/observers.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { seed as firstSeed } from '../helpers/runner/seed.ts';

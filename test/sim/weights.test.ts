@@ -1,7 +1,7 @@
 /** A node with twice the weight of another gets twice as many requests. */
 import test from 'ava';
-import { Prng } from '../../lib/base/prng.ts';
-import { COORDINATOR_WORK, REPLICA_WORK } from '../../lib/runtime/load.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { COORDINATOR_WORK, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 
 const READ_COUNT = 12_000;

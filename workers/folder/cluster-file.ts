@@ -4,14 +4,17 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { createHashSeed } from '../../lib/base/hash.ts';
-import type { NodeConfig } from '../../lib/config.ts';
-import { codeOf } from '../../lib/errors.ts';
-import type { MembershipState } from '../../lib/ring/membership.ts';
-import { decodeMembershipState, encodeMembershipState } from '../../lib/ring/membership-codec.ts';
-import { createMembers, createRing, type Ring, type RingMember } from '../../lib/ring/ring.ts';
-import type { CoverState } from '../../lib/runtime/disk-cover.ts';
-import type { StoreNote } from '../../lib/store/opening.ts';
+import { createHashSeed } from '../../lib/core/base/hash.ts';
+import type { NodeConfig } from '../../lib/core/config/config.ts';
+import { codeOf } from '../../lib/core/errors.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import {
+  decodeMembershipState,
+  encodeMembershipState,
+} from '../../lib/core/ring/membership-codec.ts';
+import { createMembers, createRing, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
+import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
+import type { StoreNote } from '../../lib/core/store/opening.ts';
 import { randomBytes } from '../system/random.ts';
 import { createPrivateFile, publishFile } from '../system/sync-files.ts';
 import { attempt, directoryError } from './directory-error.ts';

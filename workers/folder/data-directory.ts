@@ -11,9 +11,9 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { checkNodeId } from '../../lib/config.ts';
-import { isRingletError, quote, RingletError } from '../../lib/errors.ts';
-import type { HighWaterMark } from '../../lib/store/opening.ts';
+import { checkNodeId } from '../../lib/core/config/config.ts';
+import { isRingletError, quote, RingletError } from '../../lib/core/errors.ts';
+import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';

@@ -1,6 +1,6 @@
 /** Errors about data folders and the files in them. */
-import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/errors.ts';
-import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
+import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { DISK_FULL_ADVICE, fileError, isFileLimit } from '../store/store-errors.ts';
 
 /**

@@ -21,7 +21,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
-import { codeOf, isRingletError, type RingletError } from '../../lib/errors.ts';
+import { codeOf, isRingletError, type RingletError } from '../../lib/core/errors.ts';
 import { isDamage, sqliteCodeOf } from '../store/store-errors.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { type FileIdentity, hasOpen } from '../system/processes.ts';

@@ -6,8 +6,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { checkNodeId } from '../../lib/config.ts';
-import { codeOf } from '../../lib/errors.ts';
+import { checkNodeId } from '../../lib/core/config/config.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { companionSuffixes } from '../journal/file-names.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';

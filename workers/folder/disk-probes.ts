@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
 

@@ -5,9 +5,9 @@
  * disk, because the numbers of devices change from one boot to the next.
  */
 import path from 'node:path';
-import type { NodeConfig } from '../../lib/config.ts';
-import { quote } from '../../lib/errors.ts';
-import { DISK_PREFIX } from '../../lib/ring/disks.ts';
+import type { NodeConfig } from '../../lib/core/config/config.ts';
+import { quote } from '../../lib/core/errors.ts';
+import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { randomBytes } from '../system/random.ts';
 import type { ClusterFolder } from './cluster-file.ts';
 import { deviceNumberOf, devicesOf, isUnmounted, mountPointOf, shareDevice } from './devices.ts';

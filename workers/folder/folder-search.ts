@@ -10,10 +10,10 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { NodeConfig } from '../../lib/config.ts';
-import { isRingletError, problemOf, quote } from '../../lib/errors.ts';
-import { diskOf } from '../../lib/ring/disks.ts';
-import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import type { NodeConfig } from '../../lib/core/config/config.ts';
+import { isRingletError, problemOf, quote } from '../../lib/core/errors.ts';
+import { diskOf } from '../../lib/core/ring/disks.ts';
+import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import {
   type ClusterFile,
   type ClusterFolder,

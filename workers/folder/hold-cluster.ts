@@ -6,8 +6,8 @@
  * 2. A missing folder of a cluster that has been open is not made: its disk may not be mounted.
  */
 import path from 'node:path';
-import { isRingletError } from '../../lib/errors.ts';
-import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
+import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
 import type { HeldCluster } from './cluster-folders.ts';
 import { awaitDeparture } from './departure.ts';

@@ -11,8 +11,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { codeOf, problemOf } from '../../lib/errors.ts';
-import type { FolderTrouble } from '../../lib/runtime/host.ts';
+import { codeOf, problemOf } from '../../lib/core/errors.ts';
+import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type ClusterFolder, textOfCluster } from './cluster-file.ts';

@@ -11,7 +11,7 @@ import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
 import { MARKS_FOLDER } from './directory-names.ts';

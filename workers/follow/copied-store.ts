@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { defaultLimits } from '../../lib/config.ts';
+import { defaultLimits } from '../../lib/core/config/config.ts';
 import { storeFiles, storeFilesIn } from '../folder/directory-names.ts';
 import { seedOf } from '../journal/commit-log.ts';
 import { blocksSuffix, logSuffixes, tableSuffixes } from '../journal/file-names.ts';

@@ -11,7 +11,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { isRingletError, quote } from '../../lib/errors.ts';
+import { isRingletError, quote } from '../../lib/core/errors.ts';
 import { awaitDeparture } from '../folder/departure.ts';
 import { findOwner, type HeldDirectory } from '../folder/directory-lock.ts';
 import { CLUSTER_FILE, checkName } from '../folder/directory-names.ts';

@@ -6,8 +6,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { messageOf } from '../../lib/errors.ts';
-import { encodeMembershipState } from '../../lib/ring/membership-codec.ts';
+import { messageOf } from '../../lib/core/errors.ts';
+import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { ClusterFile } from '../folder/cluster-file.ts';
 import { noClusterError } from '../folder/directory-error.ts';
 import { isWritable, storeFilesIn } from '../folder/directory-names.ts';

@@ -16,7 +16,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { problemOf, quote } from '../../lib/errors.ts';
+import { problemOf, quote } from '../../lib/core/errors.ts';
 import type { ClusterFile } from '../folder/cluster-file.ts';
 import { timedName } from '../host/backup-retention.ts';
 import { canOpenWith } from '../host/first-start.ts';

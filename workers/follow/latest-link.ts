@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { codeOf, messageOf } from '../../lib/errors.ts';
+import { codeOf, messageOf } from '../../lib/core/errors.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { FollowingEnded } from './following-ended.ts';
 

@@ -12,7 +12,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { problemOf, quote, RingletError } from '../../lib/errors.ts';
+import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { findOwner } from '../folder/directory-lock.ts';
 import { CLUSTER_FILE, prepareDirectory, UNFINISHED_FILE } from '../folder/directory-names.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';

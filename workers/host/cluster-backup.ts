@@ -10,9 +10,9 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { invalidOption, readOptions } from '../../lib/base/check.ts';
-import { checkAborted, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
+import { checkAborted, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { ClusterMembers } from '../folder/cluster-file.ts';
 import type { DataDirectory, DirectoryCopy } from '../folder/data-directory.ts';
 import { storeFiles } from '../folder/directory-names.ts';

@@ -5,15 +5,21 @@
  * Invariant: until it is known that the other nodes can have everything that was acknowledged, no
  * damaged file is set aside, and no missing one is replaced.
  */
-import type { ActorAddress, PartitionId } from '../../lib/base/address.ts';
-import { defaultReplication, type Replication } from '../../lib/config.ts';
-import { adviceOf, asSentence, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
-import { diskOf, RingDisks } from '../../lib/ring/disks.ts';
-import type { MembershipState } from '../../lib/ring/membership.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
-import { preferenceList } from '../../lib/ring/ring.ts';
-import type { CoverState } from '../../lib/runtime/disk-cover.ts';
-import type { OpenReport } from '../../lib/store/opening.ts';
+import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
+import { defaultReplication, type Replication } from '../../lib/core/config/config.ts';
+import {
+  adviceOf,
+  asSentence,
+  isRingletError,
+  problemOf,
+  RingletError,
+} from '../../lib/core/errors.ts';
+import { diskOf, RingDisks } from '../../lib/core/ring/disks.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import type { Ring } from '../../lib/core/ring/ring.ts';
+import { preferenceList } from '../../lib/core/ring/ring.ts';
+import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
+import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, ringOf } from '../folder/cluster-file.ts';
 import type { Peers } from '../link/thread-messages.ts';
 import { tellsOfFileLimit } from '../store/store-errors.ts';

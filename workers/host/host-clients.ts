@@ -5,18 +5,18 @@
  * Invariant: every client has a link to every thread that runs.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
+import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
+import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import {
   type ActorAddress,
   ADDRESS_MAX,
   CLIENT_ADDRESS_MIN,
   clientAddress,
-} from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { SharedMemory } from '../../lib/client/direct-reads.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
-import { RingletError } from '../../lib/errors.ts';
-import type { OwnItems } from '../../lib/map/item-access.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
+} from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import { RingletError } from '../../lib/core/errors.ts';
+import type { Ring } from '../../lib/core/ring/ring.ts';
 import { ClientEndpoint } from '../link/client-endpoint.ts';
 import { serveItems } from '../link/item-server.ts';
 import type { MessageLink } from '../link/message-link.ts';

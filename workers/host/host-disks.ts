@@ -8,13 +8,13 @@
  * 2. Nothing here waits for a thread, because one may hang with its disk.
  * 3. The `disks` event never reports `two` while `cluster.disks()` reports `isOnOneDisk`.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { queueMicrotask } from '../../lib/base/time.ts';
-import { quote } from '../../lib/errors.ts';
-import { diskOf } from '../../lib/ring/disks.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
-import type { NodeCondition } from '../../lib/runtime/disk-cover.ts';
-import type { DiskReport, FolderReport, HostEvent } from '../../lib/runtime/host.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { queueMicrotask } from '../../lib/core/base/time.ts';
+import { quote } from '../../lib/core/errors.ts';
+import { diskOf } from '../../lib/core/ring/disks.ts';
+import type { Ring } from '../../lib/core/ring/ring.ts';
+import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
+import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
 import { FIRST_DISK } from '../folder/folder-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { canHaveAllWrites } from './first-start.ts';

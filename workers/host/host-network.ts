@@ -2,11 +2,12 @@
  * The simulated faults of links, and the observers of messages, for all threads. Both are set up
  * again in a thread that starts again.
  */
-import { queueMicrotask } from '../../lib/base/time.ts';
-import type { HostMemory } from '../../lib/client/host-memory.ts';
-import { Network } from '../../lib/network/network.ts';
-import type { VerdictEvent, VerdictFilter } from '../../lib/network/observers.ts';
-import type { NetworkCommand } from '../../lib/network/rules.ts';
+
+import type { HostMemory } from '../../lib/api/client/host-memory.ts';
+import { queueMicrotask } from '../../lib/core/base/time.ts';
+import { Network } from '../../lib/core/network/network.ts';
+import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
+import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { ThreadNotice } from '../link/thread-messages.ts';
 import type { Thread, ThreadFleet } from './thread-fleet.ts';
 

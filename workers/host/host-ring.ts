@@ -3,18 +3,18 @@
  * left, and saves the membership in `cluster.json`. What the ring becomes is decided by the nodes
  * alone (Dynamo §4.8).
  */
-import { type ActorAddress, NODE_COUNT_MAX, nodeAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import { queueMicrotask } from '../../lib/base/time.ts';
-import { problemOf, RingletError } from '../../lib/errors.ts';
-import type { MembershipState } from '../../lib/ring/membership.ts';
-import type { Ring, RingMember } from '../../lib/ring/ring.ts';
+import { type ActorAddress, NODE_COUNT_MAX, nodeAddress } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import { queueMicrotask } from '../../lib/core/base/time.ts';
+import { problemOf, RingletError } from '../../lib/core/errors.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import type { Ring, RingMember } from '../../lib/core/ring/ring.ts';
 import {
   compareChanges,
   joiningBy,
   type RingChange,
   withoutRepeats,
-} from '../../lib/ring/ring-change.ts';
+} from '../../lib/core/ring/ring-change.ts';
 import type { ClusterMembers } from '../folder/cluster-file.ts';
 import type { ThreadNotice } from '../link/thread-messages.ts';
 import type { HostParts } from './host-state.ts';

@@ -2,12 +2,13 @@
  * The state of a host: whether it is opening, open or closed, and what it knows about each of its
  * nodes, also of those that are down.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { HostMemory } from '../../lib/client/host-memory.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
-import { RingletError } from '../../lib/errors.ts';
-import type { DiskCover } from '../../lib/runtime/disk-cover.ts';
-import type { FolderReport, HostEvent } from '../../lib/runtime/host.ts';
+
+import type { HostMemory } from '../../lib/api/client/host-memory.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import { RingletError } from '../../lib/core/errors.ts';
+import type { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
+import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { DataDirectory } from '../folder/data-directory.ts';
 import { folderOf } from '../folder/folder-search.ts';
 import type { NodeState } from '../link/thread-messages.ts';
@@ -67,7 +68,7 @@ export interface HostedNode {
   startingLife: number;
   /** As the node has reported it last in its present life; `null` before its first start. */
   lastState: NodeState | null;
-  /** It is down, and clients leave it out of their quorums: see `lib/runtime/disk-cover.ts`. */
+  /** It is down, and clients leave it out of their quorums: see `lib/core/runtime/disk-cover.ts`. */
   isExcused: boolean;
   /** Why the last attempt to start it failed; `null` if it did not. */
   startProblem: string | null;

@@ -1,5 +1,5 @@
 /** Reports the errors of an application's listeners, which must not end the process that runs the nodes. */
-import { messageOf, stacksOf } from '../../lib/errors.ts';
+import { messageOf, stacksOf } from '../../lib/core/errors.ts';
 
 let lastMessage: string | null = null;
 

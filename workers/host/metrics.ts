@@ -6,9 +6,9 @@
  * this.
  */
 import type { NodeCounters } from '../../actors/node.ts';
-import type { Labels, MetricFamily, MetricSample } from '../../lib/base/metric-text.ts';
-import type { DiskReport } from '../../lib/runtime/host.ts';
-import type { StoreStats } from '../../lib/store/contract.ts';
+import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
+import type { DiskReport } from '../../lib/core/runtime/host.ts';
+import type { StoreStats } from '../../lib/core/store/contract.ts';
 import {
   latencyBoundsMs,
   measuredOperations,

@@ -7,12 +7,12 @@
  *    acknowledged.
  */
 import { existsSync } from 'node:fs';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { SharedMemory } from '../../lib/client/direct-reads.ts';
-import type { NodeStatus } from '../../lib/client/node-choice.ts';
-import { adviceOf, decodeError, problemOf, quote, RingletError } from '../../lib/errors.ts';
-import { diskOf } from '../../lib/ring/disks.ts';
-import type { MembershipState } from '../../lib/ring/membership.ts';
+import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
+import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { adviceOf, decodeError, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
+import { diskOf } from '../../lib/core/ring/disks.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../link/thread-messages.ts';
 import { performance, setTimeout } from '../system/host-time.ts';
 import { canHaveAllWrites, isDiskTrouble, isStoreLoss, type StartedNode } from './first-start.ts';

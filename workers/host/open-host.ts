@@ -6,23 +6,23 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fs from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { Prng } from '../../lib/base/prng.ts';
-import type { Client } from '../../lib/client/client.ts';
-import { WriteQueue } from '../../lib/client/write-queue.ts';
-import type { ClusterEnvironment, ClusterItems } from '../../lib/cluster/cluster.ts';
-import type { TraceRecorder } from '../../lib/cluster/tracing.ts';
+import type { Client } from '../../lib/api/client/client.ts';
+import { WriteQueue } from '../../lib/api/client/write-queue.ts';
+import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/cluster.ts';
+import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
+import type { OwnItems } from '../../lib/api/map/item-access.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
 import {
   type ClusterConfig,
   type ClusterOptions,
   defaultReplication,
   resolveConfig,
   resolveReplication,
-} from '../../lib/config.ts';
-import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
-import type { OwnItems } from '../../lib/map/item-access.ts';
-import { foundMembership } from '../../lib/ring/membership.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
-import type { ClusterHost, HostEvent } from '../../lib/runtime/host.ts';
+} from '../../lib/core/config/config.ts';
+import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
+import { foundMembership } from '../../lib/core/ring/membership.ts';
+import type { Ring } from '../../lib/core/ring/ring.ts';
+import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import { foundingRing } from '../folder/cluster-file.ts';
 import {
   type DataDirectory,

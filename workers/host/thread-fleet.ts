@@ -12,10 +12,16 @@
  *    worker may hold files open.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { type ActorAddress, nodeAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
-import { adviceOf, codeOf, isRingletError, problemOf, RingletError } from '../../lib/errors.ts';
+import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import {
+  adviceOf,
+  codeOf,
+  isRingletError,
+  problemOf,
+  RingletError,
+} from '../../lib/core/errors.ts';
 import { Control } from '../link/control.ts';
 import { createNearLink, type MessageLink } from '../link/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../link/thread-messages.ts';

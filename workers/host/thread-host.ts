@@ -19,29 +19,29 @@
  * 2. What a thread was told of faults, observers and clocks is told again when it starts again.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { HostMemory } from '../../lib/client/host-memory.ts';
-import type { NodeStatus } from '../../lib/client/node-choice.ts';
+import { HostMemory } from '../../lib/api/client/host-memory.ts';
+import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
   type ClusterConfig,
   checkFolders,
   type NodeConfig,
   threadCountOf,
-} from '../../lib/config.ts';
-import { decodeError, isRingletError, RingletError } from '../../lib/errors.ts';
-import type { LinkCounters } from '../../lib/network/link.ts';
-import type { NetworkCommand } from '../../lib/network/rules.ts';
-import type { MembershipState } from '../../lib/ring/membership.ts';
-import { createMembers, type RingMember } from '../../lib/ring/ring.ts';
-import { DiskCover } from '../../lib/runtime/disk-cover.ts';
+} from '../../lib/core/config/config.ts';
+import { decodeError, isRingletError, RingletError } from '../../lib/core/errors.ts';
+import type { LinkCounters } from '../../lib/core/network/link.ts';
+import type { NetworkCommand } from '../../lib/core/network/rules.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import { createMembers, type RingMember } from '../../lib/core/ring/ring.ts';
+import { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
 import type {
   ClusterHost,
   DiskReport,
   HostEvent,
   HostNode,
   NodeRingReport,
-} from '../../lib/runtime/host.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+} from '../../lib/core/runtime/host.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { DataDirectory } from '../folder/data-directory.ts';
 import { removeAbandonedDirectories } from '../folder/held-directory.ts';
 import type { ClientEndpoint } from '../link/client-endpoint.ts';

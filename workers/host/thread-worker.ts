@@ -7,8 +7,12 @@
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { type ClusterConfig, type ClusterOptions, resolveConfig } from '../../lib/config.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import {
+  type ClusterConfig,
+  type ClusterOptions,
+  resolveConfig,
+} from '../../lib/core/config/config.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import type { ThreadTask } from '../link/thread-messages.ts';
 

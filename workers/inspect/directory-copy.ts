@@ -10,7 +10,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { quote, RingletError } from '../../lib/errors.ts';
+import { quote, RingletError } from '../../lib/core/errors.ts';
 import { asCopy, writeCluster } from '../folder/cluster-file.ts';
 import { directoryError, explainError, noClusterError } from '../folder/directory-error.ts';
 import type { HeldDirectory } from '../folder/directory-lock.ts';

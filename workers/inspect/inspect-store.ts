@@ -6,14 +6,14 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/base/address.ts';
-import { MalformedError } from '../../lib/base/bytes.ts';
-import { describeNames } from '../../lib/base/key.ts';
-import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/clock/version-set.ts';
-import { findItem } from '../../lib/map/item.ts';
-import { isRemoval } from '../../lib/store/layers.ts';
-import { ObjectBuffer } from '../../lib/store/object-buffer.ts';
-import { partitionOfPlace, placeOf, type SpaceName, spaceOf } from '../../lib/store/place.ts';
+import { findItem } from '../../lib/api/map/item.ts';
+import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { MalformedError } from '../../lib/core/base/bytes.ts';
+import { describeNames } from '../../lib/core/base/key.ts';
+import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
+import { isRemoval } from '../../lib/core/store/layers.ts';
+import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
+import { partitionOfPlace, placeOf, type SpaceName, spaceOf } from '../../lib/core/store/place.ts';
 import type { JournalRow } from '../journal/commit-log.ts';
 import { type JournalContent, replay } from '../journal/read-journal.ts';
 import { OrderedTables } from '../store/ordered-tables.ts';

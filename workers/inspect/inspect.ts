@@ -8,13 +8,13 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { PartitionId } from '../../lib/base/address.ts';
-import { type ClusterRingChange, describeRing } from '../../lib/cluster/ring/ring-status.ts';
-import type { Durability } from '../../lib/config.ts';
-import { isRingletError, messageOf, quote } from '../../lib/errors.ts';
-import { diskOf } from '../../lib/ring/disks.ts';
-import { createMembers, preferenceList } from '../../lib/ring/ring.ts';
-import { isSameBoot } from '../../lib/store/boot.ts';
+import { type ClusterRingChange, describeRing } from '../../lib/api/cluster/ring/ring-status.ts';
+import type { PartitionId } from '../../lib/core/base/address.ts';
+import type { Durability } from '../../lib/core/config/config.ts';
+import { isRingletError, messageOf, quote } from '../../lib/core/errors.ts';
+import { diskOf } from '../../lib/core/ring/disks.ts';
+import { createMembers, preferenceList } from '../../lib/core/ring/ring.ts';
+import { isSameBoot } from '../../lib/core/store/boot.ts';
 import {
   type HighWaterMark,
   judgeFound,
@@ -22,8 +22,8 @@ import {
   type OpenReport,
   refuseLoss,
   type StoreNote,
-} from '../../lib/store/opening.ts';
-import { spaceNames } from '../../lib/store/place.ts';
+} from '../../lib/core/store/opening.ts';
+import { spaceNames } from '../../lib/core/store/place.ts';
 import { type ClusterFile, findSpare, noteOf, ringOf } from '../folder/cluster-file.ts';
 import { findOwner } from '../folder/directory-lock.ts';
 import {

@@ -13,7 +13,7 @@
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
-import { messageOf } from '../../lib/errors.ts';
+import { messageOf } from '../../lib/core/errors.ts';
 import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';

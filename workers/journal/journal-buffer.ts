@@ -10,13 +10,13 @@
  * 2. Each key has one entry. Entries keep their numbers, and are chained with those of the same {@link Place}.
  * 3. Blocks have no more than twice the bytes of what is held, and a little: records leave old blocks while new ones are put.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { readBinaryString, writeBinaryString } from '../../lib/base/bytes.ts';
-import { upperBound } from '../../lib/base/search.ts';
-import type { StoreEntry } from '../../lib/store/contract.ts';
-import type { Layer } from '../../lib/store/layers.ts';
-import { nextPartitionOf, type Place, type SpaceName } from '../../lib/store/place.ts';
-import { keysAfter } from '../../lib/store/sorted-records.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
+import { upperBound } from '../../lib/core/base/search.ts';
+import type { StoreEntry } from '../../lib/core/store/contract.ts';
+import type { Layer } from '../../lib/core/store/layers.ts';
+import { nextPartitionOf, type Place, type SpaceName } from '../../lib/core/store/place.ts';
+import { keysAfter } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 
 /** Blocks grow from the one to the other: most buffers of an idle cluster are small. */

@@ -22,10 +22,10 @@
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
-import type { RecordKey } from '../../lib/base/address.ts';
-import { ByteReader, MalformedError } from '../../lib/base/bytes.ts';
-import { codeOf, messageOf, RingletError } from '../../lib/errors.ts';
-import { PLACE_COUNT, type Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import { ByteReader, MalformedError } from '../../lib/core/base/bytes.ts';
+import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
+import { PLACE_COUNT, type Place } from '../../lib/core/store/place.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
 import { ifThere } from '../system/lost-files.ts';

@@ -3,9 +3,9 @@
  *
  * Invariant: slices come in (place, key) order, so each page of a table is touched once.
  */
-import type { RecordKey } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import type { JournalBuffer } from './journal-buffer.ts';
 import type { LogRecord } from './log-file.ts';
 

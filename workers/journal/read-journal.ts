@@ -8,13 +8,13 @@
  */
 import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
-import type { RecordKey } from '../../lib/base/address.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
 import {
   type HighWaterMark,
   knownSyncedNumber,
   type SessionMeta,
-} from '../../lib/store/opening.ts';
-import type { Place } from '../../lib/store/place.ts';
+} from '../../lib/core/store/opening.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import type { CommitLog, JournalRow } from './commit-log.ts';
 import { readRecords } from './log-file.ts';
 

@@ -4,12 +4,13 @@
  *
  * Requests that are made in one round of the event loop leave in one frame per thread.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import { Client, type ClientLink } from '../../lib/client/client.ts';
-import { DirectReads } from '../../lib/client/direct-reads.ts';
-import type { ClusterConfig } from '../../lib/config.ts';
-import type { Message } from '../../lib/protocol/messages.ts';
+
+import { Client, type ClientLink } from '../../lib/api/client/client.ts';
+import { DirectReads } from '../../lib/api/client/direct-reads.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import type { Message } from '../../lib/core/protocol/messages.ts';
 import {
   clearTimeout,
   type HostTimer,

@@ -17,7 +17,7 @@ import {
   encodeError,
   isRingletError,
   RingletError,
-} from '../../lib/errors.ts';
+} from '../../lib/core/errors.ts';
 import { type CallEnd, PendingCalls } from './call-port.ts';
 
 /** The methods that a thread offers to its host. They take and return plain data. */

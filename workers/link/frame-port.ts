@@ -10,15 +10,15 @@
  * 3. A peer that receives acknowledges before its sender runs out of credit, so nobody waits for ever.
  */
 import { MessagePort } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/base/address.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
   bytesOfFrame,
   FrameBuilder,
   FrameReader,
   type FrameSink,
-} from '../../lib/protocol/frame.ts';
-import type { Message } from '../../lib/protocol/messages.ts';
-import { mayWait, withoutRecords } from '../../lib/protocol/refusals.ts';
+} from '../../lib/core/protocol/frame.ts';
+import type { Message } from '../../lib/core/protocol/messages.ts';
+import { mayWait, withoutRecords } from '../../lib/core/protocol/refusals.ts';
 import { performance } from '../system/host-time.ts';
 import type { MessageLink } from './message-link.ts';
 

@@ -2,17 +2,18 @@
  * The messages between a client in another thread and the cluster's thread about items of maps: see
  * `remote-items.ts` and `item-server.ts`.
  */
-import { withOwnBuffer } from '../../lib/base/bytes.ts';
-import type { Replication } from '../../lib/config.ts';
-import type { ErrorData } from '../../lib/errors.ts';
-import type { IndexAccess } from '../../lib/map/index/index-access.ts';
-import type { ItemEntries } from '../../lib/map/index/item-indexes.ts';
-import type { MapIndex } from '../../lib/map/index/map-index.ts';
-import type { Item } from '../../lib/map/item.ts';
-import type { NewValue } from '../../lib/map/item-keeper.ts';
-import type { ItemLocation } from '../../lib/map/item-requests.ts';
-import type { StoredChange } from '../../lib/map/watch/change-feed.ts';
-import type { WatchRequest } from '../../lib/map/watch/change-source.ts';
+
+import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
+import type { ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
+import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import type { Item } from '../../lib/api/map/item.ts';
+import type { NewValue } from '../../lib/api/map/item-keeper.ts';
+import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
+import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
+import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
+import type { Replication } from '../../lib/core/config/config.ts';
+import type { ErrorData } from '../../lib/core/errors.ts';
 
 export interface ItemRequest {
   /** Names the request in errors. */

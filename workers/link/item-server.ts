@@ -6,16 +6,16 @@
  * at most, and one that has gone does not hold them up at all.
  */
 
-import { withOwnBuffer } from '../../lib/base/bytes.ts';
-import { callName } from '../../lib/base/check.ts';
-import type { RequestSettings } from '../../lib/client/client.ts';
-import { NOTHING } from '../../lib/clock/version-vector.ts';
-import { abortError, RingletError } from '../../lib/errors.ts';
-import type { Indexer } from '../../lib/map/index/item-indexes.ts';
-import type { OwnItems } from '../../lib/map/item-access.ts';
-import type { Decide, NewValue } from '../../lib/map/item-keeper.ts';
-import type { ItemLocation } from '../../lib/map/item-requests.ts';
-import type { ChangeSource } from '../../lib/map/watch/change-source.ts';
+import type { RequestSettings } from '../../lib/api/client/client.ts';
+import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
+import type { OwnItems } from '../../lib/api/map/item-access.ts';
+import type { Decide, NewValue } from '../../lib/api/map/item-keeper.ts';
+import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
+import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
+import { callName } from '../../lib/core/base/check.ts';
+import { NOTHING } from '../../lib/core/clock/version-vector.ts';
+import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
 import {

@@ -6,12 +6,13 @@
  * 1. Each read is carried out after it was made, and for itself. So it finds every change that had ended before.
  * 2. A read that has ended does not wait for the others of its batch, which may wait for changes of their items.
  */
-import { queueMicrotask } from '../../lib/base/time.ts';
-import type { RequestSettings } from '../../lib/client/client.ts';
-import type { Replication } from '../../lib/config.ts';
-import { decodeError, encodeError } from '../../lib/errors.ts';
-import type { Item } from '../../lib/map/item.ts';
-import type { ItemLocation } from '../../lib/map/item-requests.ts';
+
+import type { RequestSettings } from '../../lib/api/client/client.ts';
+import type { Item } from '../../lib/api/map/item.ts';
+import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import { queueMicrotask } from '../../lib/core/base/time.ts';
+import type { Replication } from '../../lib/core/config/config.ts';
+import { decodeError, encodeError } from '../../lib/core/errors.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { ReadEnds } from './item-messages.ts';
 

@@ -6,18 +6,18 @@
  * an application's thread gets for a port of `cluster.client()`.
  */
 import { MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import { show } from '../../lib/base/check.ts';
-import { inspect } from '../../lib/base/console.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import { Bucket, type BucketEnvironment } from '../../lib/bucket/bucket.ts';
-import { type BucketsOptions, listNames } from '../../lib/bucket/names.ts';
-import type { BucketOptions } from '../../lib/bucket/options.ts';
-import { closedError } from '../../lib/client/request-errors.ts';
-import { Session } from '../../lib/client/session.ts';
-import { WriteQueue } from '../../lib/client/write-queue.ts';
-import { RingletError } from '../../lib/errors.ts';
-import { MapAccess } from '../../lib/map/map-access.ts';
-import type { MapEnvironment } from '../../lib/map/map-environment.ts';
+import { Bucket, type BucketEnvironment } from '../../lib/api/bucket/bucket.ts';
+import { type BucketsOptions, listNames } from '../../lib/api/bucket/names.ts';
+import type { BucketOptions } from '../../lib/api/bucket/options.ts';
+import { closedError } from '../../lib/api/client/request-errors.ts';
+import { Session } from '../../lib/api/client/session.ts';
+import { WriteQueue } from '../../lib/api/client/write-queue.ts';
+import { MapAccess } from '../../lib/api/map/map-access.ts';
+import type { MapEnvironment } from '../../lib/api/map/map-environment.ts';
+import { show } from '../../lib/core/base/check.ts';
+import { inspect } from '../../lib/core/base/console.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import {
   clearTimeout,
   hostTime,

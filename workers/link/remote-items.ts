@@ -5,20 +5,21 @@
  *
  * Invariant: a call that has ended is never carried out later if its error is definite.
  */
-import { callName } from '../../lib/base/check.ts';
-import type { Client, RequestSettings } from '../../lib/client/client.ts';
-import { closedError } from '../../lib/client/request-errors.ts';
-import type { Limits } from '../../lib/config.ts';
-import { abortError, RingletError, withCaller } from '../../lib/errors.ts';
-import type { IndexAccess } from '../../lib/map/index/index-access.ts';
-import type { Indexer, ItemEntries } from '../../lib/map/index/item-indexes.ts';
-import type { MapIndex } from '../../lib/map/index/map-index.ts';
-import { findItem, type Item, itemAt } from '../../lib/map/item.ts';
-import type { ItemAccess } from '../../lib/map/item-access.ts';
-import type { Decide, NewValue } from '../../lib/map/item-keeper.ts';
-import type { ItemLocation } from '../../lib/map/item-requests.ts';
-import type { PlannedWrite } from '../../lib/map/many-writes.ts';
-import { mayHaveKey } from '../../lib/map/shared-key-map.ts';
+
+import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
+import { closedError } from '../../lib/api/client/request-errors.ts';
+import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
+import type { Indexer, ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
+import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import { findItem, type Item, itemAt } from '../../lib/api/map/item.ts';
+import type { ItemAccess } from '../../lib/api/map/item-access.ts';
+import type { Decide, NewValue } from '../../lib/api/map/item-keeper.ts';
+import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import type { PlannedWrite } from '../../lib/api/map/many-writes.ts';
+import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
+import { callName } from '../../lib/core/base/check.ts';
+import type { Limits } from '../../lib/core/config/config.ts';
+import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
 import {

@@ -3,7 +3,7 @@
  * those that timed out the figures would look better than what applications experience.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
-import type { ClientOperation } from '../../lib/client/client-link.ts';
+import type { ClientOperation } from '../../lib/api/client/client-link.ts';
 
 /** The measured kinds of requests. A delete counts as a put. */
 export const measuredOperations = ['get', 'put'] as const;

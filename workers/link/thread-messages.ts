@@ -6,19 +6,19 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { NamedPeerStats, NodeCounters } from '../../actors/node.ts';
 import type { AdmissionStats } from '../../actors/replica/admission.ts';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import type { SharedMemory } from '../../lib/client/direct-reads.ts';
-import type { NodeStatus } from '../../lib/client/node-choice.ts';
-import type { ClusterConfig, Durability } from '../../lib/config.ts';
-import type { ErrorData } from '../../lib/errors.ts';
-import type { VerdictEvent } from '../../lib/network/observers.ts';
-import type { NetworkCommand } from '../../lib/network/rules.ts';
-import type { MembershipRecord, MembershipState } from '../../lib/ring/membership.ts';
-import type { Ring } from '../../lib/ring/ring.ts';
-import type { NodeCondition } from '../../lib/runtime/disk-cover.ts';
-import type { TransferStatus } from '../../lib/runtime/transfer.ts';
-import type { StoreStats } from '../../lib/store/contract.ts';
-import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/store/opening.ts';
+import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
+import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { ClusterConfig, Durability } from '../../lib/core/config/config.ts';
+import type { ErrorData } from '../../lib/core/errors.ts';
+import type { VerdictEvent } from '../../lib/core/network/observers.ts';
+import type { NetworkCommand } from '../../lib/core/network/rules.ts';
+import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
+import type { Ring } from '../../lib/core/ring/ring.ts';
+import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
+import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
+import type { StoreStats } from '../../lib/core/store/contract.ts';
+import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
 import type { CallMessage } from './call-port.ts';
 import type { MessageLink } from './message-link.ts';
 
@@ -241,7 +241,7 @@ export interface ClientStart<Port = MessageLink> {
 /** The first notice to a client in another thread or process. */
 export interface OpenNotice<Port = MessageLink> extends ClientStart<Port> {
   readonly type: 'open';
-  /** See `OwnItems` in `lib/map/item-access.ts`; `null` in another process. */
+  /** See `OwnItems` in `lib/api/map/item-access.ts`; `null` in another process. */
   readonly unfinishedKeys: Int32Array | null;
 }
 

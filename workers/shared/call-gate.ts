@@ -2,20 +2,26 @@
  * Checks the calls and frames of another process, before the keeper, the host or a thread gets them: a mistake there would end the
  * process that runs the nodes.
  */
+
+import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
 import {
   type ActorAddress,
   ADDRESS_MAX,
   INDEXED_PREFIX,
   INTENT_PREFIX,
   MAP_START,
-} from '../../lib/base/address.ts';
-import { MalformedError } from '../../lib/base/bytes.ts';
-import { isNumber, isWhole } from '../../lib/base/check.ts';
-import { keyAfterPrefix } from '../../lib/bucket/scan.ts';
-import type { IndexAccess } from '../../lib/map/index/index-access.ts';
-import { resolveCommand } from '../../lib/network/rules.ts';
-import { FrameReader } from '../../lib/protocol/frame.ts';
-import { askerOf, type Message, MessageKind, messageTraits } from '../../lib/protocol/messages.ts';
+} from '../../lib/core/base/address.ts';
+import { MalformedError } from '../../lib/core/base/bytes.ts';
+import { isNumber, isWhole } from '../../lib/core/base/check.ts';
+import { resolveCommand } from '../../lib/core/network/rules.ts';
+import { FrameReader } from '../../lib/core/protocol/frame.ts';
+import {
+  askerOf,
+  type Message,
+  MessageKind,
+  messageTraits,
+} from '../../lib/core/protocol/messages.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import type { CallMessage } from '../link/call-port.ts';

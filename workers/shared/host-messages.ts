@@ -1,6 +1,6 @@
 /** What a process with the nodes of a cluster and another one tell each other, besides frames and items. */
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import type { ClusterHost, HostEvent } from '../../lib/runtime/host.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
 import type { BackupProgress } from '../link/thread-messages.ts';
 import type { PassedMethod } from './call-gate.ts';

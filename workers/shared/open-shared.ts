@@ -8,11 +8,16 @@
  */
 
 import fs from 'node:fs';
-import { callName } from '../../lib/base/check.ts';
-import type { RequestSettings } from '../../lib/client/client.ts';
-import { closedError } from '../../lib/client/request-errors.ts';
-import { NOTHING } from '../../lib/clock/version-vector.ts';
-import { type ClusterConfig, type ClusterOptions, resolveConfig } from '../../lib/config.ts';
+import type { RequestSettings } from '../../lib/api/client/client.ts';
+import { closedError } from '../../lib/api/client/request-errors.ts';
+import type { ItemAccess } from '../../lib/api/map/item-access.ts';
+import { callName } from '../../lib/core/base/check.ts';
+import { NOTHING } from '../../lib/core/clock/version-vector.ts';
+import {
+  type ClusterConfig,
+  type ClusterOptions,
+  resolveConfig,
+} from '../../lib/core/config/config.ts';
 import {
   abortError,
   adviceOf,
@@ -20,9 +25,8 @@ import {
   problemOf,
   quote,
   RingletError,
-} from '../../lib/errors.ts';
-import type { ItemAccess } from '../../lib/map/item-access.ts';
-import type { HostEvent } from '../../lib/runtime/host.ts';
+} from '../../lib/core/errors.ts';
+import type { HostEvent } from '../../lib/core/runtime/host.ts';
 import { findOwner, findSharing, lockedError } from '../folder/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../folder/directory-names.ts';
 import {

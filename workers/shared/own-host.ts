@@ -1,10 +1,10 @@
 /** The nodes of a shared folder, if they run in this process. All that open the folder here use the same ones. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { TraceRecorder, TraceScope } from '../../lib/cluster/tracing.ts';
-import type { ClusterOptions } from '../../lib/config.ts';
-import { messageOf, quote } from '../../lib/errors.ts';
-import type { OwnItems } from '../../lib/map/item-access.ts';
-import { openItems } from '../../lib/map/open-items.ts';
+import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
+import type { OwnItems } from '../../lib/api/map/item-access.ts';
+import { openItems } from '../../lib/api/map/open-items.ts';
+import type { ClusterOptions } from '../../lib/core/config/config.ts';
+import { messageOf, quote } from '../../lib/core/errors.ts';
 import { type DataDirectory, openDataDirectory } from '../folder/data-directory.ts';
 import { awaitDepartures } from '../folder/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';

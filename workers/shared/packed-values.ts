@@ -8,7 +8,7 @@
  * Invariant: {@link readPacked} returns what {@link writePacked} took, or throws {@link MalformedError}. Bytes
  * are views of the input.
  */
-import { ByteReader, type ByteWriter, MalformedError } from '../../lib/base/bytes.ts';
+import { ByteReader, type ByteWriter, MalformedError } from '../../lib/core/base/bytes.ts';
 
 const Kind = {
   Undefined: 0,

@@ -3,10 +3,10 @@
  * what another process may ask of that is passed on, and the rest is refused by name.
  */
 import path from 'node:path';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { readOptions } from '../../lib/base/check.ts';
-import { abortError, RingletError } from '../../lib/errors.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { readOptions } from '../../lib/core/base/check.ts';
+import { abortError, RingletError } from '../../lib/core/errors.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import { checkName } from '../folder/directory-names.ts';
 import { connectIn } from '../folder/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';

@@ -5,11 +5,11 @@
 import type { Cluster } from 'node:cluster';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { RingletError } from '../../lib/errors.ts';
-import { bytesOfFrame } from '../../lib/protocol/frame.ts';
-import type { HostEvent } from '../../lib/runtime/host.ts';
-import { CORRUPT } from '../../lib/store/contract.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { RingletError } from '../../lib/core/errors.ts';
+import { bytesOfFrame } from '../../lib/core/protocol/frame.ts';
+import type { HostEvent } from '../../lib/core/runtime/host.ts';
+import { CORRUPT } from '../../lib/core/store/contract.ts';
 import { askName, findSocket, listenIn, removeSocket, SOCKET_FILE } from '../folder/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';

@@ -4,12 +4,13 @@
  *
  * Invariant: a request is sent to a second keeper only if the first one has certainly done nothing for it.
  */
-import { callName } from '../../lib/base/check.ts';
-import type { RequestSettings } from '../../lib/client/client.ts';
-import type { ClusterItems } from '../../lib/cluster/cluster.ts';
-import { isRingletError, RingletError } from '../../lib/errors.ts';
-import type { IndexAccess } from '../../lib/map/index/index-access.ts';
-import type { ItemAccess } from '../../lib/map/item-access.ts';
+
+import type { RequestSettings } from '../../lib/api/client/client.ts';
+import type { ClusterItems } from '../../lib/api/cluster/cluster.ts';
+import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
+import type { ItemAccess } from '../../lib/api/map/item-access.ts';
+import { callName } from '../../lib/core/base/check.ts';
+import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import { partsOf } from '../link/remote-items.ts';
 import { hostTime } from '../system/host-time.ts';
 

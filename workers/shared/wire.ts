@@ -8,7 +8,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
-import { ByteWriter } from '../../lib/base/bytes.ts';
+import { ByteWriter } from '../../lib/core/base/bytes.ts';
 import type { MessageLink } from '../link/message-link.ts';
 import { setImmediate } from '../system/host-time.ts';
 import { readPacked, writePacked } from './packed-values.ts';

@@ -15,8 +15,8 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { assert } from '../../lib/base/assert.ts';
-import { quote } from '../../lib/errors.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import { quote } from '../../lib/core/errors.ts';
 import { syncFailure } from '../journal/commit-log.ts';
 import { blocksSuffix } from '../journal/file-names.ts';
 import { drawSalt } from '../journal/log-file.ts';

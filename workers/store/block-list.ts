@@ -11,7 +11,7 @@
  * | ...     | these pages                                                      |
  */
 import { crc32 } from 'node:zlib';
-import { firstIndexWhere } from '../../lib/base/search.ts';
+import { firstIndexWhere } from '../../lib/core/base/search.ts';
 import { DamagedBlockError } from './store-errors.ts';
 
 const NUMBER_BYTES = 4;

@@ -15,7 +15,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { HighWaterMark } from '../../lib/store/opening.ts';
+import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import type { CopiedLog } from './copied-log.ts';
 

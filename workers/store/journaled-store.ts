@@ -22,25 +22,25 @@
  */
 import fs from 'node:fs';
 import { dirname } from 'node:path';
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { RingletError } from '../../lib/errors.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { RingletError } from '../../lib/core/errors.ts';
 import {
   CORRUPT,
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
   type StoreStats,
-} from '../../lib/store/contract.ts';
+} from '../../lib/core/store/contract.ts';
 import {
   isRemoval,
   type Layer,
   layeredEntries,
   layeredNextPartition,
   REMOVAL,
-} from '../../lib/store/layers.ts';
-import type { OpenReport } from '../../lib/store/opening.ts';
-import { type Place, PlacedStore, type SpaceName } from '../../lib/store/place.ts';
+} from '../../lib/core/store/layers.ts';
+import type { OpenReport } from '../../lib/core/store/opening.ts';
+import { type Place, PlacedStore, type SpaceName } from '../../lib/core/store/place.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import { JournalBuffer } from '../journal/journal-buffer.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';
@@ -149,7 +149,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
 
   /**
    * In `records` a place is the number of a partition, so callers pass a partition: see
-   * `lib/store/place.ts`.
+   * `lib/core/store/place.ts`.
    */
   put(place: Place, key: RecordKey, record: Uint8Array): boolean {
     assert(this.state === 'open', 'a failed or closed store takes no puts');

@@ -10,8 +10,8 @@
  * run or in the ordered table. Both change in one transaction.
  */
 import type Database from 'better-sqlite3';
-import { isRemoval } from '../../lib/store/layers.ts';
-import type { Place } from '../../lib/store/place.ts';
+import { isRemoval } from '../../lib/core/store/layers.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import type { LogRecord } from '../journal/log-file.ts';
 import { isLarge, sealRecord } from './sealed-record.ts';
 

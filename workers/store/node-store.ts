@@ -1,9 +1,9 @@
 /** The store of a node on a thread: how it is opened, and what it offers beyond the contract of all stores. */
-import type { Durability, Limits } from '../../lib/config.ts';
-import type { RingletError } from '../../lib/errors.ts';
-import type { PartitionStore } from '../../lib/store/contract.ts';
-import type { MemoryImage } from '../../lib/store/memory-store.ts';
-import type { OpenReport, StoreNote } from '../../lib/store/opening.ts';
+import type { Durability, Limits } from '../../lib/core/config/config.ts';
+import type { RingletError } from '../../lib/core/errors.ts';
+import type { PartitionStore } from '../../lib/core/store/contract.ts';
+import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
+import type { OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
 import type { ThreadSyncs } from '../journal/commit-log.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
 

@@ -4,14 +4,14 @@
  * have what is lost.
  */
 import fs from 'node:fs';
-import { isRingletError, messageOf, quote, RingletError } from '../../lib/errors.ts';
-import { openMemoryStore } from '../../lib/store/memory-store.ts';
+import { isRingletError, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
+import { openMemoryStore } from '../../lib/core/store/memory-store.ts';
 import {
   type HighWaterMark,
   judgeMissing,
   type OpenReport,
   refuseLoss,
-} from '../../lib/store/opening.ts';
+} from '../../lib/core/store/opening.ts';
 import { CommitLog } from '../journal/commit-log.ts';
 import { JournalBuffer } from '../journal/journal-buffer.ts';
 import { readJournal, replay } from '../journal/read-journal.ts';

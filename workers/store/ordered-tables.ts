@@ -9,9 +9,9 @@
  * 2. Rows that are out of order are not returned: reading them throws.
  */
 import type Database from 'better-sqlite3';
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/store/contract.ts';
-import { isRemoval, type Layer, mergedPage, REMOVAL } from '../../lib/store/layers.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
+import { isRemoval, type Layer, mergedPage, REMOVAL } from '../../lib/core/store/layers.ts';
 import {
   bySpace,
   PARTITION_COUNT_MAX,
@@ -21,7 +21,7 @@ import {
   type SpaceName,
   spaceNames,
   spaceOf,
-} from '../../lib/store/place.ts';
+} from '../../lib/core/store/place.ts';
 import type { LogRecord } from '../journal/log-file.ts';
 import { LargeRecords } from './large-records.ts';
 import type { SealedRow } from './packed-rows.ts';

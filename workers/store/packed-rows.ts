@@ -13,9 +13,9 @@
  * place, key and record.
  */
 import { crc32 } from 'node:zlib';
-import type { RecordKey } from '../../lib/base/address.ts';
-import { firstIndexWhere } from '../../lib/base/search.ts';
-import type { Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import { firstIndexWhere } from '../../lib/core/base/search.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import { isRemovalSealed, unsealRecord } from './sealed-record.ts';
 
 const COUNT = 4;

@@ -3,7 +3,7 @@
  *
  * Invariant: two merges never have a run in common.
  */
-import { PLACE_COUNT } from '../../lib/store/place.ts';
+import { PLACE_COUNT } from '../../lib/core/store/place.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { SealedRow } from './packed-rows.ts';
 import { type Run, RunCursor } from './run.ts';

@@ -19,9 +19,9 @@
  *   empty the table took as many bytes again. Blocks are packed in memory and overwritten.
  */
 import type Database from 'better-sqlite3';
-import type { RecordKey } from '../../lib/base/address.ts';
-import type { CORRUPT } from '../../lib/store/contract.ts';
-import type { Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import type { CORRUPT } from '../../lib/core/store/contract.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import { hashOf, type JournalBuffer } from '../journal/journal-buffer.ts';
 import { BlockFile, BlockSpace } from './block-file.ts';
 import { BlockList } from './block-list.ts';

@@ -2,8 +2,8 @@
  * Writes a run, slice by slice. Nobody reads it before the transaction with its last slice: until
  * then its blocks do not count, and all that is in them is elsewhere too.
  */
-import type { RecordKey } from '../../lib/base/address.ts';
-import type { Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import type { Place } from '../../lib/core/store/place.ts';
 import { hashOf } from '../journal/journal-buffer.ts';
 import { drawSalt } from '../journal/log-file.ts';
 import { BLOCK_BYTES } from './block-file.ts';

@@ -6,16 +6,16 @@
  * 1. `starts` has the place and key of the first row of each block.
  * 2. A block that is damaged, missing or of another run is not read: {@link DamagedBlockError}.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { CORRUPT, type StoreEntry } from '../../lib/store/contract.ts';
-import type { Layer } from '../../lib/store/layers.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { CORRUPT, type StoreEntry } from '../../lib/core/store/contract.ts';
+import type { Layer } from '../../lib/core/store/layers.ts';
 import {
   PARTITION_COUNT_MAX,
   type Place,
   partitionOfPlace,
   placeOf,
   type SpaceName,
-} from '../../lib/store/place.ts';
+} from '../../lib/core/store/place.ts';
 import { hashOf } from '../journal/journal-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';

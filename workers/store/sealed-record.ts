@@ -4,10 +4,10 @@
  * checksum itself: `bench/micro/store.bench.ts`.
  */
 import { crc32 } from 'node:zlib';
-import type { RecordKey } from '../../lib/base/address.ts';
-import { ByteWriter } from '../../lib/base/bytes.ts';
-import { REMOVAL } from '../../lib/store/layers.ts';
-import { PLACE_COUNT, type Place } from '../../lib/store/place.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
+import { ByteWriter } from '../../lib/core/base/bytes.ts';
+import { REMOVAL } from '../../lib/core/store/layers.ts';
+import { PLACE_COUNT, type Place } from '../../lib/core/store/place.ts';
 
 /** Bytes that {@link sealRecord} adds to a record. */
 export const SEAL_BYTES = 4;

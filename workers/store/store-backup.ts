@@ -8,13 +8,13 @@
  *    file is copied, no log file is begun anew.
  * 2. A node that opens the copy begins a new incarnation. The copy looks like a store whose power
  *    failed after everything was synced: it lacks nothing, but other nodes may know later writes
- *    that have the same dots (`lib/store/opening.ts`).
+ *    that have the same dots (`lib/core/store/opening.ts`).
  * 3. The store releases no page of its blocks while they are copied, so a page that a run has had
  *    does not change.
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
-import { messageOf, quote, RingletError } from '../../lib/errors.ts';
+import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import { blocksSuffix, logSuffixes } from '../journal/file-names.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';

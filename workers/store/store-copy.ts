@@ -8,8 +8,8 @@
  *    process was writing to it.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
-import type { HighWaterMark } from '../../lib/store/opening.ts';
+import { codeOf } from '../../lib/core/errors.ts';
+import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../journal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../journal/log-file.ts';
 import type { StoreFiles } from '../link/thread-messages.ts';

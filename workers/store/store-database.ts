@@ -7,7 +7,7 @@
  */
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
-import { assert } from '../../lib/base/assert.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import { syncFailure } from '../journal/commit-log.ts';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { type CopiedLog, readLogName } from './copied-log.ts';

@@ -13,7 +13,7 @@ import {
   messageOf,
   quote,
   RingletError,
-} from '../../lib/errors.ts';
+} from '../../lib/core/errors.ts';
 
 /** The content of a store file is damaged. The caller sets the file aside. */
 export class DamagedFileError extends Error {

@@ -6,7 +6,7 @@
  * noted it yet. It is never of an incarnation that the file does not have, unless it was announced.
  */
 import { dirname } from 'node:path';
-import { messageOf, quote, RingletError } from '../../lib/errors.ts';
+import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import {
   type FoundStore,
   type HighWaterMark,
@@ -17,7 +17,7 @@ import {
   mustRenewIncarnation,
   type OpenReport,
   refuseLoss,
-} from '../../lib/store/opening.ts';
+} from '../../lib/core/store/opening.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import { JournalBuffer } from '../journal/journal-buffer.ts';
 import { OldBuffer } from '../journal/old-buffer.ts';

@@ -9,7 +9,7 @@
  *    tables and nothing of the rest.
  * 2. `settledNumber` is never ahead of what is durable in the tables.
  */
-import { isRemoval } from '../../lib/store/layers.ts';
+import { isRemoval } from '../../lib/core/store/layers.ts';
 import type { CommitLog } from '../journal/commit-log.ts';
 import type { JournalBuffer } from '../journal/journal-buffer.ts';
 import type { LogRecord } from '../journal/log-file.ts';

@@ -3,8 +3,8 @@
  * would end the process without a message.
  */
 
-import { checkNodeVersion } from '../../lib/base/node-version.ts';
-import { RingletError } from '../../lib/errors.ts';
+import { checkNodeVersion } from '../../lib/core/base/node-version.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 
 /** @throws {RingletError} RINGLET_NODE_VERSION */
 export function assertNodeVersion(): void {

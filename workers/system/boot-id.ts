@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import os from 'node:os';
-import { nameBoot } from '../../lib/store/boot.ts';
+import { nameBoot } from '../../lib/core/store/boot.ts';
 import { hostTime } from './host-time.ts';
 import { randomBytes } from './random.ts';
 

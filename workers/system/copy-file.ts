@@ -3,7 +3,7 @@
  * goes on asking for the bytes that the file had at first.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { inheritOwner } from './file-owner.ts';
 
 const SLICE_BYTES = 1024 * 1024;

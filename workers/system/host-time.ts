@@ -9,7 +9,7 @@
 import { performance as nodePerformance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import { runInNewContext } from 'node:vm';
-import type { HostTime } from '../../lib/base/time.ts';
+import type { HostTime } from '../../lib/core/base/time.ts';
 
 /** The result of `setTimeout`. */
 export interface HostTimer {

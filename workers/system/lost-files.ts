@@ -3,7 +3,7 @@
  * goes on accepting writes to such a file, and all of them are lost when it is closed.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 
 interface OpenFile {
   readonly path: string;

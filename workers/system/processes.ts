@@ -3,7 +3,7 @@
  * open.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { systemBootId } from './boot-id.ts';
 
 /** On Windows, paths such as `/proc` are ordinary directories of the current drive. */

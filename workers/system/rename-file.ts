@@ -6,7 +6,7 @@
  * so the rename is retried there. On other systems, the same error codes are permanent.
  */
 import fs from 'node:fs';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { hostTime } from './host-time.ts';
 
 /** The errors with which Windows reports a file that is in use. */

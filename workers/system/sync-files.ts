@@ -1,7 +1,7 @@
 /** Opens files that are this program's own, and makes files and their names durable. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { codeOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/core/errors.ts';
 import { inheritDirectoryOwner, inheritOwner } from './file-owner.ts';
 import { renameFile, renameFileAsync } from './rename-file.ts';
 

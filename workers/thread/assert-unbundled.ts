@@ -4,7 +4,7 @@
  * with errors that do not name the cause.
  */
 import fs from 'node:fs';
-import { codeOf, messageOf, RingletError } from '../../lib/errors.ts';
+import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
 
 /**
  * The address of this module. A CommonJS bundle cannot tell it; then it is `null`.

@@ -3,7 +3,7 @@
  * data folder.
  */
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../../lib/base/assert.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import type { ThreadTask } from '../link/thread-messages.ts';
 
 assert(parentPort !== null, 'threads of nodes have a parent');

@@ -5,13 +5,13 @@
  * Invariant: the host hears only such news of the ring as the node's store already holds durably.
  */
 import { decodeHint } from '../../actors/replica/hint-table.ts';
-import type { ActorAddress, PartitionId, RecordKey } from '../../lib/base/address.ts';
-import { replicationFactorOf } from '../../lib/clock/version-set.ts';
-import type { MembershipState, MembershipView } from '../../lib/ring/membership.ts';
-import type { CopyPage, ListedSpace, StoredCopy } from '../../lib/runtime/host.ts';
-import type { NodeCell } from '../../lib/runtime/node-cell.ts';
-import { CORRUPT, type PartitionStore, type StoreEntry } from '../../lib/store/contract.ts';
-import { recordDigest } from '../../lib/store/digest.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
+import type { MembershipState, MembershipView } from '../../lib/core/ring/membership.ts';
+import type { CopyPage, ListedSpace, StoredCopy } from '../../lib/core/runtime/host.ts';
+import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import { CORRUPT, type PartitionStore, type StoreEntry } from '../../lib/core/store/contract.ts';
+import { recordDigest } from '../../lib/core/store/digest.ts';
 import type { NodeState, NodeStats } from '../link/thread-messages.ts';
 import { nodeOf } from './open-node.ts';
 

@@ -11,22 +11,22 @@ import {
   isClientAddress,
   type PartitionId,
   type RecordKey,
-} from '../../lib/base/address.ts';
-import { copyBytes } from '../../lib/base/bytes.ts';
-import { Prng } from '../../lib/base/prng.ts';
-import { encodeError, RingletError } from '../../lib/errors.ts';
-import { Network } from '../../lib/network/network.ts';
-import type { VerdictEvent, VerdictFilter } from '../../lib/network/observers.ts';
-import type { NetworkCommand } from '../../lib/network/rules.ts';
-import { type FrameSink, messageBytes } from '../../lib/protocol/frame.ts';
-import { type Message, memberStatus } from '../../lib/protocol/messages.ts';
-import { RingCache } from '../../lib/ring/ring-view.ts';
-import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/runtime/host.ts';
-import { NodeCell } from '../../lib/runtime/node-cell.ts';
-import type { TransferAction } from '../../lib/runtime/transfer.ts';
-import { TurnRunner } from '../../lib/runtime/turn.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/store/contract.ts';
-import { createMemoryImage, type MemoryImage } from '../../lib/store/memory-store.ts';
+} from '../../lib/core/base/address.ts';
+import { copyBytes } from '../../lib/core/base/bytes.ts';
+import { Prng } from '../../lib/core/base/prng.ts';
+import { encodeError, RingletError } from '../../lib/core/errors.ts';
+import { Network } from '../../lib/core/network/network.ts';
+import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
+import type { NetworkCommand } from '../../lib/core/network/rules.ts';
+import { type FrameSink, messageBytes } from '../../lib/core/protocol/frame.ts';
+import { type Message, memberStatus } from '../../lib/core/protocol/messages.ts';
+import { RingCache } from '../../lib/core/ring/ring-view.ts';
+import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/core/runtime/host.ts';
+import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
+import { TurnRunner } from '../../lib/core/runtime/turn.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
+import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
 import { ThreadSyncs } from '../journal/commit-log.ts';
 import { exposeControl } from '../link/control.ts';
 import { FramePort } from '../link/frame-port.ts';

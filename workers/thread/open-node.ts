@@ -1,14 +1,14 @@
 /** Opens the store of a node and creates the node on it. */
 import { Node } from '../../actors/node.ts';
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
-import type { Prng } from '../../lib/base/prng.ts';
-import { memoryOf } from '../../lib/client/host-memory.ts';
-import { drawIncarnation } from '../../lib/clock/version-vector.ts';
-import { isRingletError } from '../../lib/errors.ts';
-import type { RingCache } from '../../lib/ring/ring-view.ts';
-import type { NodeCell } from '../../lib/runtime/node-cell.ts';
-import { lossOf } from '../../lib/store/opening.ts';
+import { memoryOf } from '../../lib/api/client/host-memory.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
+import type { Prng } from '../../lib/core/base/prng.ts';
+import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
+import { isRingletError } from '../../lib/core/errors.ts';
+import type { RingCache } from '../../lib/core/ring/ring-view.ts';
+import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import { lossOf } from '../../lib/core/store/opening.ts';
 import type { ThreadSyncs } from '../journal/commit-log.ts';
 import type { NodeStart, ThreadTask } from '../link/thread-messages.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';

@@ -1,8 +1,8 @@
 /**
  * This thread's part of a backup: one copy of a store for each of its nodes, made between turns.
  */
-import type { ActorAddress } from '../../lib/base/address.ts';
-import { assert } from '../../lib/base/assert.ts';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { assert } from '../../lib/core/base/assert.ts';
 import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
 import type { NodeStore, RunningBackup } from '../store/node-store.ts';
 import { hostTime } from '../system/host-time.ts';

@@ -3,8 +3,8 @@
  * turn.
  */
 
-import type { Network } from '../../lib/network/network.ts';
-import type { VerdictEvent, VerdictFilter } from '../../lib/network/observers.ts';
+import type { Network } from '../../lib/core/network/network.ts';
+import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 
 /**
  * Verdicts of one turn for one observer. More are dropped, so that observing cannot exhaust the

@@ -1,10 +1,10 @@
 /** The state of one read at its coordinator, with the decisions that depend on this state alone. */
-import type { ActorAddress, RequestId } from '../../../lib/base/address.ts';
-import { mergeRecords } from '../../../lib/clock/version-set.ts';
-import type { ClientGet, CollectionEpoch } from '../../../lib/protocol/messages.ts';
-import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Linked } from '../../../lib/runtime/request-table.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
+import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
+import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
+import type { MembershipView } from '../../../lib/core/ring/membership.ts';
+import type { Linked } from '../../../lib/core/runtime/request-table.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';
 

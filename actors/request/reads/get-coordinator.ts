@@ -24,9 +24,9 @@
  * 7. Nodes that have lost records count for the quorum only if all other owners have answered or
  *    fallen silent.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { vectorOf } from '../../../lib/clock/version-set.ts';
-import { descends } from '../../../lib/clock/version-vector.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { vectorOf } from '../../../lib/core/clock/version-set.ts';
+import { descends } from '../../../lib/core/clock/version-vector.ts';
 import {
   type ClientGet,
   clientGetReply,
@@ -36,11 +36,11 @@ import {
   type ReplicaGetReply,
   replicaGet,
   requestStalled,
-} from '../../../lib/protocol/messages.ts';
-import { refusalOfRequest } from '../../../lib/protocol/refusals.ts';
-import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import { RequestList } from '../../../lib/runtime/request-table.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { refusalOfRequest } from '../../../lib/core/protocol/refusals.ts';
+import type { MembershipView } from '../../../lib/core/ring/membership.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { RequestList } from '../../../lib/core/runtime/request-table.ts';
 import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {

@@ -7,10 +7,14 @@
  * 1. The merged record contains every version of every record received. Nothing is trimmed.
  * 2. The merged record's collection epoch is the least epoch of its parts.
  */
-import { equalBytes } from '../../../lib/base/bytes.ts';
-import { mergeRecords } from '../../../lib/clock/version-set.ts';
-import type { CollectionEpoch, GetStatus, RecordAnswer } from '../../../lib/protocol/messages.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/store/contract.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
+import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
+import type {
+  CollectionEpoch,
+  GetStatus,
+  RecordAnswer,
+} from '../../../lib/core/protocol/messages.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
 import {
   addFallback,
   countReply,

@@ -4,10 +4,10 @@
  * copies of such keys on further nodes: with W=N a read of one copy sees every acknowledged write, and
  * an extra copy would break that.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import type { ClientGet } from '../../../lib/protocol/messages.ts';
-import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import type { ClientGet } from '../../../lib/core/protocol/messages.ts';
+import type { MembershipView } from '../../../lib/core/ring/membership.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinatedGet } from './coordinated-get.ts';
 
 /** This many reads can be joined at a time. */

@@ -10,11 +10,11 @@
  * 1. If all replies agree, nothing is sent and nothing is written.
  * 2. No size limit stops a repair, and no version is trimmed.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { copyBytes } from '../../../lib/base/bytes.ts';
-import { withCopies } from '../../../lib/clock/version-set.ts';
-import { replicaPut } from '../../../lib/protocol/messages.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { copyBytes } from '../../../lib/core/base/bytes.ts';
+import { withCopies } from '../../../lib/core/clock/version-set.ts';
+import { replicaPut } from '../../../lib/core/protocol/messages.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { silentIdOf } from '../../replica/request-ids.ts';
 import { ReplyState } from '../quorum.ts';

@@ -1,8 +1,8 @@
 /** Chooses the nodes that a read asks, and asks them. */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import type { RecordQuestion } from '../../../lib/protocol/messages.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/store/contract.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
 import { ask, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import { nextFallback, nodeAt, type RequestServices, unaskedOwners } from '../request-services.ts';

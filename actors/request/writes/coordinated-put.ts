@@ -1,9 +1,14 @@
 /** A write under way at its coordinator. */
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
-import type { VersionVector, VersionVectorEntry } from '../../../lib/clock/version-vector.ts';
-import type { StoreProgress } from '../../../lib/protocol/messages.ts';
-import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Linked } from '../../../lib/runtime/request-table.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../../lib/core/base/address.ts';
+import type { VersionVector, VersionVectorEntry } from '../../../lib/core/clock/version-vector.ts';
+import type { StoreProgress } from '../../../lib/core/protocol/messages.ts';
+import type { MembershipView } from '../../../lib/core/ring/membership.ts';
+import type { Linked } from '../../../lib/core/runtime/request-table.ts';
 import { addStandIn, type PutCore } from './put-core.ts';
 
 /**

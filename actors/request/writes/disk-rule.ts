@@ -3,14 +3,14 @@
  * another disk than the coordinator's has synced it, as long as one can take it. A greater W would not
  * do: it would stop all writes while a disk is away.
  *
- * Invariant: a write ends on one disk only if the host can know that (`lib/runtime/disk-cover.ts`).
+ * Invariant: a write ends on one disk only if the host can know that (`lib/core/runtime/disk-cover.ts`).
  * Each owner on another disk is then away, or has been full for as long. An owner that is merely silent
  * or overloaded is waited for.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import type { CopyStatus } from '../../../lib/protocol/messages.ts';
-import type { RingDisks } from '../../../lib/ring/disks.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
+import type { RingDisks } from '../../../lib/core/ring/disks.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { AWAY_MS, type FailureDetector } from '../../replica/failure-detector.ts';
 import { ReplyState } from '../quorum.ts';
 import { nodeAt } from '../request-services.ts';

@@ -4,11 +4,11 @@
  * Invariant: the write keeps the dot that its first coordinator gave it. So it takes effect once,
  * also if that coordinator gets on with it later.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { contextOf, decodeVersionSet } from '../../../lib/clock/version-set.ts';
-import { counterOf } from '../../../lib/clock/version-vector.ts';
-import type { ClientPut, MadeWrite } from '../../../lib/protocol/messages.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
+import { counterOf } from '../../../lib/core/clock/version-vector.ts';
+import type { ClientPut, MadeWrite } from '../../../lib/core/protocol/messages.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinateResult, Replica } from '../../replica/replica.ts';
 
 /** Stores the record of a write that was made elsewhere. @param hintFor as for `Replica.coordinate` */

@@ -22,8 +22,8 @@
  * 5. An answered write goes on for a short time only, and takes no room from new requests.
  * 6. In a ring on several disks a write also waits for a second disk: see `disk-rule.ts`.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { NOTHING } from '../../../lib/clock/version-vector.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { NOTHING } from '../../../lib/core/clock/version-vector.ts';
 import {
   type ClientPut,
   type CopyAnswer,
@@ -34,12 +34,12 @@ import {
   replicaPut,
   requestStalled,
   statusOfCopy,
-} from '../../../lib/protocol/messages.ts';
-import { refusalOfPut } from '../../../lib/protocol/refusals.ts';
-import type { RingDisks } from '../../../lib/ring/disks.ts';
-import type { MembershipView } from '../../../lib/ring/membership.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import { RequestList } from '../../../lib/runtime/request-table.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { refusalOfPut } from '../../../lib/core/protocol/refusals.ts';
+import type { RingDisks } from '../../../lib/core/ring/disks.ts';
+import type { MembershipView } from '../../../lib/core/ring/membership.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { RequestList } from '../../../lib/core/runtime/request-table.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { ask, giveUp } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';

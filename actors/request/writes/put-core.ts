@@ -8,7 +8,7 @@
  *    that they hold the write.
  * 2. An owner's copy is safe once the owner holds it, or a fallback that keeps it for this owner.
  */
-import type { ClientPut, PutStatus } from '../../../lib/protocol/messages.ts';
+import type { ClientPut, PutStatus } from '../../../lib/core/protocol/messages.ts';
 import {
   addFallback,
   ask,

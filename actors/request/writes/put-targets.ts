@@ -2,12 +2,16 @@
  * Finds another way for the copies of a write that do not reach their owners: fallbacks keep them
  * (Dynamo §4.6), nodes are sent them again, or anti-entropy brings them later.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { contextOf, decodeVersionSet } from '../../../lib/clock/version-set.ts';
-import { counterOf } from '../../../lib/clock/version-vector.ts';
-import type { CollectionEpoch, CopyAnswer, RecordCopy } from '../../../lib/protocol/messages.ts';
-import type { RingDisks } from '../../../lib/ring/disks.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
+import { counterOf } from '../../../lib/core/clock/version-vector.ts';
+import type {
+  CollectionEpoch,
+  CopyAnswer,
+  RecordCopy,
+} from '../../../lib/core/protocol/messages.ts';
+import type { RingDisks } from '../../../lib/core/ring/disks.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import { nextFallback, nodeAt, type RequestServices } from '../request-services.ts';

@@ -1,7 +1,7 @@
 /** Runs a phase of a workload on a bucket, and measures it. */
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import { runOperations } from '../../base/runner.ts';
-import type { Timing } from '../../base/time.ts';
+import { runOperations } from '../../core/base/runner.ts';
+import type { Timing } from '../../core/base/time.ts';
 import { Latencies, type OperationSummary } from '../terminal/latencies.ts';
 import { round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';

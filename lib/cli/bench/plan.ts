@@ -1,8 +1,8 @@
 /** The plan of `ringlet bench`: the workload with its properties, the clients, and their rate. */
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { shorten } from '../../base/check.ts';
-import { quote } from '../../errors.ts';
+import { shorten } from '../../core/base/check.ts';
+import { quote } from '../../core/errors.ts';
 import type { ClusterConfig, Replication } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../terminal/options.ts';

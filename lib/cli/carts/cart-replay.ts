@@ -12,11 +12,11 @@
  *    and a checksum, for the check.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { hashString } from '../../base/hash.ts';
-import { KeyQueue } from '../../base/key-queue.ts';
-import { inParallel } from '../../base/parallel.ts';
-import { Runner } from '../../base/runner.ts';
-import { isRingletError, messageOf } from '../../errors.ts';
+import { hashString } from '../../core/base/hash.ts';
+import { KeyQueue } from '../../core/base/key-queue.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import { Runner } from '../../core/base/runner.ts';
+import { isRingletError, messageOf } from '../../core/errors.ts';
 import { Ledger } from '../workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from '../workload/store.ts';
 import { type Cart, cartOf, idOf, linesOf } from './cart.ts';

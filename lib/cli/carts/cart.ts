@@ -2,9 +2,9 @@
  * Shopping carts as values. Each line has an id of its own, so adding it twice changes nothing, and concurrent versions
  * of a cart are merged by their union (Dynamo §4.4): a line that was added is never lost.
  */
-import { ByteReader } from '../../base/bytes.ts';
-import type { Codec } from '../../base/codec.ts';
-import { string } from '../../base/codecs.ts';
+import { ByteReader } from '../../core/base/bytes.ts';
+import type { Codec } from '../../core/base/codec.ts';
+import { string } from '../../core/base/codecs.ts';
 
 export interface CartLine {
   /** Unique in the cart, and at least 1. */

@@ -2,7 +2,7 @@
  * Reads a shop's invoices from a CSV file: the UCI data set "Online Retail" in both of its releases, also after people
  * have saved it again with other programs. Each line of an invoice stands for one product that was put into a cart.
  */
-import { show } from '../../base/check.ts';
+import { show } from '../../core/base/check.ts';
 import { InputError } from '../terminal/exit.ts';
 import { type CsvItem, CsvParser, type CsvProblem, splitFields } from '../text/csv.ts';
 import { type DecimalMark, decimalMarkOf, type NoDecimal, readDecimal } from '../text/decimals.ts';

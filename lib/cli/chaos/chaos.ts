@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/instruments.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { Prng } from '../../base/prng.ts';
+import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import { plural } from '../terminal/output.ts';

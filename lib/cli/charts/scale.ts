@@ -1,5 +1,5 @@
 /** The axes of charts: where a value stands, and the lines and numbers that tell it. */
-import { roundStep } from '../../base/round-steps.ts';
+import { roundStep } from '../../core/base/round-steps.ts';
 import { type Markup, markup } from './markup.ts';
 
 interface Tick {

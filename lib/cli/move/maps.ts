@@ -1,6 +1,6 @@
 /** `ringlet move --maps`: copies maps between folders and tables, and says when a program can change over. */
-import { formatItemKey } from '../../base/json-form.ts';
-import { untilAborted } from '../../base/until-aborted.ts';
+import { formatItemKey } from '../../core/base/json-form.ts';
+import { untilAborted } from '../../core/base/until-aborted.ts';
 import type { Sides } from '../../serve/move/comparison.ts';
 import type { MapDifference, MapResult } from '../../serve/move/map-move.ts';
 import { type MapsMoveOptions, moveMaps } from '../../serve/move/move-maps.ts';

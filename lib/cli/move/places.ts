@@ -7,7 +7,7 @@ import {
   isServed,
   listWithoutSystemEntries,
 } from '../../../workers/instruments.ts';
-import { codeOf, isRingletError, problemOf, quote } from '../../errors.ts';
+import { codeOf, isRingletError, problemOf, quote } from '../../core/errors.ts';
 import { Cluster, type MapStore } from '../../index.ts';
 import { endpointOf } from '../../serve/move/api-client.ts';
 import { InputError } from '../terminal/exit.ts';

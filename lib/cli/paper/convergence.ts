@@ -9,9 +9,9 @@
 import type { ThreadHost } from '../../../workers/instruments.ts';
 import { openHost } from '../../../workers/instruments.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import type { ActorAddress } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { defaultBackground, type Steward } from '../../config.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { defaultBackground, type Steward } from '../../core/config/config.ts';
 import type { ClusterOptions } from '../../index.ts';
 import type { ProposedChange } from '../../sim/instruments.ts';
 import { resolveCommand, World } from '../../sim/instruments.ts';

@@ -6,9 +6,9 @@
  * The copies of a key are in different racks, so one of its owners syncs. Another owner coordinates the write and waits
  * for W answers from any owners.
  */
-import { type ActorAddress, nodeAddress } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { Prng } from '../../base/prng.ts';
+import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { Prng } from '../../core/base/prng.ts';
 import type { NodeOptions } from '../../index.ts';
 import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';

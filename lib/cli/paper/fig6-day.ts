@@ -6,9 +6,9 @@
  *
  * Invariant: the requests do not depend on the policy.
  */
-import { type ActorAddress, nodeAddress, type PartitionId } from '../../base/address.ts';
-import { createHashSeed } from '../../base/hash.ts';
-import { Prng } from '../../base/prng.ts';
+import { type ActorAddress, nodeAddress, type PartitionId } from '../../core/base/address.ts';
+import { createHashSeed } from '../../core/base/hash.ts';
+import { Prng } from '../../core/base/prng.ts';
 import {
   applyChanges,
   COORDINATOR_WORK,

@@ -4,7 +4,7 @@
  *
  * Runs in the simulator, where disks need time to sync and links are sometimes slow. The 24 hours are short.
  */
-import { Prng } from '../../base/prng.ts';
+import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/instruments.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import { loadShareAt } from './measure/day.ts';

@@ -1,6 +1,6 @@
 /**
  * The partitioning strategies that the paper compares (Dynamo §6.2). Clusters use the third one,
- * with the placement of `lib/ring/placement.ts`; the others are here for the experiments that
+ * with the placement of `lib/core/ring/placement.ts`; the others are here for the experiments that
  * compare them.
  *
  * The hash space is that of a key hash's high half, from 0 to 2^32 - 1, and a circle.
@@ -10,9 +10,9 @@
  * 2. Nodes have tokens, or partitions, in proportion to their weights, rounded down or up.
  * 3. The result is a function of the arguments.
  */
-import { NODE_COUNT_MAX } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { Prng } from '../../base/prng.ts';
+import { NODE_COUNT_MAX } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { Prng } from '../../core/base/prng.ts';
 import { PARTITION_COUNT_MAX, roundShares } from '../../sim/instruments.ts';
 
 const HASH_COUNT = 2 ** 32;

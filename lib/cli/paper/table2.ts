@@ -6,9 +6,9 @@
  * links between application and coordinator are added afterwards. That is one link if the client chooses. Otherwise it is
  * one link to the load balancer, one to a random node, and one more if that node passes the request on.
  */
-import { clientAddress, type RequestId } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { Prng } from '../../base/prng.ts';
+import { clientAddress, type RequestId } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { Prng } from '../../core/base/prng.ts';
 import type { ObservedEnvelope } from '../../sim/instruments.ts';
 import { clientGet, MessageKind } from '../../sim/instruments.ts';
 import type { Series } from '../charts/line-chart.ts';

@@ -4,9 +4,9 @@
  * Runs in the simulator, over slow links. Nothing fails. A cart gets several versions when several programs change it at
  * the same time, without having seen each other's changes. The next change is based on all versions and leaves one.
  */
-import { bucketPrefix, recordKey } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { Prng } from '../../base/prng.ts';
+import { bucketPrefix, recordKey } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { Prng } from '../../core/base/prng.ts';
 import { decodeVersionSet, partitionOf, siblingCount, vectorOf } from '../../sim/instruments.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import { SimulatedLoad } from './measure/simulated-load.ts';

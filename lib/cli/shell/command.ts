@@ -1,5 +1,5 @@
 /** The types that all commands of the prompt share: their target, their arguments and their answers. */
-import type { Key } from '../../base/key.ts';
+import type { Key } from '../../core/base/key.ts';
 import type {
   ClusterRing,
   LinkSettings,

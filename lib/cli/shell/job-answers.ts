@@ -3,9 +3,11 @@
  *
  * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
  */
-import { shorten } from '../../base/check.ts';
-import { intendedName } from '../../base/suggestion.ts';
-import { isRingletError } from '../../errors.ts';
+
+import { surroundingsOf } from '../../api/map/instruments.ts';
+import { shorten } from '../../core/base/check.ts';
+import { intendedName } from '../../core/base/suggestion.ts';
+import { isRingletError } from '../../core/errors.ts';
 import { findQueues, isQueue, type QueueSource } from '../../jobs/find-queues.ts';
 import { type JobState, jobStates } from '../../jobs/job.ts';
 import { JobQueue } from '../../jobs/job-queue.ts';
@@ -21,7 +23,6 @@ import {
 } from '../../jobs/job-text.ts';
 import { type ListedJob, listedJob } from '../../jobs/overview.ts';
 import { type Survey, summarize, surveyQueue } from '../../jobs/survey.ts';
-import { surroundingsOf } from '../../map/instruments.ts';
 import { InputError } from '../terminal/exit.ts';
 import { formatCount, formatTable, plural } from '../terminal/output.ts';
 import type { Answer } from './command.ts';

@@ -1,7 +1,7 @@
 /** A map as the prompt reads and writes it: with the methods of a bucket. */
-import { formatItemKey, parseItemKey, textOf, wantedValue } from '../../base/json-form.ts';
-import type { ItemKey } from '../../base/key.ts';
-import { isRingletError } from '../../errors.ts';
+import { formatItemKey, parseItemKey, textOf, wantedValue } from '../../core/base/json-form.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { isRingletError } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import type { Entries } from './command.ts';

@@ -1,6 +1,6 @@
 /** The prompt without its terminal: finds the command of a line, checks its words and runs it. */
-import { suggestion } from '../../base/suggestion.ts';
-import { messageOf } from '../../errors.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../terminal/exit.ts';
 import {

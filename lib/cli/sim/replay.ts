@@ -5,7 +5,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import type { ActorAddress, PartitionId, RecordKey } from '../../base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { storyLink } from '../../page/story-link.ts';
 import {
   CORRUPT,

@@ -4,8 +4,8 @@
  * Invariant: the result of a seed does not depend on the number of threads, nor on the thread that ran it.
  */
 import { Piscina } from 'piscina';
-import { inParallel } from '../../base/parallel.ts';
-import { messageOf } from '../../errors.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import { messageOf } from '../../core/errors.ts';
 import {
   FULL_SWEEP_SEED_COUNT,
   type PlanChanges,

@@ -3,7 +3,7 @@
  * exports, which have the keys of each changed item and its new image. A line may also be the item alone, as
  * `jq -c '.Items[]'` makes it of what `aws dynamodb scan` prints.
  */
-import { findJsonLoss } from '../../base/json-loss.ts';
+import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { Item } from '../../serve/move/items.ts';
 import type { Write } from '../../serve/move/table-access.ts';
 import { openText, type TextForm, textOf, textProblemOf } from '../text/text-input.ts';

@@ -1,6 +1,6 @@
 /** Asks for operations of DynamoDB's API on a cluster of this process, without a server. */
 
-import { untilAborted } from '../../base/until-aborted.ts';
+import { untilAborted } from '../../core/base/until-aborted.ts';
 import { DynamoError } from '../../serve/dynamo/errors.ts';
 import type { DynamoService } from '../../serve/dynamo/service.ts';
 import { type ApiCaller, ApiError } from '../../serve/move/api-client.ts';

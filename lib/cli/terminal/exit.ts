@@ -13,7 +13,7 @@ import {
   isRingletError,
   messageOf,
   problemOf,
-} from '../../errors.ts';
+} from '../../core/errors.ts';
 
 export const ExitStatus = { Ok: 0, Failed: 1, BadInput: 2, Interrupted: 130 } as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];

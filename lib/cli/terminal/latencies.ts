@@ -1,6 +1,6 @@
 /** Latencies of one phase of a load by kind of operation, and their table for the terminal. */
 import { LatencyRecorder } from '../../../workers/instruments.ts';
-import { isRingletError } from '../../errors.ts';
+import { isRingletError } from '../../core/errors.ts';
 import { formatCount, formatMs, round } from './output.ts';
 
 /**

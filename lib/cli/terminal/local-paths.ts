@@ -1,7 +1,7 @@
 /** Rejects URLs and remote paths on the command line before a command reads or writes anything. */
 import type { Command } from 'commander';
 import { findRemoteProblem } from '../../../workers/system/remote-path.ts';
-import { quote } from '../../errors.ts';
+import { quote } from '../../core/errors.ts';
 import { InputError } from './exit.ts';
 
 /** @throws {InputError} if the name is a URL or a remote path */

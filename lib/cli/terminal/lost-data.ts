@@ -1,5 +1,5 @@
 /** Tells a person of folders with trouble, and of nodes that may have lost something, when a cluster was opened. */
-import { quote } from '../../errors.ts';
+import { quote } from '../../core/errors.ts';
 import type { Cluster } from '../../index.ts';
 import type { Output } from './output.ts';
 

@@ -1,8 +1,12 @@
 /** The options of a cluster, which several commands share, and parsers for the values of options. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { NODE_COUNT_MAX } from '../../base/address.ts';
-import { isNumber, isWhole } from '../../base/check.ts';
-import { durabilities, REPLICATION_FACTOR_MAX, THREAD_COUNT_MAX } from '../../config.ts';
+import { NODE_COUNT_MAX } from '../../core/base/address.ts';
+import { isNumber, isWhole } from '../../core/base/check.ts';
+import {
+  durabilities,
+  REPLICATION_FACTOR_MAX,
+  THREAD_COUNT_MAX,
+} from '../../core/config/config.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../../index.ts';
 import { plural } from './output.ts';
 

@@ -1,7 +1,7 @@
 /** A command whose usage errors are one line that says what to do, with Ringlet's own "Did you mean". */
 import { Command, type ErrorOptions } from 'commander';
-import { equivalentName, intendedName, suggestion } from '../../base/suggestion.ts';
-import { asSentence } from '../../errors.ts';
+import { equivalentName, intendedName, suggestion } from '../../core/base/suggestion.ts';
+import { asSentence } from '../../core/errors.ts';
 
 /** Flags with which other benchmark tools limit the duration of a run. */
 const DURATION_FLAGS = ['--duration', '--seconds', '--time'];

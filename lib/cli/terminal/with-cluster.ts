@@ -1,6 +1,6 @@
 /** A cluster for the time of one command. It is closed however the command ends. */
 
-import { untilAborted } from '../../base/until-aborted.ts';
+import { untilAborted } from '../../core/base/until-aborted.ts';
 import type { ClusterOptions } from '../../index.ts';
 import { Cluster, isRingletError } from '../../index.ts';
 import { errorLine } from './exit.ts';

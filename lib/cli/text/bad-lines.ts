@@ -1,5 +1,5 @@
 /** Lines that an import cannot use: the first one ends it, or all are left out and counted. */
-import { problemOf } from '../../errors.ts';
+import { problemOf } from '../../core/errors.ts';
 import type { Output } from '../terminal/output.ts';
 
 /** Further lines are counted, but not printed. */

@@ -12,7 +12,7 @@ import { fstatSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { codeOf } from '../../errors.ts';
+import { codeOf } from '../../core/errors.ts';
 import { InputError, inputErrorOf } from '../terminal/exit.ts';
 
 /** The text that a command expects. */

@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { quote } from '../../errors.ts';
+import { quote } from '../../core/errors.ts';
 import { InputError } from '../terminal/exit.ts';
 
 /** The arguments of `spawn`. */

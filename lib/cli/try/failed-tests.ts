@@ -1,6 +1,6 @@
 /** Finds the names of failed tests in what runners print. */
 import { stripVTControlCharacters } from 'node:util';
-import { shorten } from '../../base/check.ts';
+import { shorten } from '../../core/base/check.ts';
 
 const DURATION = /\s+\(?[\d.]+\s?m?s\)?$/;
 

@@ -1,5 +1,5 @@
 /** The runs of `ringlet try`. Faults that do not disturb each other share one. */
-import { Prng } from '../../base/prng.ts';
+import { Prng } from '../../core/base/prng.ts';
 import type { FaultName, FaultOptions } from '../../serve/fault-options.ts';
 
 /** A fault as users know it. */

@@ -1,6 +1,6 @@
 /** What `ringlet try` prints for people. */
 import path from 'node:path';
-import { shorten } from '../../base/check.ts';
+import { shorten } from '../../core/base/check.ts';
 import type { Asked } from '../../serve/tried/trial.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { WHOLE_RUN } from './causes.ts';

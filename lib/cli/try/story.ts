@@ -1,7 +1,7 @@
 /** Writes a finding as a Markdown bug report, for a maintainer who does not know Ringlet. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { shorten } from '../../base/check.ts';
+import { shorten } from '../../core/base/check.ts';
 import type { FaultName } from '../../serve/fault-options.ts';
 import type { TriedEvent } from '../../serve/tried/trial.ts';
 import { isSameTest } from './causes.ts';

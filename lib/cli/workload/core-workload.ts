@@ -6,9 +6,9 @@
  * 2. No operation uses a record before its insert is reported as finished.
  * 3. The operations depend only on the settings, the seed and the order of calls.
  */
-import { assert } from '../../base/assert.ts';
-import { ByteWriter } from '../../base/bytes.ts';
-import { Prng } from '../../base/prng.ts';
+import { assert } from '../../core/base/assert.ts';
+import { ByteWriter } from '../../core/base/bytes.ts';
+import { Prng } from '../../core/base/prng.ts';
 import {
   exponential,
   fnv64,

@@ -4,8 +4,8 @@
  * Zipfian numbers follow Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994. A draw needs
  * no logarithm. When items are added, the normalizing sum (zeta) is extended and not computed anew.
  */
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
+import { assert } from '../../core/base/assert.ts';
+import type { Prng } from '../../core/base/prng.ts';
 
 /** Draws whole numbers. */
 export interface NumberGenerator {

@@ -4,8 +4,8 @@
  *
  * Invariant: every property of a file is kept or leads to an error. None is skipped.
  */
-import { show } from '../../base/check.ts';
-import { RingletError } from '../../errors.ts';
+import { show } from '../../core/base/check.ts';
+import { RingletError } from '../../core/errors.ts';
 
 /** Names and values, in the order in which the names first appear. A later value replaces an earlier one. */
 export type Properties = ReadonlyMap<string, string>;

@@ -5,10 +5,10 @@
  * error, unless {@link separateForeign} has removed it. So a workload with an unsupported feature is refused, and not
  * run as a different workload.
  */
-import { checkOneOf, invalidOption, isNumber, isWhole, show } from '../../base/check.ts';
-import { findJsonLoss } from '../../base/json-loss.ts';
-import { nearestName, suggestion } from '../../base/suggestion.ts';
-import { RingletError } from '../../errors.ts';
+import { checkOneOf, invalidOption, isNumber, isWhole, show } from '../../core/base/check.ts';
+import { findJsonLoss } from '../../core/base/json-loss.ts';
+import { nearestName, suggestion } from '../../core/base/suggestion.ts';
+import { RingletError } from '../../core/errors.ts';
 import type { Properties } from './properties.ts';
 
 /** The kinds of operation, as reports name them. */

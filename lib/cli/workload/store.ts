@@ -1,5 +1,5 @@
 /** The part of a bucket that workloads use, and the counts of their requests. Tests have a store in memory instead. */
-import { isRingletError } from '../../errors.ts';
+import { isRingletError } from '../../core/errors.ts';
 
 export interface WorkloadStore<Value> {
   get(key: string): Promise<WorkloadEntry<Value>>;

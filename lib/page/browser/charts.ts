@@ -1,5 +1,5 @@
 /** Requests, their latencies and their errors over the last minutes. */
-import { roundStep } from '../../base/round-steps.ts';
+import { roundStep } from '../../core/base/round-steps.ts';
 import type { RequestRates } from '../view.ts';
 import { html, setAttribute, setText, svg } from './dom.ts';
 import { formatCount, formatMs } from './format.ts';

@@ -1,5 +1,5 @@
 /** Puts the parts of the page together: what is shown, which nodes are chosen, and what is done to them. */
-import { messageOf } from '../../errors.ts';
+import { messageOf } from '../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { JournalEntry } from '../journal.ts';
 import type { ClusterView, ViewSource } from '../view.ts';

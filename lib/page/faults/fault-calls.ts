@@ -4,9 +4,9 @@
  * Invariant: a page is told of each request once, however often it asks.
  */
 
-import { checkWhole } from '../../base/check.ts';
-import type { Clocks } from '../../base/time.ts';
-import { RingletError } from '../../errors.ts';
+import { checkWhole } from '../../core/base/check.ts';
+import type { Clocks } from '../../core/base/time.ts';
+import { RingletError } from '../../core/errors.ts';
 import type { FaultOptions, FaultsMet, MetFault } from '../../serve/fault-options.ts';
 import { quoted } from '../code-text.ts';
 

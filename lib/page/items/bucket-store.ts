@@ -1,6 +1,6 @@
 /** The keys of a bucket, whatever codec the application opens it with. */
-import { bytes } from '../../base/codecs.ts';
-import type { Key } from '../../base/key.ts';
+import { bytes } from '../../core/base/codecs.ts';
+import type { Key } from '../../core/base/key.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../simulator.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import {

@@ -1,5 +1,5 @@
 /** Writes a value in another format, while a person changes it. */
-import { textOf } from '../../base/json-form.ts';
+import { textOf } from '../../core/base/json-form.ts';
 import { itemOfText, textOfItem } from './dynamo-json.ts';
 import type { ValueFormat, ValueText } from './item-view.ts';
 import { base64Of, bytesOfValue } from './value-text.ts';

@@ -1,9 +1,9 @@
 /** The calls of the panel "Keys": what there is, what is in it, and changes. */
 
-import { invalidOption } from '../../base/check.ts';
-import { bytes } from '../../base/codecs.ts';
-import type { Clocks } from '../../base/time.ts';
-import { checkTtl } from '../../config.ts';
+import { invalidOption } from '../../core/base/check.ts';
+import { bytes } from '../../core/base/codecs.ts';
+import type { Clocks } from '../../core/base/time.ts';
+import { checkTtl } from '../../core/config/config.ts';
 import type {
   Bucket,
   BucketOptions,

@@ -1,7 +1,7 @@
 /** The items of a map, by themselves and in groups. */
-import { isBytes } from '../../base/bytes.ts';
-import { wantedValue } from '../../base/json-form.ts';
-import type { GroupedKey, ItemKey } from '../../base/key.ts';
+import { isBytes } from '../../core/base/bytes.ts';
+import { wantedValue } from '../../core/base/json-form.ts';
+import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../simulator.ts';
 import type { WantedByIndex } from './item-view.ts';
 import { PAGE_COUNT, type ShownCopy, type Store, stale, takePage, unlessChanged } from './store.ts';

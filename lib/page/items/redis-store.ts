@@ -2,8 +2,8 @@
 
 import { hash } from 'node:crypto';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { textOf } from '../../base/json-form.ts';
-import type { Key } from '../../base/key.ts';
+import { textOf } from '../../core/base/json-form.ts';
+import type { Key } from '../../core/base/key.ts';
 import { wholeOf } from '../../serve/redis/hash-fields.ts';
 import type { Snapshot } from '../../serve/redis/items.ts';
 import { keyName } from '../../serve/redis/key-names.ts';

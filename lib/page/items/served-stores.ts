@@ -1,6 +1,6 @@
 /** The tables and keys that `ringlet serve` keeps in maps of its own, as their users know them. */
-import { bytes } from '../../base/codecs.ts';
-import { messageOf } from '../../errors.ts';
+import { bytes } from '../../core/base/codecs.ts';
+import { messageOf } from '../../core/errors.ts';
 import { Catalogue } from '../../serve/dynamo/tables/catalogue.ts';
 import { otherMapOf } from '../../serve/redis/databases.ts';
 import { Keyspace, type MapSource } from '../../serve/redis/keyspace.ts';

@@ -1,5 +1,5 @@
 /** The calls of the page to any store, and the code that all stores share. */
-import { isRingletError, RingletError } from '../../errors.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
 import type {
   ItemKeyJson,
   ItemPage,

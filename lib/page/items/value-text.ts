@@ -3,17 +3,17 @@
  *
  * Invariant: a value that is shown and saved without a change has the same bytes as before.
  */
-import { isBytes } from '../../base/bytes.ts';
+import { isBytes } from '../../core/base/bytes.ts';
 import {
   formatItemKey,
   isPlainJson,
   parseBytes,
   parseItemKey,
   textOf,
-} from '../../base/json-form.ts';
-import { findJsonLoss } from '../../base/json-loss.ts';
-import type { ItemKey, Key } from '../../base/key.ts';
-import { messageOf } from '../../errors.ts';
+} from '../../core/base/json-form.ts';
+import { findJsonLoss } from '../../core/base/json-loss.ts';
+import type { ItemKey, Key } from '../../core/base/key.ts';
+import { messageOf } from '../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
 import { mistake } from './store.ts';
 

@@ -3,7 +3,7 @@
  *
  * Invariant: `changeJobs` makes the calls that `codeOfChange` shows.
  */
-import { checkOneOf, checkWhole, invalidOption } from '../../base/check.ts';
+import { checkOneOf, checkWhole, invalidOption } from '../../core/base/check.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
 import type { JobState } from '../../jobs/job.ts';
 import { changesOf } from '../../jobs/job-text.ts';

@@ -4,8 +4,8 @@
  *
  * Invariant: only the last request is followed after its answer, because a trace makes the cluster's other reads slower.
  */
-import { string } from '../../base/codecs.ts';
-import { isRingletError, problemOf, RingletError } from '../../errors.ts';
+import { string } from '../../core/base/codecs.ts';
+import { isRingletError, problemOf, RingletError } from '../../core/errors.ts';
 import type { Bucket, ReplicaView, SimulatedCluster, TraceSpan } from '../../simulator.ts';
 import { quoted } from '../code-text.ts';
 import { REQUESTS_BUCKET } from '../own-buckets.ts';

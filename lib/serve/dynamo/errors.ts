@@ -2,7 +2,7 @@
  * Errors as DynamoDB sends them: an HTTP status, and a body with `__type` and a message. SDKs choose
  * by `__type` whether they repeat a request, so every error has exactly one of the service's own.
  */
-import { isRingletError } from '../../errors.ts';
+import { isRingletError } from '../../core/errors.ts';
 
 const SERVICE = 'com.amazonaws.dynamodb.v20120810#';
 const CORAL_SERVICE = 'com.amazon.coral.service#';

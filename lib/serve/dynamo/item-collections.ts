@@ -2,7 +2,7 @@
  * `ItemCollectionMetrics`: how large the item collections are that a request has written to. A collection
  * is what a table with local indexes has for a partition key: its items, and their entries in these indexes.
  */
-import { isRingletError } from '../../errors.ts';
+import { isRingletError } from '../../core/errors.ts';
 import type {
   BatchWriteItem,
   DeleteItem,

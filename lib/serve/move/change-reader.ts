@@ -4,7 +4,7 @@
  * Only the keys are used, and the items are read again from the table. So the order of the shards does not matter, streams
  * of every kind will do, and a change that is met twice does no harm.
  */
-import { inParallel } from '../../base/parallel.ts';
+import { inParallel } from '../../core/base/parallel.ts';
 import { type ApiClient, isApiError } from './api-client.ts';
 import { canonicalText, type Item } from './items.ts';
 

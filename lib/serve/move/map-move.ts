@@ -8,11 +8,12 @@
  * 3. Unless it is replacing, the move overwrites and deletes only items that it has written itself.
  */
 
-import { equalBytes } from '../../base/bytes.ts';
-import { formatItemKey } from '../../base/json-form.ts';
-import type { ItemKey } from '../../base/key.ts';
-import { inParallel, partsOf } from '../../base/parallel.ts';
-import { type ErrorCode, isRingletError, problemOf } from '../../errors.ts';
+import { indexesOf, keyTextsOf } from '../../api/map/instruments.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
+import { formatItemKey } from '../../core/base/json-form.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { inParallel, partsOf } from '../../core/base/parallel.ts';
+import { type ErrorCode, isRingletError, problemOf } from '../../core/errors.ts';
 import {
   bytes,
   type ClusterMap,
@@ -21,7 +22,6 @@ import {
   type ListedItem,
   type MapStore,
 } from '../../index.ts';
-import { indexesOf, keyTextsOf } from '../../map/instruments.ts';
 import type { Difference, Sides } from './comparison.ts';
 import type { OwnItems } from './own-items.ts';
 import { RefusedMoveError } from './table-move.ts';

@@ -5,7 +5,7 @@
  * move follows it again.
  */
 import { setTimeout } from 'node:timers/promises';
-import { problemOf } from '../../errors.ts';
+import { problemOf } from '../../core/errors.ts';
 import { MapMove, type MapMoveContext, type MapResult, mayPass } from './map-move.ts';
 
 /** The pause between two looks at the changes. */

@@ -1,5 +1,5 @@
 /** Reads and writes many items of a table on any server. What a server leaves unprocessed is asked for again. */
-import { inParallel } from '../../base/parallel.ts';
+import { inParallel } from '../../core/base/parallel.ts';
 import { type ApiCaller, isApiError, Pauses } from './api-client.ts';
 import { canonicalText, type Item, keyOf } from './items.ts';
 import type { SegmentProgress } from './progress-file.ts';

@@ -14,7 +14,7 @@
  * 2. No two hashes ever have the same id. What is left of one that was deleted belongs to nobody, and
  *    `hash-sweep.ts` removes it.
  */
-import { hashString } from '../../base/hash.ts';
+import { hashString } from '../../core/base/hash.ts';
 import type { Items, Snapshot } from './items.ts';
 import { isKeyName, ownerName, partName } from './key-names.ts';
 import { ReplyError } from './reply.ts';

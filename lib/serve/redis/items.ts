@@ -3,7 +3,7 @@
  * when a command asks for a key that it lacks.
  */
 import { randomBytes } from 'node:crypto';
-import type { Prng } from '../../base/prng.ts';
+import type { Prng } from '../../core/base/prng.ts';
 import { keyName } from './key-names.ts';
 import type { Message, PubSub } from './pub-sub.ts';
 import { type Reply, ReplyError, refusalOf } from './reply.ts';

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { hostTime } from '../../../workers/system/host-time.ts';
-import { inParallel } from '../../base/parallel.ts';
-import { Prng } from '../../base/prng.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import { Prng } from '../../core/base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../index.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { Databases, type KeyBounds, type MapSource } from './databases.ts';

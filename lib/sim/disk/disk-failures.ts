@@ -2,7 +2,7 @@
  * Failures that a simulated disk is told to have, and the errors that a store throws because of
  * them.
  */
-import { RingletError } from '../../errors.ts';
+import { RingletError } from '../../core/errors.ts';
 
 /** The way in which an injected commit failure happens. See `SimulatedNode.failCommit`. */
 export type CommitFailure = 'io-error' | 'lost-send' | 'sync-error';

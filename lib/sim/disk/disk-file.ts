@@ -13,11 +13,11 @@
  * 3. The log is no longer than {@link LOG_COUNT_MAX}.
  */
 
-import type { PartitionId, RecordKey } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import { CORRUPT, type StoredRecord } from '../../store/contract.ts';
-import type { SessionMeta } from '../../store/opening.ts';
-import { bySpace, type SpaceName } from '../../store/place.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
+import type { SessionMeta } from '../../core/store/opening.ts';
+import { bySpace, type SpaceName } from '../../core/store/place.ts';
 import { DiskMark } from './disk-mark.ts';
 import { RecordTable } from './record-table.ts';
 

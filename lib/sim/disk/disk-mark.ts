@@ -5,8 +5,8 @@
  * The mark is synced only when the store is opened and closed, so a loss of power may leave any
  * older mark since then.
  */
-import type { Prng } from '../../base/prng.ts';
-import type { HighWaterMark } from '../../store/opening.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { HighWaterMark } from '../../core/store/opening.ts';
 
 /** Marks that were written one after the other in one incarnation. */
 interface MarkRun {

@@ -1,7 +1,7 @@
 /**
  * A node's disk in the simulator, and every way in which it can break. The store on it is in
  * `lib/sim/disk/simulated-store.ts`. Whether a store that is opened is sound is decided by the real
- * store's own code, `lib/store/opening.ts`.
+ * store's own code, `lib/core/store/opening.ts`.
  *
  * There are two kinds of faults. Some hit a store that is in use: a commit fails, the disk is full,
  * a record rots. Others need the store to be closed, because they change its files behind its back:
@@ -18,12 +18,12 @@
  *    next, or as a record that is {@link CORRUPT}.
  */
 
-import type { PartitionId, RecordKey } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import type { Durability } from '../../config.ts';
-import { RingletError } from '../../errors.ts';
-import { CORRUPT } from '../../store/contract.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { Durability } from '../../core/config/config.ts';
+import { RingletError } from '../../core/errors.ts';
+import { CORRUPT } from '../../core/store/contract.ts';
 import {
   type HighWaterMark,
   judgeFound,
@@ -32,8 +32,8 @@ import {
   mustRenewIncarnation,
   type OpenReport,
   refuseLoss,
-} from '../../store/opening.ts';
-import type { SpaceName } from '../../store/place.ts';
+} from '../../core/store/opening.ts';
+import type { SpaceName } from '../../core/store/place.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
 import { createFiles, DiskFile, type Files } from './disk-file.ts';
 import { DiskMark } from './disk-mark.ts';

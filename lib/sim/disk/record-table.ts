@@ -5,10 +5,10 @@
  *
  * Invariant: a write to a table shows neither in its forks nor in its origin.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../store/contract.ts';
-import { SortedRecords } from '../../store/sorted-records.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/contract.ts';
+import { SortedRecords } from '../../core/store/sorted-records.ts';
 
 interface Partition {
   /** Names the only table that may write here. Others must copy the partition first. */

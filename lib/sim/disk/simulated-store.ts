@@ -10,18 +10,18 @@
  * and closed.
  */
 
-import type { KeyOrder, PartitionId, RecordKey } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { copyBytes } from '../../base/bytes.ts';
+import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { copyBytes } from '../../core/base/bytes.ts';
 import {
   CORRUPT,
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
   type StoreStats,
-} from '../../store/contract.ts';
-import { isRemoval } from '../../store/layers.ts';
-import { leastMarkOf, type OpenReport, type SessionMeta } from '../../store/opening.ts';
+} from '../../core/store/contract.ts';
+import { isRemoval } from '../../core/store/layers.ts';
+import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   type Place,
   PlacedStore,
@@ -29,7 +29,7 @@ import {
   type SpaceName,
   spaceNames,
   spaceOf,
-} from '../../store/place.ts';
+} from '../../core/store/place.ts';
 import {
   diskFull,
   noted,

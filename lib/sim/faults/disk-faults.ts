@@ -5,9 +5,9 @@
  *
  * Invariant: a node refuses a store that belongs to another node.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import { isRingletError, messageOf } from '../../errors.ts';
-import { describeAddress } from '../../protocol/describe.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { isRingletError, messageOf } from '../../core/errors.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
 import type { CommitFailure } from '../disk/disk-failures.ts';
 import type { NodeEvent } from '../world/observers.ts';
 import type { FaultScope } from './fault-scope.ts';

@@ -34,7 +34,7 @@
  *   for the partitions concerned, until the run ends. I3, I5, I6, I13, I14 and I18 are never
  *   waived.
  */
-import type { ActorAddress, PartitionId } from '../../base/address.ts';
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
 
 /**

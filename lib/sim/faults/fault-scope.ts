@@ -6,11 +6,11 @@
  * 1. A fault that was planned in one round does nothing in the next.
  * 2. No node refuses its own store, except for two reasons: see {@link FaultScope.restart}.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import { messageOf, RingletError } from '../../errors.ts';
-import { describeAddress } from '../../protocol/describe.ts';
-import type { OpenReport } from '../../store/opening.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import { messageOf, RingletError } from '../../core/errors.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
+import type { OpenReport } from '../../core/store/opening.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
 import type { NodeEvent } from '../world/observers.ts';
 import type { World } from '../world/world.ts';

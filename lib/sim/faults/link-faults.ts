@@ -2,10 +2,10 @@
  * The faults of links. Some faults begin and end: links are clogged or cut. Others are
  * settings of all links, such as loss: {@link LinkWatch} counts how often those really happen.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { VerdictEvent } from '../../network/observers.ts';
-import type { LinkSettings } from '../../network/rules.ts';
-import { describeAddress } from '../../protocol/describe.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { VerdictEvent } from '../../core/network/observers.ts';
+import type { LinkSettings } from '../../core/network/rules.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
 import { describeNodes, type FaultScope } from './fault-scope.ts';
 

@@ -12,9 +12,9 @@
  *    are sound. Records that were lost or damaged stay so.
  * 2. A node that stopped for any reason is started again after a while.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import { unreachable } from '../../base/assert.ts';
-import type { VerdictEvent } from '../../network/observers.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { unreachable } from '../../core/base/assert.ts';
+import type { VerdictEvent } from '../../core/network/observers.ts';
 import type { FaultKind } from '../plan/plan.ts';
 import type { NodeEvent } from '../world/observers.ts';
 import { DiskFaults } from './disk-faults.ts';

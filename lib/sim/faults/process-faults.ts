@@ -2,8 +2,8 @@
  * The faults of processes and clocks: nodes crash, pause and become slow, and clocks go
  * wrong.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import { describeAddress } from '../../protocol/describe.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
 import type { FaultScope } from './fault-scope.ts';
 
 /** A node that crashes several times in a row lives no longer than this in between. */

@@ -3,9 +3,9 @@
  * weights, or are lost for good. The nemesis also does an administrator's work: it asks again for a
  * change that was forgotten, and stops nodes that have departed.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import { describeAddress, describeChange } from '../../protocol/describe.ts';
-import { addressIn, type ChangeRequest } from '../../ring/ring-change.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { describeAddress, describeChange } from '../../core/protocol/describe.ts';
+import { addressIn, type ChangeRequest } from '../../core/ring/ring-change.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { FaultKind } from '../plan/plan.ts';
 import type { FaultScope } from './fault-scope.ts';

@@ -5,8 +5,8 @@
  *
  * Invariant: a disk loses its data only while the host says that it can be lost.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { describeNodes, type FaultScope } from './fault-scope.ts';
 

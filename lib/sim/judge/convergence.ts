@@ -5,10 +5,10 @@
  *
  * I17, where a plan asks for it: deleted keys are collected as long as all nodes are up.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../base/address.ts';
-import { decodeVersionSet, isDeleted, mergeRecords } from '../../clock/version-set.ts';
-import { describeAddress, describeKey, describeRecord } from '../../protocol/describe.ts';
-import { CORRUPT, type StoredRecord } from '../../store/contract.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { decodeVersionSet, isDeleted, mergeRecords } from '../../core/clock/version-set.ts';
+import { describeAddress, describeKey, describeRecord } from '../../core/protocol/describe.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { areEqualCopies } from '../world/stored-keys.ts';
 import type { World } from '../world/world.ts';

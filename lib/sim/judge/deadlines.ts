@@ -2,7 +2,7 @@
  * I13: every request ends, and nothing stays under way. Each request's own deadline is checked by
  * `lib/sim/swarm/sessions.ts`.
  */
-import { describeAddress } from '../../protocol/describe.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
 import type { World } from '../world/world.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 

@@ -2,8 +2,8 @@
  * I24: while the host says that a disk can be lost, the nodes of the other disks have every acknowledged
  * write. That is promised for keys with an owner on each disk.
  */
-import { decodeVersionSet } from '../../clock/version-set.ts';
-import { describeKey } from '../../protocol/describe.ts';
+import { decodeVersionSet } from '../../core/clock/version-set.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { SharedRun } from './checked-run.ts';
 import { writeNames } from './story.ts';

@@ -16,12 +16,17 @@ import {
   isBucketKey,
   isClientAddress,
   type RequestId,
-} from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { type DottedSibling, decodeVersionSet } from '../../clock/version-set.ts';
-import { nodeOfActor } from '../../clock/version-vector.ts';
-import { type ClientPut, MessageKind, type PutStatus, requestIn } from '../../protocol/messages.ts';
-import type { NodeCell } from '../../runtime/node-cell.ts';
+} from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { type DottedSibling, decodeVersionSet } from '../../core/clock/version-set.ts';
+import { nodeOfActor } from '../../core/clock/version-vector.ts';
+import {
+  type ClientPut,
+  MessageKind,
+  type PutStatus,
+  requestIn,
+} from '../../core/protocol/messages.ts';
+import type { NodeCell } from '../../core/runtime/node-cell.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { World } from '../world/world.ts';
 import type { Oracle, Write } from './oracle.ts';

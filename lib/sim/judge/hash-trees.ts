@@ -2,11 +2,11 @@
  * I11: every hash tree is that of the records (Dynamo §4.7). Nodes change their trees with each
  * write; a tree that has drifted from the records would hide differences between replicas for ever.
  */
-import type { ActorAddress, PartitionId } from '../../base/address.ts';
-import { replicationFactorOf } from '../../clock/version-set.ts';
-import { describeAddress } from '../../protocol/describe.ts';
-import { CORRUPT } from '../../store/contract.ts';
-import { HashTree } from '../../store/hash-tree.ts';
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import { replicationFactorOf } from '../../core/clock/version-set.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
+import { CORRUPT } from '../../core/store/contract.ts';
+import { HashTree } from '../../core/store/hash-tree.ts';
 import type { World } from '../world/world.ts';
 import type { CheckedRun } from './checked-run.ts';
 

@@ -23,9 +23,9 @@
  *    the wanted ones in their past: those that began before them, and those that were acknowledged
  *    before the wanted ones were superseded. Few are left: the unacknowledged writes since then.
  */
-import { assert } from '../../base/assert.ts';
-import { hashBytes } from '../../base/hash.ts';
-import type { ActorId, VersionVectorEntry } from '../../clock/version-vector.ts';
+import { assert } from '../../core/base/assert.ts';
+import { hashBytes } from '../../core/base/hash.ts';
+import type { ActorId, VersionVectorEntry } from '../../core/clock/version-vector.ts';
 
 /**
  * How a write ended for its client. `pending`: it has not ended. `fail`: the error is definite, so

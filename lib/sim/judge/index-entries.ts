@@ -2,15 +2,16 @@
  * I23: an item of a map that has indexes is found by them. While nobody changes an item, it has the entries that
  * its value wants. Entries that are left over do no harm: who finds one looks at its item.
  */
-import { splitRecordKey } from '../../base/address.ts';
-import type { RequestSettings } from '../../client/client.ts';
-import type { Indexer } from '../../map/index/item-indexes.ts';
-import { entryPlaces, type WantedIndex } from '../../map/index/map-index.ts';
-import type { ItemKeeper } from '../../map/item-keeper.ts';
-import type { ItemLocation } from '../../map/item-requests.ts';
-import type { Steps } from '../../map/steps.ts';
-import { describeKey } from '../../protocol/describe.ts';
-import type { Ring } from '../../ring/ring.ts';
+
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { Indexer } from '../../api/map/index/item-indexes.ts';
+import { entryPlaces, type WantedIndex } from '../../api/map/index/map-index.ts';
+import type { ItemKeeper } from '../../api/map/item-keeper.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import type { Steps } from '../../api/map/steps.ts';
+import { splitRecordKey } from '../../core/base/address.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
+import type { Ring } from '../../core/ring/ring.ts';
 
 const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].map((name) => {
   return { name, fields: ['value'], codec: 'bytes' };

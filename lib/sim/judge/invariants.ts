@@ -32,9 +32,9 @@
  *
  * This file decides when each is checked.
  */
-import { isBucketKey } from '../../base/address.ts';
-import { decodeVersionSet } from '../../clock/version-set.ts';
-import { MessageKind } from '../../protocol/messages.ts';
+import { isBucketKey } from '../../core/base/address.ts';
+import { decodeVersionSet } from '../../core/clock/version-set.ts';
+import { MessageKind } from '../../core/protocol/messages.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { ObservedEnvelope } from '../world/world.ts';

@@ -15,9 +15,10 @@
  * has found itself counts only if it was done: it is told what a single node may have, and makes sure
  * of that in the end. A deleted item is collected some time later, and then has no ticket any more.
  */
-import type { RecordKey } from '../../base/address.ts';
-import { firstIndexOf } from '../../base/search.ts';
-import type { ItemWrite } from '../../map/item.ts';
+
+import type { ItemWrite } from '../../api/map/item.ts';
+import type { RecordKey } from '../../core/base/address.ts';
+import { firstIndexOf } from '../../core/base/search.ts';
 
 /** An item as an operation has found it. */
 export type FoundValue = Pick<ItemWrite, 'ticket'> & {

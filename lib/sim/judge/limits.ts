@@ -1,6 +1,6 @@
 /** I14: mailboxes, hints, and the requests of nodes and of clients keep to their limits. */
-import type { ActorAddress } from '../../base/address.ts';
-import { describeAddress } from '../../protocol/describe.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
 import type { CheckedRun } from './checked-run.ts';
 
 export function checkLimits({ world, report }: CheckedRun): void {

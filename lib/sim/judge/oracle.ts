@@ -44,10 +44,10 @@
  * The oracle sees a large part of a run's messages, so its speed counts:
  * `bench/micro/oracle.bench.ts`.
  */
-import { assert } from '../../base/assert.ts';
-import type { DottedSibling, VersionSet } from '../../clock/version-set.ts';
-import type { ActorId } from '../../clock/version-vector.ts';
-import { describeDot, describeValue } from '../../protocol/describe.ts';
+import { assert } from '../../core/base/assert.ts';
+import type { DottedSibling, VersionSet } from '../../core/clock/version-set.ts';
+import type { ActorId } from '../../core/clock/version-vector.ts';
+import { describeDot, describeValue } from '../../core/protocol/describe.ts';
 import { KeyHistory, NEVER, type Read, Write, type WriteOutcome } from './history.ts';
 import { readName, Story, writeName, writeNames } from './story.ts';
 

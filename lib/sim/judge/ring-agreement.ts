@@ -2,9 +2,9 @@
  * I15: every partition has as many distinct replicas as it can, and all members act by one ring of
  * an epoch. I17: a change of the ring comes to its end (Dynamo §4.8.1).
  */
-import type { PartitionId } from '../../base/address.ts';
-import { describeAddress } from '../../protocol/describe.ts';
-import type { Ring } from '../../ring/ring.ts';
+import type { PartitionId } from '../../core/base/address.ts';
+import { describeAddress } from '../../core/protocol/describe.ts';
+import type { Ring } from '../../core/ring/ring.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 
 /** A ring change at rest ends within this time, and what comparisons and syncs add to it. */

@@ -5,7 +5,7 @@
  *
  * Invariant: lines are in the order in which things happened.
  */
-import { describeDot } from '../../protocol/describe.ts';
+import { describeDot } from '../../core/protocol/describe.ts';
 import type { KeyHistory, Read, Write } from './history.ts';
 
 /** An event of a key that is neither a write nor a read. */

@@ -3,12 +3,13 @@
  * the next change has to begin with what the last one has left, so one that was missed or told twice is
  * noticed by the next one, or by the next reader.
  */
-import type { PartitionId, RecordKey } from '../../base/address.ts';
-import { equalBytes, NO_BYTES } from '../../base/bytes.ts';
-import type { Item } from '../../map/item.ts';
-import type { ItemLocation } from '../../map/item-requests.ts';
-import type { StoredChange } from '../../map/watch/change-feed.ts';
-import { describeKey } from '../../protocol/describe.ts';
+
+import type { Item } from '../../api/map/item.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import type { StoredChange } from '../../api/map/watch/change-feed.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
 
 interface Told {
   readonly tickets: Set<number>;

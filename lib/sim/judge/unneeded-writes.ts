@@ -7,8 +7,8 @@
  * Both would else cost a disk write for each duplicate and each comparison, for ever.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
-import { type ActorAddress, isBucketKey } from '../../base/address.ts';
-import { equalBytes } from '../../base/bytes.ts';
+import { type ActorAddress, isBucketKey } from '../../core/base/address.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -16,11 +16,11 @@ import {
   isEqualVersionSet,
   replicationFactorOf,
   vectorOf,
-} from '../../clock/version-set.ts';
-import { descends } from '../../clock/version-vector.ts';
-import { describe, describeAddress } from '../../protocol/describe.ts';
-import type { RecordCopy, ReplicaPut } from '../../protocol/messages.ts';
-import { CORRUPT, type StoredRecord } from '../../store/contract.ts';
+} from '../../core/clock/version-set.ts';
+import { descends } from '../../core/clock/version-vector.ts';
+import { describe, describeAddress } from '../../core/protocol/describe.ts';
+import type { RecordCopy, ReplicaPut } from '../../core/protocol/messages.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';

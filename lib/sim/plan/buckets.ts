@@ -7,10 +7,15 @@
  * Invariant: a bucket depends only on the seed, its index, and the plan's quorums, `strict`,
  * `lastWriterWins` and `ownQuorumShare`.
  */
-import { bucketPrefix, type PartitionId, type RecordKey, recordKey } from '../../base/address.ts';
-import type { KeyHash } from '../../base/hash.ts';
-import { Prng } from '../../base/prng.ts';
-import type { Replication } from '../../config.ts';
+import {
+  bucketPrefix,
+  type PartitionId,
+  type RecordKey,
+  recordKey,
+} from '../../core/base/address.ts';
+import type { KeyHash } from '../../core/base/hash.ts';
+import { Prng } from '../../core/base/prng.ts';
+import type { Replication } from '../../core/config/config.ts';
 import { drawPrimaries, drawSynced } from './draw-plan.ts';
 import type { Plan } from './plan.ts';
 

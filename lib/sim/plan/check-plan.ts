@@ -8,8 +8,8 @@ import {
   checkOneOf,
   checkWhole,
   invalidOption,
-} from '../../base/check.ts';
-import { resolveConfig } from '../../config.ts';
+} from '../../core/base/check.ts';
+import { resolveConfig } from '../../core/config/config.ts';
 import { clusterOptionsOf, faultKinds, type Plan } from './plan.ts';
 
 type Check = (name: string, value: unknown) => unknown;

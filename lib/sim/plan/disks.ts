@@ -1,5 +1,5 @@
 /** Which nodes of a plan share a disk. */
-import { DISK_PREFIX } from '../../ring/disks.ts';
+import { DISK_PREFIX } from '../../core/ring/disks.ts';
 import type { Plan } from './plan.ts';
 
 /** In one run of this many, all disks but the first begin with a single node. */

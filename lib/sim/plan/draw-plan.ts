@@ -11,9 +11,9 @@
  * drawPlan(7).nodes; // what seed 7 says
  * drawPlan(7, { faults: ['crash'] }); // the same run, but nothing fails except processes
  */
-import { checkWhole, readOptions } from '../../base/check.ts';
-import { Prng } from '../../base/prng.ts';
-import { REPLICATION_FACTOR_MAX } from '../../config.ts';
+import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { Prng } from '../../core/base/prng.ts';
+import { REPLICATION_FACTOR_MAX } from '../../core/config/config.ts';
 import { checkPlan } from './check-plan.ts';
 import { type FaultKind, faultKinds, fitPlan, type Plan } from './plan.ts';
 

@@ -4,8 +4,8 @@
  *
  * Invariant: {@link reproduceCommand} and {@link storyAddress} give exactly the plan that they are asked for.
  */
-import { suggestion } from '../../base/suggestion.ts';
-import { RingletError } from '../../errors.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import { RingletError } from '../../core/errors.ts';
 import { drawPlan } from './draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from './plan.ts';
 

@@ -12,7 +12,7 @@ import {
   defaultBackground,
   type Limits,
   type Replication,
-} from '../../config.ts';
+} from '../../core/config/config.ts';
 
 /** The names of all kinds of faults that the simulator can inject. */
 export const faultKinds = [

@@ -5,11 +5,11 @@
  *
  * In half of the runs the link is cut in one direction only.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import { isRingletError, type RingletError } from '../../errors.ts';
-import { describeAddress, describeKey } from '../../protocol/describe.ts';
-import { CORRUPT } from '../../store/contract.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import { isRingletError, type RingletError } from '../../core/errors.ts';
+import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
+import { CORRUPT } from '../../core/store/contract.ts';
 import type { SharedRun } from '../judge/checked-run.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';

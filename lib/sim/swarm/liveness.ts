@@ -7,12 +7,13 @@
  * Without this phase a cluster that answers every request with an error would pass all other
  * checks.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import type { RequestSettings } from '../../client/client.ts';
-import type { RingletError } from '../../errors.ts';
-import { describeAddress, describeKey } from '../../protocol/describe.ts';
-import { CORRUPT } from '../../store/contract.ts';
+
+import type { RequestSettings } from '../../api/client/client.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { RingletError } from '../../core/errors.ts';
+import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
+import { CORRUPT } from '../../core/store/contract.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { LastPhase } from './cut-off.ts';

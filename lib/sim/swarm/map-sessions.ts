@@ -6,32 +6,32 @@
  * live on, which is harder than any real death: writes of the dead keeper still arrive.
  */
 
+import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import type { ClientWrite, RequestSettings } from '../../api/client/client.ts';
+import type { Item } from '../../api/map/item.ts';
+import {
+  ItemKeeper,
+  type KeeperEnvironment,
+  type NewValue,
+  REMOVAL,
+} from '../../api/map/item-keeper.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import { majorityOf } from '../../api/map/quorum.ts';
+import { run, type Steps } from '../../api/map/steps.ts';
 import {
   INTENT_PREFIX,
   mapPrefix,
   type PartitionId,
   type RecordKey,
   recordKey,
-} from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import { sleepOf } from '../../base/time.ts';
-import { keyAfterPrefix } from '../../bucket/scan.ts';
-import type { ClientWrite, RequestSettings } from '../../client/client.ts';
-import { NO_EXPIRY } from '../../clock/version-set.ts';
-import { NOTHING } from '../../clock/version-vector.ts';
-import { isRingletError, problemOf } from '../../errors.ts';
-import type { Item } from '../../map/item.ts';
-import {
-  ItemKeeper,
-  type KeeperEnvironment,
-  type NewValue,
-  REMOVAL,
-} from '../../map/item-keeper.ts';
-import type { ItemLocation } from '../../map/item-requests.ts';
-import { majorityOf } from '../../map/quorum.ts';
-import { run, type Steps } from '../../map/steps.ts';
-import { drawExponential } from '../../network/latency.ts';
-import { partitionOf, type Ring } from '../../ring/ring.ts';
+} from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import { sleepOf } from '../../core/base/time.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { NOTHING } from '../../core/clock/version-vector.ts';
+import { isRingletError, problemOf } from '../../core/errors.ts';
+import { drawExponential } from '../../core/network/latency.ts';
+import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { SharedRun } from '../judge/checked-run.ts';
 import { defineIndexes, missingEntry, sessionIndexer } from '../judge/index-entries.ts';
 import { type FoundValue, ItemHistory, type ItemOperation } from '../judge/item-history.ts';

@@ -21,13 +21,14 @@
  *
  * Invariant: a run depends only on its plan. Hooks change nothing.
  */
-import type { ActorAddress, PartitionId } from '../../base/address.ts';
-import { hashKey } from '../../base/hash.ts';
-import { Prng } from '../../base/prng.ts';
-import { messageOf } from '../../errors.ts';
-import { majorityOf } from '../../map/quorum.ts';
-import { describeAddress, describeKey } from '../../protocol/describe.ts';
-import { partitionOfHash } from '../../ring/ring.ts';
+
+import { majorityOf } from '../../api/map/quorum.ts';
+import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
+import { hashKey } from '../../core/base/hash.ts';
+import { Prng } from '../../core/base/prng.ts';
+import { messageOf } from '../../core/errors.ts';
+import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
+import { partitionOfHash } from '../../core/ring/ring.ts';
 import { FaultModel, type PartitionCopies } from '../faults/fault-model.ts';
 import { linkSettingsOf } from '../faults/link-faults.ts';
 import { Nemesis } from '../faults/nemesis.ts';

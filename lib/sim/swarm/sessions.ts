@@ -18,17 +18,22 @@
  * 3. No two writes have the same value.
  */
 
-import type { ActorAddress, RequestId } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
-import type { Client, ClientPutResult, GetResult, RequestSettings } from '../../client/client.ts';
-import { SessionKey, sessionContext } from '../../client/session.ts';
-import { decodeContextToken, encodeContextToken } from '../../clock/context-token.ts';
-import { contextOf, decodeVersionSet } from '../../clock/version-set.ts';
-import { NOTHING, type VersionVector } from '../../clock/version-vector.ts';
-import { isRingletError, type RingletError } from '../../errors.ts';
-import { drawExponential } from '../../network/latency.ts';
-import { describeKey } from '../../protocol/describe.ts';
+import type {
+  Client,
+  ClientPutResult,
+  GetResult,
+  RequestSettings,
+} from '../../api/client/client.ts';
+import { SessionKey, sessionContext } from '../../api/client/session.ts';
+import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import { decodeContextToken, encodeContextToken } from '../../core/clock/context-token.ts';
+import { contextOf, decodeVersionSet } from '../../core/clock/version-set.ts';
+import { NOTHING, type VersionVector } from '../../core/clock/version-vector.ts';
+import { isRingletError, type RingletError } from '../../core/errors.ts';
+import { drawExponential } from '../../core/network/latency.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
 import type { SharedRun } from '../judge/checked-run.ts';
 import type { DotBinder } from '../judge/dots.ts';
 import type { Read, Write } from '../judge/oracle.ts';

@@ -6,8 +6,8 @@
  * then takes its rare branch a quarter of the times, as FoundationDB's `BUGGIFY` does. So runs
  * differ in which branches are common.
  */
-import type { Prng } from '../../base/prng.ts';
-import type { Probe } from '../../runtime/actor.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
 
 const SITE_SHARE = 0.25;
 const FIRE_SHARE = 0.25;

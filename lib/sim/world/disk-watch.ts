@@ -1,14 +1,15 @@
 /**
- * The part of a world's host that looks after the disks of a ring (`lib/ring/disks.ts`). It shows the
+ * The part of a world's host that looks after the disks of a ring (`lib/core/ring/disks.ts`). It shows the
  * nodes to a {@link DiskCover}, and excuses the nodes of a disk when that allows it.
  *
  * The cover's state counts as saved at once, so it outlasts the process and the power.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { NodeStatus } from '../../client/node-choice.ts';
-import { diskOf } from '../../ring/disks.ts';
-import type { Ring } from '../../ring/ring.ts';
-import { DiskCover, type NodeCondition } from '../../runtime/disk-cover.ts';
+
+import type { NodeStatus } from '../../api/client/node-choice.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import { diskOf } from '../../core/ring/disks.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import { DiskCover, type NodeCondition } from '../../core/runtime/disk-cover.ts';
 
 interface DiskWatchOptions {
   readonly clock: { readonly nowMs: number };

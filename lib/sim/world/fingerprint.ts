@@ -3,7 +3,7 @@
  * gives the same fingerprint in every engine. If two runs differ, the first step after which their
  * fingerprints differ is the one that the seed did not decide.
  */
-import { hashBytes } from '../../base/hash.ts';
+import { hashBytes } from '../../core/base/hash.ts';
 
 /** Two hashes of 32 bits, because JavaScript computes quickly with no more. */
 export class Fingerprint {

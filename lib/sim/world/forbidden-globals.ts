@@ -3,7 +3,7 @@
  * are forbidden: clocks, timers, random numbers, the locale. Code that uses one of them gets an
  * AssertionError, which stops its node and fails the run.
  */
-import { AssertionError } from '../../base/assert.ts';
+import { AssertionError } from '../../core/base/assert.ts';
 
 /** An engine need not have all of them. An empty owner is the global object. */
 const forbiddenPaths: readonly (readonly [owner: string, name: string])[] = [

@@ -3,9 +3,9 @@
  * crash takes is in the node's cell and its open store.
  */
 
-import type { Prng } from '../../base/prng.ts';
-import type { Durability } from '../../config.ts';
-import { drawExponential } from '../../network/latency.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { Durability } from '../../core/config/config.ts';
+import { drawExponential } from '../../core/network/latency.ts';
 import { SimulatedDisk } from '../disk/disk.ts';
 import type { StartSync } from '../disk/simulated-store.ts';
 

@@ -9,12 +9,12 @@
  *
  * Invariant: the frames of a channel arrive in the order in which they were sent, each as a whole.
  */
-import { type ActorAddress, CLIENT_ADDRESS_MIN, isClientAddress } from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { ByteReader, ByteWriter } from '../../base/bytes.ts';
-import type { Network } from '../../network/network.ts';
-import { readMessage, writeMessage } from '../../protocol/frame.ts';
-import type { Message } from '../../protocol/messages.ts';
+import { type ActorAddress, CLIENT_ADDRESS_MIN, isClientAddress } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
+import type { Network } from '../../core/network/network.ts';
+import { readMessage, writeMessage } from '../../core/protocol/frame.ts';
+import type { Message } from '../../core/protocol/messages.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import type { RunQueue } from './run-queue.ts';
 

@@ -1,7 +1,7 @@
 /** The events that a world tells its observers, and a way to make several observers one. */
-import type { ActorAddress } from '../../base/address.ts';
-import type { VerdictEvent } from '../../network/observers.ts';
-import type { OpenReport } from '../../store/opening.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { VerdictEvent } from '../../core/network/observers.ts';
+import type { OpenReport } from '../../core/store/opening.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { ObservedEnvelope } from './mail.ts';
 

@@ -10,8 +10,8 @@
  *   changes of order, and this finds them best: one that needs d changes shows in about one of
  *   tasks x steps^(d-1) runs (probabilistic concurrency testing, Burckhardt et al., ASPLOS 2010).
  */
-import { unreachable } from '../../base/assert.ts';
-import type { Prng } from '../../base/prng.ts';
+import { unreachable } from '../../core/base/assert.ts';
+import type { Prng } from '../../core/base/prng.ts';
 
 /**
  * Selects how the simulator picks the next task when several are ready.

@@ -1,9 +1,9 @@
 /** Which keys the nodes of a world hold, and whether their copies are equal. */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
-import type { PartitionId, RecordKey } from '../../base/address.ts';
-import { equalBytes } from '../../base/bytes.ts';
-import { replicationFactorOf } from '../../clock/version-set.ts';
-import { CORRUPT, type StoredRecord } from '../../store/contract.ts';
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import { equalBytes } from '../../core/base/bytes.ts';
+import { replicationFactorOf } from '../../core/clock/version-set.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import type { World } from './world.ts';
 
 export interface StoredKey {

@@ -13,11 +13,16 @@
  * Invariant: equal runs give equal traces, and a run with a trace is the same as one without.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
-import { messageOf } from '../../errors.ts';
-import type { Verdict, VerdictEvent } from '../../network/observers.ts';
-import { describe, describeAddress, describeKey, describeRecord } from '../../protocol/describe.ts';
-import { isHeartbeat } from '../../protocol/heartbeat.ts';
-import { kindName, type Message, MessageKind } from '../../protocol/messages.ts';
+import { messageOf } from '../../core/errors.ts';
+import type { Verdict, VerdictEvent } from '../../core/network/observers.ts';
+import {
+  describe,
+  describeAddress,
+  describeKey,
+  describeRecord,
+} from '../../core/protocol/describe.ts';
+import { isHeartbeat } from '../../core/protocol/heartbeat.ts';
+import { kindName, type Message, MessageKind } from '../../core/protocol/messages.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { NodeEvent, WorldObserver } from './observers.ts';
 

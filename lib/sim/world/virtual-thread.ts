@@ -5,9 +5,9 @@
  * Invariant: it asks for a turn only where a real thread does. So a bug that lets a real thread
  * sleep although mail waits shows here too.
  */
-import type { ActorAddress } from '../../base/address.ts';
-import type { NodeCell } from '../../runtime/node-cell.ts';
-import { type TurnEnvironment, type TurnLimits, TurnRunner } from '../../runtime/turn.ts';
+import type { ActorAddress } from '../../core/base/address.ts';
+import type { NodeCell } from '../../core/runtime/node-cell.ts';
+import { type TurnEnvironment, type TurnLimits, TurnRunner } from '../../core/runtime/turn.ts';
 import type { RunQueue } from './run-queue.ts';
 
 interface VirtualThreadOptions {

@@ -1,13 +1,14 @@
 /** The clients of a world. Each has an address of its own, as if it ran in a process of its own. */
-import { type ActorAddress, CLIENT_ADDRESS_MIN, clientAddress } from '../../base/address.ts';
-import type { Prng } from '../../base/prng.ts';
-import { Client } from '../../client/client.ts';
-import type { DirectReads } from '../../client/direct-reads.ts';
-import type { NodeStatus } from '../../client/node-choice.ts';
-import type { ClusterConfig } from '../../config.ts';
-import { memberStatus } from '../../protocol/messages.ts';
-import type { Ring } from '../../ring/ring.ts';
-import type { Probe } from '../../runtime/actor.ts';
+
+import { Client } from '../../api/client/client.ts';
+import type { DirectReads } from '../../api/client/direct-reads.ts';
+import type { NodeStatus } from '../../api/client/node-choice.ts';
+import { type ActorAddress, CLIENT_ADDRESS_MIN, clientAddress } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { ClusterConfig } from '../../core/config/config.ts';
+import { memberStatus } from '../../core/protocol/messages.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
 import type { Envelope, Mail } from './mail.ts';
 
 /** How often a client looks for requests past their deadline while it has any. */

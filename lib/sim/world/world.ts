@@ -23,42 +23,42 @@
  *    not decide: see `lib/sim/world/forbidden-globals.ts`.
  */
 import type { Node } from '../../../actors/node.ts';
+import type { Client } from '../../api/client/client.ts';
+import { DirectReads } from '../../api/client/direct-reads.ts';
+import { HostMemory } from '../../api/client/host-memory.ts';
 import {
   type ActorAddress,
   isClientAddress,
   type PartitionId,
   type RecordKey,
-} from '../../base/address.ts';
-import { assert } from '../../base/assert.ts';
-import { DelayQueue } from '../../base/delay-queue.ts';
-import { createHashSeed } from '../../base/hash.ts';
-import { Prng } from '../../base/prng.ts';
-import type { Client } from '../../client/client.ts';
-import { DirectReads } from '../../client/direct-reads.ts';
-import { HostMemory } from '../../client/host-memory.ts';
+} from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { DelayQueue } from '../../core/base/delay-queue.ts';
+import { createHashSeed } from '../../core/base/hash.ts';
+import { Prng } from '../../core/base/prng.ts';
 import {
   type ClusterConfig,
   type ClusterOptions,
   type Durability,
   resolveConfig,
   threadCountOf,
-} from '../../config.ts';
-import { Network } from '../../network/network.ts';
-import type { VerdictEvent, VerdictFilter } from '../../network/observers.ts';
+} from '../../core/config/config.ts';
+import { Network } from '../../core/network/network.ts';
+import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
 import {
   type EnvelopeFilter,
   type NetworkCommand,
   type NetworkCommandOptions,
   resolveCommand,
-} from '../../network/rules.ts';
-import { messageBytes } from '../../protocol/frame.ts';
-import { isHeartbeat } from '../../protocol/heartbeat.ts';
-import type { PreferenceLists } from '../../ring/ring.ts';
-import { createMembers, createRing, type Ring } from '../../ring/ring.ts';
-import type { Probe } from '../../runtime/actor.ts';
-import { type NodeCell, silentProbe } from '../../runtime/node-cell.ts';
-import type { StoredRecord } from '../../store/contract.ts';
-import type { OpenReport } from '../../store/opening.ts';
+} from '../../core/network/rules.ts';
+import { messageBytes } from '../../core/protocol/frame.ts';
+import { isHeartbeat } from '../../core/protocol/heartbeat.ts';
+import type { PreferenceLists } from '../../core/ring/ring.ts';
+import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
+import { type NodeCell, silentProbe } from '../../core/runtime/node-cell.ts';
+import type { StoredRecord } from '../../core/store/contract.ts';
+import type { OpenReport } from '../../core/store/opening.ts';
 import type { SimulatedDisk } from '../disk/disk.ts';
 import type { SimulatedStore } from '../disk/simulated-store.ts';
 import type { DiskWatch } from './disk-watch.ts';

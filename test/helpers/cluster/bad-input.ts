@@ -6,7 +6,7 @@
  * no value. Nothing changes, and the cluster goes on working.
  */
 import test, { type ExecutionContext } from 'ava';
-import { adviceOf } from '../../../lib/errors.ts';
+import { adviceOf } from '../../../lib/core/errors.ts';
 import {
   type Bucket,
   bytes,

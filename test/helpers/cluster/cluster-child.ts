@@ -2,7 +2,7 @@
  * Scenarios that run in a process of their own. All but `left` and `killed` must end by themselves,
  * which they do only if nothing is left open.
  */
-import { isRingletError } from '../../../lib/errors.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster, type ClusterOptions, connect, string } from '../../../lib/index.ts';
 import { keysOf, openThreads } from './cluster-threads.ts';
 

@@ -1,19 +1,20 @@
 /** Opens clusters on real threads, with access to the host and a record of all events. */
+
+import { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
+import type { ObservedVerdict } from '../../../lib/api/cluster/cluster-network.ts';
+import type { ClusterEvent } from '../../../lib/api/cluster/events.ts';
 import {
   type ActorAddress,
   bucketPrefix,
   nodeAddress,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { string } from '../../../lib/base/codecs.ts';
-import { hashKey } from '../../../lib/base/hash.ts';
-import { Bucket } from '../../../lib/bucket/bucket.ts';
-import { RunningCluster } from '../../../lib/cluster/cluster.ts';
-import type { ObservedVerdict } from '../../../lib/cluster/cluster-network.ts';
-import type { ClusterEvent } from '../../../lib/cluster/events.ts';
-import type { ClusterOptions } from '../../../lib/config.ts';
-import { isRingletError } from '../../../lib/errors.ts';
-import { PreferenceLists, partitionOfHash, type Ring } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/base/address.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { hashKey } from '../../../lib/core/base/hash.ts';
+import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import { PreferenceLists, partitionOfHash, type Ring } from '../../../lib/core/ring/ring.ts';
 import { openHost } from '../../../workers/host/open-host.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
 import type { NodeStats } from '../../../workers/link/thread-messages.ts';

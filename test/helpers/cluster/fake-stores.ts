@@ -1,10 +1,11 @@
 /** Four nodes whose stores hold what a test gives them, for `cluster.verify` and `cluster.repair`. */
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import type { VerifyScope } from '../../../lib/cluster/verification.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import { PreferenceLists } from '../../../lib/ring/ring.ts';
-import type { StoredCopy } from '../../../lib/runtime/host.ts';
-import { recordDigest } from '../../../lib/store/digest.ts';
+
+import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { PreferenceLists } from '../../../lib/core/ring/ring.ts';
+import type { StoredCopy } from '../../../lib/core/runtime/host.ts';
+import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { equalMembers } from '../protocol/ring-members.ts';
 import { bytesOf, keyOf } from '../store/store-fixture.ts';
 

@@ -3,10 +3,10 @@
  * with this file in the place of `workers/thread/thread-entry.ts` in clusters that are opened with
  * `faultyThreads`.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { unreachable } from '../../../lib/base/assert.ts';
-import { type ErrorCode, RingletError } from '../../../lib/errors.ts';
-import type { PartitionStore } from '../../../lib/store/contract.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { unreachable } from '../../../lib/core/base/assert.ts';
+import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
+import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import type { ThreadTask } from '../../../workers/link/thread-messages.ts';
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.ts';

@@ -2,7 +2,7 @@
  * Interrupts work in a simulated cluster at each of its moments: by an outage, or by somebody else's work. A test tells its story
  * once, and the story is run for each moment.
  */
-import { assert } from '../../../lib/base/assert.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 const TIMEOUT_MS = 500;

@@ -1,6 +1,6 @@
 /** Clusters under the virtual clock whose nodes share disks. */
-import { nodeAddress } from '../../../lib/base/address.ts';
-import { DISK_PREFIX } from '../../../lib/ring/disks.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { DISK_PREFIX } from '../../../lib/core/ring/disks.ts';
 import { type FixtureOptions, VirtualFixture } from './virtual-fixture.ts';
 
 export const [a, b, c] = [nodeAddress(0), nodeAddress(1), nodeAddress(2)];

@@ -1,8 +1,9 @@
 /** Gives a simulated cluster a keeper of items that a test can look into and slow down. */
-import type { RecordKey } from '../../../lib/base/address.ts';
-import type { Client } from '../../../lib/client/client.ts';
-import type { MapEnvironment } from '../../../lib/map/map-environment.ts';
-import { openItems } from '../../../lib/map/open-items.ts';
+
+import type { Client } from '../../../lib/api/client/client.ts';
+import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
+import { openItems } from '../../../lib/api/map/open-items.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
 
 /** Milliseconds by which the writes of a record are late. */

@@ -1,6 +1,6 @@
 /** Checks and options that the tests of coordinators share. */
 import type { ExecutionContext } from 'ava';
-import type { ErrorCode } from '../../../lib/errors.ts';
+import type { ErrorCode } from '../../../lib/core/errors.ts';
 import type { VirtualFixture } from './virtual-fixture.ts';
 
 /** Checks that every node is soon idle, and that nothing is under way. */

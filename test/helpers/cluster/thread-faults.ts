@@ -2,7 +2,7 @@
  * Makes threads of a cluster fail on command. The cluster must have been opened with
  * {@link faultyThreads}.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { isEnd } from '../../../workers/host/thread-fleet.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
 import type { Control } from '../../../workers/link/control.ts';

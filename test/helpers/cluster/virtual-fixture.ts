@@ -1,15 +1,20 @@
 /** A cluster with a virtual clock, with a record of its messages and access to its stores. */
-import { type ActorAddress, bucketPrefix, recordKey } from '../../../lib/base/address.ts';
-import { string } from '../../../lib/base/codecs.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import { decodeVersionSet, siblingsOf, type VersionSet } from '../../../lib/clock/version-set.ts';
-import type { ClusterOptions } from '../../../lib/config.ts';
-import { isRingletError, type RingletError } from '../../../lib/errors.ts';
-import { MessageKind, type SentKindName } from '../../../lib/protocol/messages.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
+
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import { type ActorAddress, bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import {
+  decodeVersionSet,
+  siblingsOf,
+  type VersionSet,
+} from '../../../lib/core/clock/version-set.ts';
+import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
+import { MessageKind, type SentKindName } from '../../../lib/core/protocol/messages.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import type { ObservedEnvelope, World } from '../../../lib/sim/world/world.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
 
 /** The bucket that all tests use. */
 const BUCKET = 'b';

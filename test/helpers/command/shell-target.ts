@@ -1,8 +1,9 @@
 /** A cluster for tests of the prompt, without nodes: it writes down what it is told, and has the same answers each time. */
+
+import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
+import { Trace } from '../../../lib/api/cluster/trace.ts';
 import type { Screen, ShellTarget } from '../../../lib/cli/shell/command.ts';
 import { createShell } from '../../../lib/cli/shell/shell.ts';
-import type { RingTransition } from '../../../lib/cluster/ring/ring-transition.ts';
-import { Trace } from '../../../lib/cluster/trace.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';

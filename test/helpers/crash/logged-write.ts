@@ -1,7 +1,7 @@
 /** Writes a marked value in the place of the present ones, and records the write in a log. */
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import type { PutOptions } from '../../../lib/bucket/options.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import type { PutOptions } from '../../../lib/api/bucket/options.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { markedValue, type WriteId, writeOf } from './marked-values.ts';
 import type { WriteLog } from './write-log.ts';
 

@@ -2,9 +2,9 @@
  * The turns of the crash test, computed from a seed and their number. So the process that is killed
  * and the one that checks afterwards agree on what each turn wrote.
  */
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
 import { keyOf, partitionId } from '../store/store-fixture.ts';
 
 export const storeNames = ['a', 'b', 'c'] as const;

@@ -4,8 +4,8 @@
  * names the folder, or the cluster does not go on. Needs Linux and root, and is skipped without.
  */
 import { Command, Option } from 'commander';
-import { Prng } from '../../../lib/base/prng.ts';
-import { messageOf } from '../../../lib/errors.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { messageOf } from '../../../lib/core/errors.ts';
 import { DiskFaults, type Round, type RoundPlan, type Setup, type Stop } from './disk-faults.ts';
 import { allFaults, type Fault, type FaultKind, faultKinds } from './fault-kinds.ts';
 import { MountedDisk } from './mounted-disk.ts';

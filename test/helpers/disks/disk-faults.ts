@@ -7,7 +7,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ClusterOptions } from '../../../lib/index.ts';
 import { askUntil, WAIT_MS_MAX } from '../runner/ask-until.ts';
 import { DiskLedger } from './disk-ledger.ts';

@@ -8,7 +8,7 @@
  * `problem TEXT`, and `beat` as long as its thread runs.
  */
 import { setTimeout } from 'node:timers/promises';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterEvent, isRingletError, string } from '../../../lib/index.ts';
 import { loggedWrite, type WriteListener } from '../crash/logged-write.ts';
 import { writeOf } from '../crash/marked-values.ts';

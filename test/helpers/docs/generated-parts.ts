@@ -3,7 +3,7 @@
  * layers. Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
  */
 import ts from 'typescript';
-import { type ErrorCode, errorCodes } from '../../../lib/errors.ts';
+import { type ErrorCode, errorCodes } from '../../../lib/core/errors.ts';
 import { runBriefly } from '../command/command.ts';
 import { readText } from '../project/project-files.ts';
 import { layerTable } from '../project/tidy-layers.ts';
@@ -79,7 +79,7 @@ function textBlock(text: string): string {
 
 /** A section for each error code, which `error.help` points to. */
 function errorSections(): string {
-  const { tree, text } = parseSource('lib/errors.ts', readText('lib/errors.ts'));
+  const { tree, text } = parseSource('lib/core/errors.ts', readText('lib/core/errors.ts'));
   const sections: string[] = [];
   walk(tree, (node) => {
     if (!ts.isPropertyAssignment(node) || !Object.hasOwn(errorCodes, node.name.getText())) return;
@@ -94,7 +94,7 @@ function errorSections(): string {
   return sections.join('\n\n');
 }
 
-/** A table of the members of an interface in `lib/config.ts`. */
+/** A table of the members of an interface in `lib/core/config/config.ts`. */
 function memberTable(head: string, interfaceName: string): string {
   const rows = configMembers(interfaceName).map(({ name, byDefault, meaning }) => [
     `\`${name}\``,
@@ -105,7 +105,7 @@ function memberTable(head: string, interfaceName: string): string {
   return table([head, 'Default', 'Description'], rows);
 }
 
-/** A member of an interface in `lib/config.ts`, as its doc comment describes it. */
+/** A member of an interface in `lib/core/config/config.ts`, as its doc comment describes it. */
 interface ConfigMember {
   readonly name: string;
   /** Empty if the comment gives no default. */
@@ -113,15 +113,15 @@ interface ConfigMember {
   readonly meaning: string;
 }
 
-/** The members of an interface of `lib/config.ts`, in order. */
+/** The members of an interface of `lib/core/config/config.ts`, in order. */
 export function configMembers(interfaceName: string): ConfigMember[] {
-  const { tree } = parseSource('lib/config.ts', readText('lib/config.ts'));
+  const { tree } = parseSource('lib/core/config/config.ts', readText('lib/core/config/config.ts'));
   const types = tree.statements.filter(
     (node) => ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node),
   );
   const declared = types.find(({ name }) => name.text === interfaceName);
   if (declared === undefined || !ts.isInterfaceDeclaration(declared)) {
-    throw new Error(`lib/config.ts has no interface ${interfaceName}`);
+    throw new Error(`lib/core/config/config.ts has no interface ${interfaceName}`);
   }
   return declared.members.filter(ts.isPropertySignature).map((member) => {
     const typeText = member.type?.getText().replace(/ \| undefined$/, '') ?? '';

@@ -9,9 +9,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { ClusterOptions } from '../../../lib/config.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { markPathIn, storePathIn } from '../../../workers/folder/directory-names.ts';
 import { openThreads, type ThreadCluster } from '../cluster/cluster-threads.ts';
 import {

@@ -3,7 +3,7 @@
  * files.
  */
 import fs from 'node:fs';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import { blocksSuffix, logSuffixes } from '../../../workers/journal/file-names.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 

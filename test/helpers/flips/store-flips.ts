@@ -8,11 +8,11 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { binaryStringOf } from '../../../lib/base/bytes.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { isRingletError } from '../../../lib/errors.ts';
-import type { PartitionStore, StoreEntry } from '../../../lib/store/contract.ts';
-import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
+import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import type { PartitionStore, StoreEntry } from '../../../lib/core/store/contract.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { crashLimits, type TurnPut, turnAt } from '../crash/store-crash-turns.ts';
 import { copyStoreFiles, spaceOf, storeOptions } from '../store/store-fixture.ts';

@@ -10,7 +10,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { runBriefly } from '../command/command.ts';
 import { killedOptions } from '../crash/kills.ts';

@@ -2,7 +2,7 @@
  * A process that writes the ledger until it is killed, or closes its cluster after SIGTERM. Arguments:
  * the cluster's options as JSON, and the number of the run. Prints each acknowledged link, and the time.
  */
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { printLine } from '../crash/print-line.ts';
 import { writeLedger } from './ledger.ts';

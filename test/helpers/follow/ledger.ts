@@ -6,7 +6,7 @@
  *   on different nodes, so a copy of several moments has holes.
  * - Long values fill the logs, so that stores change files and followers fold theirs.
  */
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { Cluster } from '../../../lib/index.ts';
 
 const ACCOUNT_COUNT = 50;

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import { findOwner } from '../../../workers/folder/directory-lock.ts';
 import { WAIT_MS_MAX, within } from '../runner/ask-until.ts';
 import { openJobFolder } from './job-folder.ts';

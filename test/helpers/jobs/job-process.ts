@@ -7,7 +7,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { importPackage } from '../../../bench/macro/package.ts';
 import type { AddOptions, RunningJob } from '../../../lib/adapters/jobs.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Outcome } from '../shared/shared-log.ts';
 import { openJobFolder, type Task } from './job-folder.ts';
 import { type Event, JobNotes } from './job-notes.ts';

@@ -11,8 +11,8 @@
  * A worker is cut off if it could not write its record for its lease while others could. The record is deleted then.
  */
 import { JobQueue, type JobQueueOptions, type RunningJob } from '../../../lib/adapters/jobs.ts';
-import type { Prng } from '../../../lib/base/prng.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { type Hold, isGate } from '../../../lib/jobs/holds.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';

@@ -5,12 +5,12 @@ import {
   type RunningJob,
   type WorkOptions,
 } from '../../../lib/adapters/jobs.ts';
-import type { HostTime } from '../../../lib/base/time.ts';
-import { environmentOfMap } from '../../../lib/map/cluster-map.ts';
-import type { ItemAccess, OwnItems } from '../../../lib/map/item-access.ts';
-import type { ItemLocation } from '../../../lib/map/item-requests.ts';
-import { MapAccess } from '../../../lib/map/map-access.ts';
-import type { MapEnvironment } from '../../../lib/map/map-environment.ts';
+import { environmentOfMap } from '../../../lib/api/map/cluster-map.ts';
+import type { ItemAccess, OwnItems } from '../../../lib/api/map/item-access.ts';
+import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
+import { MapAccess } from '../../../lib/api/map/map-access.ts';
+import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
+import type { HostTime } from '../../../lib/core/base/time.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 export class SimulatedProcess extends MapAccess {

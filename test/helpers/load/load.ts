@@ -4,9 +4,9 @@
  */
 import os from 'node:os';
 import { setTimeout } from 'node:timers/promises';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 
 export interface LoadOptions {
   readonly seed: number;

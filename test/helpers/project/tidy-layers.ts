@@ -15,34 +15,34 @@ interface Layer {
 
 /** Layers by rank, from the lowest. Those of one rank do not import each other. */
 const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
-  [['lib/errors.ts', 'The error class and its codes']],
-  [['lib/base/', 'Addresses, keys, codecs, hashes, random numbers and option checks']],
+  [['lib/core/errors.ts', 'The error class and its codes']],
+  [['lib/core/base/', 'Addresses, keys, codecs, hashes, random numbers and option checks']],
   [
-    ['lib/clock/', 'Version vectors, dots and causal contexts'],
-    ['lib/ring/', 'Partitions, replica placement and membership changes'],
+    ['lib/core/clock/', 'Version vectors, dots and causal contexts'],
+    ['lib/core/ring/', 'Partitions, replica placement and membership changes'],
   ],
   [
-    ['lib/config.ts', 'Options, limits and their defaults'],
-    ['lib/protocol/', 'Messages and their binary encoding'],
+    ['lib/core/config/', 'Options, limits and their defaults'],
+    ['lib/core/protocol/', 'Messages and their binary encoding'],
   ],
   [
-    ['lib/network/', 'Simulated links between nodes, with fault injection'],
-    ['lib/store/', 'The storage interface, and hash trees for anti-entropy'],
+    ['lib/core/network/', 'Simulated links between nodes, with fault injection'],
+    ['lib/core/store/', 'The storage interface, and hash trees for anti-entropy'],
   ],
-  [['lib/runtime/', 'The turn loop, mailboxes and the shared-memory read cache']],
+  [['lib/core/runtime/', 'The turn loop, mailboxes and the shared-memory read cache']],
   [
     ['actors/replica/', "A node's replicas, hints, hash trees and failure detector"],
-    ['lib/client/', 'Request routing, timeouts, retries and backpressure'],
+    ['lib/api/client/', 'Request routing, timeouts, retries and backpressure'],
   ],
   [
     ['actors/ring/', 'Gossip and partition transfers'],
     ['actors/upkeep/', 'Anti-entropy, hinted handoff, scrubbing and tombstone garbage collection'],
-    ['lib/bucket/', 'The bucket API'],
+    ['lib/api/bucket/', 'The bucket API'],
   ],
-  [['lib/map/', 'The map API: atomic updates, transactions, indexes and watches']],
+  [['lib/api/map/', 'The map API: atomic updates, transactions, indexes and watches']],
   [
     ['actors/request/', 'The coordinators of gets, puts and scans'],
-    ['lib/cluster/', 'The cluster API: nodes, events, metrics, tracing, export and import'],
+    ['lib/api/cluster/', 'The cluster API: nodes, events, metrics, tracing, export and import'],
   ],
   [['actors/', 'The node actor, which dispatches messages to its components']],
   [
@@ -158,19 +158,19 @@ interface Refusal {
 
 const refusals: readonly Refusal[] = [
   {
-    paths: ['actors/', 'lib/runtime/', 'lib/network/', 'lib/store/', 'lib/sim/'],
+    paths: ['actors/', 'lib/core/runtime/', 'lib/core/network/', 'lib/core/store/', 'lib/sim/'],
     imports: [],
     names: inexactNames,
     rule: 'no `Math.log`, `Math.sin` and the like, which engines compute differently',
   },
   {
     paths: ['actors/'],
-    imports: ['lib/network/', 'lib/client/', 'lib/bucket/', 'lib/cluster/'],
+    imports: ['lib/core/network/', 'lib/api/client/', 'lib/api/bucket/', 'lib/api/cluster/'],
     names: ['Date', 'Promise', 'queueMicrotask', 'async', 'await'],
     rule: 'no links, promises, dates or code of applications: a node is a function of its input',
   },
   {
-    paths: ['lib/client/', 'lib/bucket/', 'lib/cluster/'],
+    paths: ['lib/api/client/', 'lib/api/bucket/', 'lib/api/cluster/'],
     imports: ['actors/'],
     names: [],
     rule: 'no `actors/`: applications reach nodes by messages alone',
@@ -209,14 +209,14 @@ const guestImports = [
   'lib/index.ts',
   'lib/simulator.ts',
   'lib/table/table-store.ts',
-  'lib/config.ts',
-  'lib/errors.ts',
-  'lib/base/',
+  'lib/core/config/',
+  'lib/core/errors.ts',
+  'lib/core/base/',
   // Inner entries, which the package does not export.
-  'lib/map/instruments.ts',
+  'lib/api/map/instruments.ts',
   'lib/sim/instruments.ts',
   'workers/instruments.ts',
-  // What `lib/base/` would have if its files could use modules of Node.js.
+  // What `lib/core/base/` would have if its files could use modules of Node.js.
   'workers/system/host-time.ts',
   'workers/system/processes.ts',
   'workers/system/signals.ts',

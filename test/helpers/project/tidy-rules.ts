@@ -130,7 +130,7 @@ export function checkRenames(file: SourceFile): string[] {
 }
 
 /** Where time comes from in the application's thread. */
-const timeSources = ['lib/base/time.ts', 'workers/system/host-time.ts'];
+const timeSources = ['lib/core/base/time.ts', 'workers/system/host-time.ts'];
 
 const timeModules = ['node:timers', 'node:timers/promises'];
 

@@ -3,24 +3,24 @@ import type { ExecutionContext } from 'ava';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
 import { Collector } from '../../../actors/upkeep/collector.ts';
 import { HintedHandoff } from '../../../actors/upkeep/hinted-handoff.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { unreachable } from '../../../lib/base/assert.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { unreachable } from '../../../lib/core/base/assert.ts';
 import {
   contextOf,
   decodeVersionSet,
   NO_EXPIRY,
   siblingsOf,
-} from '../../../lib/clock/version-set.ts';
-import type { Limits } from '../../../lib/config.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import type { Limits } from '../../../lib/core/config/config.ts';
 import {
   type CollectionEpoch,
   MessageKind,
   replicaPutReply,
-} from '../../../lib/protocol/messages.ts';
-import type { Ring } from '../../../lib/ring/ring.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import type { StoredRecord } from '../../../lib/store/contract.ts';
-import { digestBytes } from '../../../lib/store/digest.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import type { Ring } from '../../../lib/core/ring/ring.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import type { StoredRecord } from '../../../lib/core/store/contract.ts';
+import { digestBytes } from '../../../lib/core/store/digest.ts';
 import { keyOf, putOf, putOfCopy } from './copies.ts';
 import { type Envelope, Machines } from './machines.ts';
 import {

@@ -1,20 +1,20 @@
 /** Keys, records, writes, and messages with a single copy of a record, as most tests want them. */
-import type { PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
+import type { PartitionId, RecordKey, RequestId } from '../../../lib/core/base/address.ts';
 import {
   decodeVersionSet,
   emptyVersionSet,
   encodeVersionSet,
   NO_EXPIRY,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import {
   type ClientPut,
   type Message,
   MessageKind,
   type RecordCopy,
   type ReplicaPut,
-} from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/protocol/messages.ts';
 import { samples } from './samples.ts';
 
 /** A record key of the bucket `b`. */

@@ -8,13 +8,13 @@
 
 import type { Admission } from '../../../actors/replica/admission.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { ByteReader, ByteWriter } from '../../../lib/base/bytes.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { readMessage, writeMessage } from '../../../lib/protocol/frame.ts';
-import { type Message, MessageKind } from '../../../lib/protocol/messages.ts';
-import type { RingView } from '../../../lib/ring/ring-view.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter } from '../../../lib/core/base/bytes.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { readMessage, writeMessage } from '../../../lib/core/protocol/frame.ts';
+import { type Message, MessageKind } from '../../../lib/core/protocol/messages.ts';
+import type { RingView } from '../../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { ReplicaMachine, ReplicaMachineOptions } from './replica-fixture.ts';
 
 export interface Envelope {

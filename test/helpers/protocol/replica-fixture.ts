@@ -6,31 +6,31 @@
 
 import { createReplicaParts } from '../../../actors/node-parts.ts';
 import type { Admission } from '../../../actors/replica/admission.ts';
-import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { nodeAddress } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { decodeVersionSet, type VersionSet } from '../../../lib/clock/version-set.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { decodeVersionSet, type VersionSet } from '../../../lib/core/clock/version-set.ts';
 import {
   type Background,
   type ClusterConfig,
   type Limits,
   REPLICATION_FACTOR_MAX,
   resolveConfig,
-} from '../../../lib/config.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import type { RingView } from '../../../lib/ring/ring-view.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+} from '../../../lib/core/config/config.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import type { RingView } from '../../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import {
   CORRUPT,
   type PartitionStore,
   type RecordSpace,
   type StoredRecord,
-} from '../../../lib/store/contract.ts';
+} from '../../../lib/core/store/contract.ts';
 import {
   createMemoryImage,
   type MemoryImage,
   openMemoryStore,
-} from '../../../lib/store/memory-store.ts';
+} from '../../../lib/core/store/memory-store.ts';
 
 type SpaceName = 'records' | 'hints' | 'notes';
 

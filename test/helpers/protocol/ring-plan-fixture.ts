@@ -2,20 +2,21 @@
  * Plans for a ring whose nodes are names: they are asked for changes, and act by them when a test
  * says so.
  */
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { assert } from '../../../lib/base/assert.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { CommitQueue } from '../../../lib/cluster/ring/ring-commit.ts';
-import { RingPlan, type RingPlanScope } from '../../../lib/cluster/ring/ring-plan.ts';
-import type { ProposedChange } from '../../../lib/protocol/messages.ts';
-import { foundMembership, type MembershipState } from '../../../lib/ring/membership.ts';
-import { createMembers, createRing } from '../../../lib/ring/ring.ts';
+
+import { CommitQueue } from '../../../lib/api/cluster/ring/ring-commit.ts';
+import { RingPlan, type RingPlanScope } from '../../../lib/api/cluster/ring/ring-plan.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import type { ProposedChange } from '../../../lib/core/protocol/messages.ts';
+import { foundMembership, type MembershipState } from '../../../lib/core/ring/membership.ts';
+import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import {
   applyChanges,
   type ChangeRequest,
   type RingChange,
-} from '../../../lib/ring/ring-change.ts';
-import type { HostNode } from '../../../lib/runtime/host.ts';
+} from '../../../lib/core/ring/ring-change.ts';
+import type { HostNode } from '../../../lib/core/runtime/host.ts';
 
 const replication = { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false };
 

@@ -6,19 +6,19 @@ import {
   type PartitionId,
   type RequestId,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { NO_BYTES } from '../../../lib/base/bytes.ts';
+} from '../../../lib/core/base/address.ts';
+import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   NO_EXPIRY,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
-import * as messages from '../../../lib/protocol/messages.ts';
-import { foundMembership } from '../../../lib/ring/membership.ts';
-import { encodeMembershipState, encodeRing } from '../../../lib/ring/membership-codec.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import * as messages from '../../../lib/core/protocol/messages.ts';
+import { foundMembership } from '../../../lib/core/ring/membership.ts';
+import { encodeMembershipState, encodeRing } from '../../../lib/core/ring/membership-codec.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from './ring-members.ts';
 
 /** Ids start at a multiple of 2^32, which their text leaves out. */

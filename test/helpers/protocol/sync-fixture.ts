@@ -2,22 +2,22 @@
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { AntiEntropy } from '../../../actors/upkeep/anti-entropy.ts';
 import { Scrub } from '../../../actors/upkeep/scrub.ts';
-import { clientAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { assert } from '../../../lib/base/assert.ts';
-import { equalBytes } from '../../../lib/base/bytes.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { replicationFactorOf } from '../../../lib/clock/version-set.ts';
+import { clientAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { replicationFactorOf } from '../../../lib/core/clock/version-set.ts';
 import {
   kindName,
   type Message,
   MessageKind,
   type MessageKindName,
   repairRange,
-} from '../../../lib/protocol/messages.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../../lib/store/contract.ts';
-import { HashTree } from '../../../lib/store/hash-tree.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../../lib/core/store/contract.ts';
+import { HashTree } from '../../../lib/core/store/hash-tree.ts';
 import { copiesIn } from './copies.ts';
 import { type Envelope, type Faults, LinkedMachines } from './machines.ts';
 import { ReplicaMachine, type ReplicaMachineOptions } from './replica-fixture.ts';

@@ -3,9 +3,9 @@
  * `test/helpers/scenario/scenario-faults.ts`, changes of the ring in
  * `test/helpers/scenario/scenario-ring.ts`.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { suggestion } from '../../../lib/base/suggestion.ts';
-import { defaultBackground, defaultLimits } from '../../../lib/config.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { suggestion } from '../../../lib/core/base/suggestion.ts';
+import { defaultBackground, defaultLimits } from '../../../lib/core/config/config.ts';
 import { createTraceFilter } from '../../../lib/sim/world/trace.ts';
 import type { RequestWords, Scenario } from './scenario.ts';
 import { faultCommands } from './scenario-faults.ts';

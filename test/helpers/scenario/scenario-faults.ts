@@ -1,8 +1,8 @@
 /** The commands of scenario scripts that make nodes, disks, clocks and links fail. */
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { LinkSettings, MessageRuleOptions } from '../../../lib/network/rules.ts';
-import type { MessageKindName } from '../../../lib/protocol/messages.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import type { LinkSettings, MessageRuleOptions } from '../../../lib/core/network/rules.ts';
+import type { MessageKindName } from '../../../lib/core/protocol/messages.ts';
 import type { Scenario } from './scenario.ts';
 import {
   type Command,

@@ -5,9 +5,9 @@
  *
  * Invariant: a name stands for one incarnation throughout a script.
  */
-import { bucketPrefix, type RecordKey, recordKey } from '../../../lib/base/address.ts';
-import { describeRecord } from '../../../lib/protocol/describe.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/store/contract.ts';
+import { bucketPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
+import { describeRecord } from '../../../lib/core/protocol/describe.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
 
 /** The bucket that all keys of scripts are in. */
 const BUCKET = 'b';

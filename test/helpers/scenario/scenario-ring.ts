@@ -2,9 +2,13 @@
  * The commands of scenario scripts that change the ring: members join, leave, get another weight,
  * or are removed.
  */
-import { type ActorAddress, clientAddress, type RequestId } from '../../../lib/base/address.ts';
-import { changeRing } from '../../../lib/protocol/messages.ts';
-import type { ChangeRequest } from '../../../lib/ring/ring-change.ts';
+import {
+  type ActorAddress,
+  clientAddress,
+  type RequestId,
+} from '../../../lib/core/base/address.ts';
+import { changeRing } from '../../../lib/core/protocol/messages.ts';
+import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
 import type { Scenario } from './scenario.ts';
 import { type Command, type Options, parseMs } from './scenario-words.ts';
 

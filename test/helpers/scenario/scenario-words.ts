@@ -2,7 +2,7 @@
  * What a command of a scenario script is, and how its words are read. Nodes have names: `a`, `a,b`
  * for several, `*` for all. Times are written as `5ms`, `2s`, `1h`.
  */
-import type { ActorAddress } from '../../../lib/base/address.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { Scenario } from './scenario.ts';
 
 /** The words of a command that have the form `name=value`. */

@@ -5,14 +5,14 @@
  * Invariant: the output depends only on the commands.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
-import { type ActorAddress, splitRecordKey } from '../../../lib/base/address.ts';
 import type {
   ClientPutResult,
   GetResult,
   RequestSettings,
   ScanResult,
-} from '../../../lib/client/client.ts';
-import { SessionKey, sessionContext } from '../../../lib/client/session.ts';
+} from '../../../lib/api/client/client.ts';
+import { SessionKey, sessionContext } from '../../../lib/api/client/session.ts';
+import { type ActorAddress, splitRecordKey } from '../../../lib/core/base/address.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -20,12 +20,21 @@ import {
   NO_EXPIRY,
   siblingsOf,
   withoutExpired,
-} from '../../../lib/clock/version-set.ts';
-import type { VersionVector } from '../../../lib/clock/version-vector.ts';
-import { type Given, type Replication, resolveReplication } from '../../../lib/config.ts';
-import type { RingletError } from '../../../lib/errors.ts';
-import { describeAddress, describeValue, describeVector } from '../../../lib/protocol/describe.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import type { VersionVector } from '../../../lib/core/clock/version-vector.ts';
+import {
+  type Given,
+  type Replication,
+  resolveReplication,
+} from '../../../lib/core/config/config.ts';
+import type { RingletError } from '../../../lib/core/errors.ts';
+import {
+  describeAddress,
+  describeValue,
+  describeVector,
+} from '../../../lib/core/protocol/describe.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
 import type { DiskImage } from '../../../lib/sim/disk/disk.ts';
 import {
   deliverableHintCount,
@@ -34,7 +43,6 @@ import {
 } from '../../../lib/sim/world/stored-keys.ts';
 import { MessageTrace, type TraceFilter } from '../../../lib/sim/world/trace.ts';
 import { World, type WorldObserver, type WorldOptions } from '../../../lib/sim/world/world.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/store/contract.ts';
 import { rotRecord } from '../store/rot-record.ts';
 import { ScenarioNames, scenarioKey } from './scenario-names.ts';
 

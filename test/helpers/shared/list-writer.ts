@@ -2,7 +2,7 @@
  * Changes lists in a map, by updates and by transactions, and prints the lines from which a `SharedLog` in another
  * process knows what has to be there: `try ID LIST...` before a change, and its outcome with `ID` after it.
  */
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { MapStore } from '../../../lib/index.ts';
 import { printLine } from '../crash/print-line.ts';
 import type { Lists, Outcome } from './shared-log.ts';

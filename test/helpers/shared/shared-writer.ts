@@ -9,7 +9,7 @@
  */
 import { once } from 'node:events';
 import fs from 'node:fs';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { printLine } from '../crash/print-line.ts';
 import { ListWriter } from './list-writer.ts';
 import { FILLED_MAP } from './shared-log.ts';

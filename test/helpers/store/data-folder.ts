@@ -9,6 +9,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { headOf } from '../../../lib/api/map/item.ts';
 import {
   bucketPrefix,
   INTENT_PREFIX,
@@ -16,19 +17,18 @@ import {
   type RecordKey,
   recordKey,
   TICKETS_KEY,
-} from '../../../lib/base/address.ts';
-import { NO_BYTES } from '../../../lib/base/bytes.ts';
-import { GROUP_SEPARATOR } from '../../../lib/base/key.ts';
+} from '../../../lib/core/base/address.ts';
+import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   NO_EXPIRY,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
-import type { Durability } from '../../../lib/config.ts';
-import { headOf } from '../../../lib/map/item.ts';
-import type { PartitionStore } from '../../../lib/store/contract.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import type { Durability } from '../../../lib/core/config/config.ts';
+import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import { type DataDirectory, openDataDirectory } from '../../../workers/folder/data-directory.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { bytesOf, keyOf, partitionId, storeOptions, untilDurable } from './store-fixture.ts';

@@ -1,8 +1,8 @@
 /** Simulated disks for tests, and syncs that end when the test says so. */
-import type { Durability } from '../../../lib/config.ts';
+import type { Durability } from '../../../lib/core/config/config.ts';
+import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import { type OpenDiskOptions, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 import type { SimulatedStore } from '../../../lib/sim/disk/simulated-store.ts';
-import type { PartitionStore } from '../../../lib/store/contract.ts';
 import { bootId, bytesOf, keyOf, partitionId, textOf } from './store-fixture.ts';
 
 let incarnation = 0;

@@ -1,7 +1,7 @@
 /** Files of stores that hold ten known values, for the tests of how a store opens and what it keeps. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import {
   type NodeStore,
   type NodeStoreOptions,

@@ -1,6 +1,6 @@
 /** Damages a certain record of a simulated disk. */
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import type { SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 
 const SEED_COUNT_MAX = 1_000;

@@ -10,8 +10,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
-import type { PartitionStore } from '../../../lib/store/contract.ts';
-import type { SpaceName } from '../../../lib/store/place.ts';
+import type { PartitionStore } from '../../../lib/core/store/contract.ts';
+import type { SpaceName } from '../../../lib/core/store/place.ts';
 import {
   bytesOf,
   keyOf,

@@ -3,9 +3,13 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import type { PartitionStore, RecordSpace, StoredRecord } from '../../../lib/store/contract.ts';
-import type { SpaceName } from '../../../lib/store/place.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import type {
+  PartitionStore,
+  RecordSpace,
+  StoredRecord,
+} from '../../../lib/core/store/contract.ts';
+import type { SpaceName } from '../../../lib/core/store/place.ts';
 import { seedOf } from '../../../workers/journal/commit-log.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/journal/file-names.ts';
 import { LogFile } from '../../../workers/journal/log-file.ts';

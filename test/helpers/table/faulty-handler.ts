@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 
 /**
  * | fault | the server gets the request | the sender gets |

@@ -1,6 +1,6 @@
 /** Changes, reads, queries and watches the items of one map, and prints the notes from which a `TableLedger` judges that. */
 import { setTimeout } from 'node:timers/promises';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ItemOptions, MapStore } from '../../../lib/index.ts';
 import { printLine } from '../crash/print-line.ts';
 import { listOf } from '../runner/list-of.ts';

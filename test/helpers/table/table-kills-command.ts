@@ -5,7 +5,7 @@
  */
 import { enableCompileCache } from 'node:module';
 import { Command, Option } from 'commander';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { type ServerKind, serverKinds, TableKills } from './table-kills.ts';
 
 const options = new Command('npm run table-kills --')

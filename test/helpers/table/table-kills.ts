@@ -7,7 +7,7 @@
  * Each round has a new server and a new judge, so a long run needs no more memory than a short one.
  */
 import { fileURLToPath } from 'node:url';
-import type { Prng } from '../../../lib/base/prng.ts';
+import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { FaultOptions } from '../../../lib/serve/serve.ts';
 import { Seen } from '../runner/ask-until.ts';
 import { ask, loadWriter, type WriterProcess } from '../shared/writer-process.ts';

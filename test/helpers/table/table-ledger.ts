@@ -2,8 +2,8 @@
  * Reads the lines of `table-writer.ts` for one round, and gives them to the judges of a cluster: lists to a `SharedLog`,
  * changes and reads of items to an `ItemHistory`, and what the watch has told to `ToldChanges`.
  */
-import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
+import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/judge/item-history.ts';
 import { ToldChanges } from '../../../lib/sim/judge/told-changes.ts';
 import { type Lists, SharedLog } from '../shared/shared-log.ts';

@@ -14,9 +14,9 @@
  */
 
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { Prng } from '../../../lib/base/prng.ts';
-import { isRingletError, type RingletError } from '../../../lib/errors.ts';
-import { registerQueueMap } from '../../../lib/map/instruments.ts';
+import { registerQueueMap } from '../../../lib/api/map/instruments.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { openTable } from '../../../lib/table/table-store.ts';
 import { printLine } from '../crash/print-line.ts';
 import { settingsOf } from '../serve/client-settings.ts';

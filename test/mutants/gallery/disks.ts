@@ -4,7 +4,7 @@ import type { Change } from '../loader.ts';
 import type { Mutant } from '../mutant.ts';
 
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
-const diskCover = 'lib/runtime/disk-cover.ts';
+const diskCover = 'lib/core/runtime/disk-cover.ts';
 
 /** Nodes a and c share a disk. Whole disks fail, and little else. */
 const twoDisks: Partial<Plan> = {

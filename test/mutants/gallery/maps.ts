@@ -1,13 +1,13 @@
 /** Mutants of maps: items that are changed in one step. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
-const keeper = 'lib/map/item-keeper.ts';
-const indexes = 'lib/map/index/item-indexes.ts';
-const leftovers = 'lib/map/leftovers.ts';
-const requests = 'lib/map/item-requests.ts';
-const queue = 'lib/base/key-queue.ts';
-const recovery = 'lib/map/recovery.ts';
-const transaction = 'lib/map/transaction.ts';
+const keeper = 'lib/api/map/item-keeper.ts';
+const indexes = 'lib/api/map/index/item-indexes.ts';
+const leftovers = 'lib/api/map/leftovers.ts';
+const requests = 'lib/api/map/item-requests.ts';
+const queue = 'lib/core/base/key-queue.ts';
+const recovery = 'lib/api/map/recovery.ts';
+const transaction = 'lib/api/map/transaction.ts';
 
 /** Many sessions on a few items, with all that makes them fail. */
 const items = {
@@ -116,7 +116,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I23'],
     changes: [
       {
-        file: 'lib/map/index/map-index.ts',
+        file: 'lib/api/map/index/map-index.ts',
         replace: 'ids.includes(index.id) ?',
         by: 'ids.length > 0 ?',
       },
@@ -180,7 +180,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20', 'I22'],
     changes: [
       {
-        file: 'lib/map/spent-intents.ts',
+        file: 'lib/api/map/spent-intents.ts',
         replace: 'if (write.value === null) continue;',
         by: 'continue;',
       },

@@ -9,9 +9,9 @@ const putCoordinator = 'actors/request/writes/put-coordinator.ts';
 const requestServices = 'actors/request/request-services.ts';
 const requestIds = 'actors/replica/request-ids.ts';
 const putCore = 'actors/request/writes/put-core.ts';
-const mailbox = 'lib/runtime/mailbox.ts';
-const clientRequests = 'lib/client/requests.ts';
-const nodeChoice = 'lib/client/node-choice.ts';
+const mailbox = 'lib/core/runtime/mailbox.ts';
+const clientRequests = 'lib/api/client/requests.ts';
+const nodeChoice = 'lib/api/client/node-choice.ts';
 
 export const requestMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- honest ends

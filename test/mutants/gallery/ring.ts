@@ -3,10 +3,10 @@ import { type Mutant, ringChanges } from '../mutant.ts';
 
 const handoff = 'actors/upkeep/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
-const versionSet = 'lib/clock/version-set.ts';
-const preferenceList = 'lib/ring/ring.ts';
-const ringView = 'lib/ring/ring-view.ts';
-const membership = 'lib/ring/membership.ts';
+const versionSet = 'lib/core/clock/version-set.ts';
+const preferenceList = 'lib/core/ring/ring.ts';
+const ringView = 'lib/core/ring/ring-view.ts';
+const membership = 'lib/core/ring/membership.ts';
 const intake = 'actors/ring/partition-fill.ts';
 const release = 'actors/ring/partition-handover.ts';
 const pageReader = 'actors/replica/page-reader.ts';

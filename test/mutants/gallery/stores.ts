@@ -11,9 +11,9 @@ const replica = 'actors/replica/replica.ts';
 const memberProgress = 'actors/replica/member-progress.ts';
 const peerMonitor = 'actors/replica/peer-monitor.ts';
 const replicaServer = 'actors/request/replica-server.ts';
-const versionVector = 'lib/clock/version-vector.ts';
-const turn = 'lib/runtime/turn.ts';
-const opening = 'lib/store/opening.ts';
+const versionVector = 'lib/core/clock/version-vector.ts';
+const turn = 'lib/core/runtime/turn.ts';
+const opening = 'lib/core/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
 const commitLog = 'workers/journal/commit-log.ts';
 const tableWriter = 'workers/store/table-writer.ts';
@@ -294,7 +294,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [
       {
-        file: 'lib/protocol/refusals.ts',
+        file: 'lib/core/protocol/refusals.ts',
         replace: "(kind === MessageKind.ReplicaPutReply && message.answer === 'early')",
         by: "(kind === MessageKind.ReplicaPutReply && message.answer !== 'synced')",
       },
@@ -322,7 +322,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['I1', 'I2', 'I8', 'I7', 'I6'],
     changes: [
       {
-        file: 'lib/runtime/node-cell.ts',
+        file: 'lib/core/runtime/node-cell.ts',
         replace: 'store.hasUncommitted ? store.commitNumber + 1 : store.commitNumber',
         by: 'store.commitNumber',
       },

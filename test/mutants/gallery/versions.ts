@@ -5,8 +5,8 @@
 import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
 
 const replica = 'actors/replica/replica.ts';
-const versionSet = 'lib/clock/version-set.ts';
-const hybridClock = 'lib/clock/hybrid-clock.ts';
+const versionSet = 'lib/core/clock/version-set.ts';
+const hybridClock = 'lib/core/clock/hybrid-clock.ts';
 
 export const versionMutants: readonly Mutant[] = [
   {

@@ -2,22 +2,22 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
-import { nodeAddress, type RecordKey } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import { nodeAddress, type RecordKey } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import {
   contextOf,
   decodeVersionSet,
   encodeVersionSet,
   isDeleted,
   syncVersionSets,
-} from '../../../lib/clock/version-set.ts';
+} from '../../../lib/core/clock/version-set.ts';
 import {
   counterOf,
   nodeOfActor,
   type VersionVector,
   type VersionVectorEntry,
-} from '../../../lib/clock/version-vector.ts';
-import type { CollectionEpoch } from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/clock/version-vector.ts';
+import type { CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
 import {
   COLLECT_MS,
   HOME,

@@ -1,10 +1,10 @@
 /** Laws of the links, whatever is asked of them: conservation, causality, order, bounds. */
 import { fc, testProp } from '@fast-check/ava';
-import { type ActorAddress, nodeAddress, type RequestId } from '../../../lib/base/address.ts';
-import { DelayQueue } from '../../../lib/base/delay-queue.ts';
-import { Network } from '../../../lib/network/network.ts';
-import { type NetworkCommandOptions, resolveCommand } from '../../../lib/network/rules.ts';
-import { type Message, MessageKind, ping } from '../../../lib/protocol/messages.ts';
+import { type ActorAddress, nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
+import { DelayQueue } from '../../../lib/core/base/delay-queue.ts';
+import { Network } from '../../../lib/core/network/network.ts';
+import { type NetworkCommandOptions, resolveCommand } from '../../../lib/core/network/rules.ts';
+import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -13,7 +13,7 @@ import {
   syncVersionSets,
   updateVersionSet,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
+} from '../../../lib/core/clock/version-set.ts';
 import {
   type ActorId,
   counterOf,
@@ -21,7 +21,7 @@ import {
   joinVectors,
   nodeOfActor,
   type VersionVector,
-} from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-vector.ts';
 import { NEVER } from '../../../lib/sim/judge/history.ts';
 import {
   Oracle,

@@ -6,13 +6,13 @@
  * must have read it as a sibling, so the values that clients read tell all that was superseded.
  */
 import test from 'ava';
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { equalBytes } from '../../../lib/base/bytes.ts';
-import { hashBytes } from '../../../lib/base/hash.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { decodeVersionSet, siblingsOf } from '../../../lib/clock/version-set.ts';
-import { isRingletError } from '../../../lib/errors.ts';
-import type { NetworkCommandOptions } from '../../../lib/network/rules.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
+import { hashBytes } from '../../../lib/core/base/hash.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { decodeVersionSet, siblingsOf } from '../../../lib/core/clock/version-set.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 type Outcome = 'pending' | 'ok' | 'fail' | 'info';

@@ -34,8 +34,8 @@ import {
   putQuorum,
   putStatus,
 } from '../../../actors/request/writes/put-core.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { equalBytes } from '../../../lib/base/bytes.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -45,8 +45,8 @@ import {
   syncVersionSets,
   updateVersionSet,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /**

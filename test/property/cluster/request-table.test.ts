@@ -1,8 +1,8 @@
 /** The table that finds what waits for an answer, against a `Map`. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { RequestId } from '../../../lib/base/address.ts';
-import { RequestTable } from '../../../lib/runtime/request-table.ts';
+import type { RequestId } from '../../../lib/core/base/address.ts';
+import { RequestTable } from '../../../lib/core/runtime/request-table.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Sent {

@@ -1,7 +1,6 @@
 /** Distributions of the workload generators against theory, and laws of their arithmetic. Seeds are fixed: the bounds hold for them. */
 import test from 'ava';
 import fc from 'fast-check';
-import { Prng } from '../../../lib/base/prng.ts';
 import {
   exponential,
   fnv64,
@@ -18,6 +17,7 @@ import {
   zeta,
 } from '../../../lib/cli/workload/generators.ts';
 import { parseProperties } from '../../../lib/cli/workload/properties.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const DRAWS = 200_000;

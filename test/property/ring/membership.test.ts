@@ -4,22 +4,22 @@
  * from owners that another member does not write to.
  */
 import test from 'ava';
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import {
   foundMembership,
   Membership,
   type MembershipRecord,
   type MembershipState,
   type MembershipView,
-} from '../../../lib/ring/membership.ts';
+} from '../../../lib/core/ring/membership.ts';
 import {
   decodeMembershipRecord,
   encodeMembershipRecord,
-} from '../../../lib/ring/membership-codec.ts';
-import { createRing, type Ring } from '../../../lib/ring/ring.ts';
-import type { ChangeRequest } from '../../../lib/ring/ring-change.ts';
+} from '../../../lib/core/ring/membership-codec.ts';
+import { createRing, type Ring } from '../../../lib/core/ring/ring.ts';
+import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 const SEED_COUNT = 30;

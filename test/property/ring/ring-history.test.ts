@@ -4,18 +4,18 @@
  * to.
  */
 import test from 'ava';
-import type { PartitionId } from '../../../lib/base/address.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { crowdedCountMin } from '../../../lib/ring/placement.ts';
+import type { PartitionId } from '../../../lib/core/base/address.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { crowdedCountMin } from '../../../lib/core/ring/placement.ts';
 import {
   createRing,
   PreferenceLists,
   type Ring,
   type RingMember,
   reviseRing,
-} from '../../../lib/ring/ring.ts';
-import { countCrowded } from '../../../lib/ring/spacing.ts';
+} from '../../../lib/core/ring/ring.ts';
+import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 const HISTORY_COUNT = 2_000;

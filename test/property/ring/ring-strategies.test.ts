@@ -13,7 +13,7 @@ import {
   partitionByTokens,
   partitionEvenly,
 } from '../../../lib/cli/paper/strategies.ts';
-import { placePartitions } from '../../../lib/ring/placement.ts';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import '../../helpers/runner/same-cases.ts';
 
 interface Options {

@@ -4,16 +4,16 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import type { PartitionId } from '../../../lib/base/address.ts';
-import { bytesOfBinaryString } from '../../../lib/base/bytes.ts';
+import type { PartitionId } from '../../../lib/core/base/address.ts';
+import { bytesOfBinaryString } from '../../../lib/core/base/bytes.ts';
 import {
   createHashSeed,
   hashBytes,
   hashKey,
   hashKeyHigh,
   hashString,
-} from '../../../lib/base/hash.ts';
-import { placePartitions } from '../../../lib/ring/placement.ts';
+} from '../../../lib/core/base/hash.ts';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import {
   createRing,
   PreferenceLists,
@@ -21,8 +21,8 @@ import {
   preferenceList,
   type Ring,
   ringBalance,
-} from '../../../lib/ring/ring.ts';
-import { countCrowded } from '../../../lib/ring/spacing.ts';
+} from '../../../lib/core/ring/ring.ts';
+import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { weightedMembers } from '../../helpers/protocol/ring-members.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -4,11 +4,11 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { Durability } from '../../../lib/config.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import type { Durability } from '../../../lib/core/config/config.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
 import type { DiskImage, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 import type { SimulatedStore } from '../../../lib/sim/disk/simulated-store.ts';
-import { type SpaceName, spaceNames } from '../../../lib/store/place.ts';
 import { createDisk, openDisk, Syncs } from '../../helpers/store/disk-fixture.ts';
 import { bytesOf, keyOf, partitionId, spaceOf, textOf } from '../../helpers/store/store-fixture.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -5,17 +5,17 @@
 import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { equalBytes } from '../../../lib/base/bytes.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   replicationFactorOf,
-} from '../../../lib/clock/version-set.ts';
-import { createRing, PreferenceLists } from '../../../lib/ring/ring.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
-import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/store/hash-tree.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createRing, PreferenceLists } from '../../../lib/core/ring/ring.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/core/store/hash-tree.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';

@@ -1,10 +1,10 @@
 /** The journal's buffer against the plain one, which keeps an object for each record. */
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
-import { REMOVAL } from '../../../lib/store/layers.ts';
-import { ObjectBuffer } from '../../../lib/store/object-buffer.ts';
-import type { Place } from '../../../lib/store/place.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { REMOVAL } from '../../../lib/core/store/layers.ts';
+import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
+import type { Place } from '../../../lib/core/store/place.ts';
 import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';
 import { ROW_HEAD_BYTES, readRecords } from '../../../workers/journal/log-file.ts';
 import '../../helpers/runner/same-cases.ts';

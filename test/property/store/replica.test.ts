@@ -16,9 +16,9 @@ import {
   nodeAddress,
   type PartitionId,
   type RecordKey,
-} from '../../../lib/base/address.ts';
-import { assert } from '../../../lib/base/assert.ts';
-import { equalBytes } from '../../../lib/base/bytes.ts';
+} from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
+import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import {
   contextOf,
   type DottedSibling,
@@ -28,10 +28,14 @@ import {
   siblingsOf,
   syncVersionSets,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { type ActorId, counterOf, type VersionVector } from '../../../lib/clock/version-vector.ts';
-import type { CollectionEpoch } from '../../../lib/protocol/messages.ts';
-import type { MemoryImage } from '../../../lib/store/memory-store.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import {
+  type ActorId,
+  counterOf,
+  type VersionVector,
+} from '../../../lib/core/clock/version-vector.ts';
+import type { CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
+import type { MemoryImage } from '../../../lib/core/store/memory-store.ts';
 import { putOf } from '../../helpers/protocol/copies.ts';
 import {
   owning,

@@ -1,7 +1,11 @@
 /** Copies in shared memory against a plain map: what is found there is what the store holds, committed. */
 import { fc, testProp } from '@fast-check/ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { createSharedCopies, hashCopy, SharedCopies } from '../../../lib/runtime/shared-copies.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import {
+  createSharedCopies,
+  hashCopy,
+  SharedCopies,
+} from '../../../lib/core/runtime/shared-copies.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const step = fc.record({

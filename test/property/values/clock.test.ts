@@ -5,11 +5,11 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
-import { ByteReader, ByteWriter, MalformedError } from '../../../lib/base/bytes.ts';
-import { decodeContextToken, encodeContextToken } from '../../../lib/clock/context-token.ts';
-import { HybridClock } from '../../../lib/clock/hybrid-clock.ts';
-import { isNextWrite, recordAfter, vectorCountOf } from '../../../lib/clock/next-write.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
+import { decodeContextToken, encodeContextToken } from '../../../lib/core/clock/context-token.ts';
+import { HybridClock } from '../../../lib/core/clock/hybrid-clock.ts';
+import { isNextWrite, recordAfter, vectorCountOf } from '../../../lib/core/clock/next-write.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -28,7 +28,7 @@ import {
   type VersionSet,
   withoutExpired,
   withoutValues,
-} from '../../../lib/clock/version-set.ts';
+} from '../../../lib/core/clock/version-set.ts';
 import {
   type ActorId,
   counterOf,
@@ -39,8 +39,8 @@ import {
   readVector,
   type VersionVector,
   writeVector,
-} from '../../../lib/clock/version-vector.ts';
-import { RingletError } from '../../../lib/errors.ts';
+} from '../../../lib/core/clock/version-vector.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const REPLICA_COUNT = 3;

@@ -9,19 +9,19 @@ import {
   type PartitionId,
   type RecordKey,
   type RequestId,
-} from '../../../lib/base/address.ts';
-import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/base/bytes.ts';
-import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import { createActorId, type VersionVector } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/base/address.ts';
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { createActorId, type VersionVector } from '../../../lib/core/clock/version-vector.ts';
 import {
   FrameBuilder,
   messageBytes,
   readMessage,
   writeMessage,
-} from '../../../lib/protocol/frame.ts';
-import * as messages from '../../../lib/protocol/messages.ts';
-import { type Message, MessageKind } from '../../../lib/protocol/messages.ts';
-import { TRACE_ID_COUNT } from '../../../lib/protocol/trace-ids.ts';
+} from '../../../lib/core/protocol/frame.ts';
+import * as messages from '../../../lib/core/protocol/messages.ts';
+import { type Message, MessageKind } from '../../../lib/core/protocol/messages.ts';
+import { TRACE_ID_COUNT } from '../../../lib/core/protocol/trace-ids.ts';
 import { readFrame } from '../../helpers/protocol/read-frame.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -1,7 +1,7 @@
 /** Pagination returns what the unpaginated listing returns, for any index, bounds and direction. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { type CursorScope, decodeCursor, encodeCursor } from '../../../lib/base/cursor.ts';
+import { type CursorScope, decodeCursor, encodeCursor } from '../../../lib/core/base/cursor.ts';
 import { json } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { allPages, checkPages, pageCase } from '../../helpers/cluster/page-cases.ts';

@@ -1,9 +1,13 @@
 /** Lines of an export: any bytes come back, and each record is one line of JSON. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import { formatRecord, type LineRecord, parseRecord } from '../../../lib/cluster/record-line.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import {
+  formatRecord,
+  type LineRecord,
+  parseRecord,
+} from '../../../lib/api/cluster/record-line.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { anyCharacter } from '../../helpers/runner/any-character.ts';
 import '../../helpers/runner/same-cases.ts';
 

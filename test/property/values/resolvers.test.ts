@@ -3,16 +3,16 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import {
   type BucketSource,
   type Count,
   Counters,
   mergeCounts,
-} from '../../../lib/bucket/counters.ts';
-import type { Resolver } from '../../../lib/bucket/options.ts';
-import { RingletError } from '../../../lib/errors.ts';
+} from '../../../lib/api/bucket/counters.ts';
+import type { Resolver } from '../../../lib/api/bucket/options.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { resolvers } from '../../../lib/index.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -3,8 +3,8 @@
  * of its records.
  */
 import { fc, testProp } from '@fast-check/ava';
-import type { Key } from '../../../lib/base/key.ts';
-import type { ScanOptions } from '../../../lib/bucket/scan.ts';
+import type { ScanOptions } from '../../../lib/api/bucket/scan.ts';
+import type { Key } from '../../../lib/core/base/key.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -1,6 +1,6 @@
 /** A job stays with its worker as long as that lives, and no longer. In virtual time. */
 import test from 'ava';
-import { RingletError } from '../../../lib/errors.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
 import { replaceKeeper } from '../../helpers/cluster/replace-keeper.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';

@@ -1,7 +1,7 @@
 /** The limits on what a queue accepts, stores and keeps in memory. These tests use virtual time. */
 import test from 'ava';
 import { JobQueue, type JobSource } from '../../../lib/adapters/jobs.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { EMPTY_GATE, GateRules, keyGateName, QUEUE_GATE } from '../../../lib/jobs/holds.ts';
 import { Line } from '../../../lib/jobs/line.ts';
 import { checkQueueOptions } from '../../../lib/jobs/options.ts';

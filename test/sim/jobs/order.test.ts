@@ -1,7 +1,7 @@
 /** Which job comes next: order, priorities and limits, in virtual time. */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { JobStore } from '../../../lib/jobs/job-store.ts';
 import { Worker } from '../../../lib/jobs/worker.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';

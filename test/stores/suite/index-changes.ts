@@ -1,5 +1,5 @@
 /** Indexes that are declared when their map has items, and indexes that are removed. */
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';

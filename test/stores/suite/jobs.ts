@@ -1,6 +1,6 @@
 /** `ringlet/jobs`, which rests on maps alone. */
 import { type JobHandler, JobQueue, NonRetryableError } from '../../../lib/adapters/jobs.ts';
-import type { RingletError } from '../../../lib/errors.ts';
+import type { RingletError } from '../../../lib/core/errors.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { type Suite, upTo } from './fixture.ts';

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import type { RunningCluster } from '../../../lib/cluster/cluster.ts';
+import type { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import type { NodeStats } from '../../../workers/link/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';

@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import test from 'ava';
+import { spaceNames } from '../../../lib/core/store/place.ts';
 import { string } from '../../../lib/index.ts';
-import { spaceNames } from '../../../lib/store/place.ts';
 import { markPathIn, storePathIn } from '../../../workers/folder/directory-names.ts';
 import { logSuffixes } from '../../../workers/journal/file-names.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';

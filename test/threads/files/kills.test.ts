@@ -1,7 +1,7 @@
 /** What a killed process leaves is settled before anybody hears of it. `npm run kills` has more rounds. */
 import path from 'node:path';
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { killOnce } from '../../helpers/crash/kills.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

@@ -10,10 +10,10 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { binaryStringOf } from '../../../lib/base/bytes.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { Durability } from '../../../lib/config.ts';
-import { spaceNames } from '../../../lib/store/place.ts';
+import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import type { Durability } from '../../../lib/core/config/config.ts';
+import { spaceNames } from '../../../lib/core/store/place.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import {
   crashLimits,

@@ -6,14 +6,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { assert } from '../../../lib/base/assert.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import {
   decodeVersionSet,
   encodeVersionSet,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import { string } from '../../../lib/index.ts';
 import { markPathIn, storePathIn } from '../../../workers/folder/directory-names.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';

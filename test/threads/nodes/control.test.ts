@@ -2,9 +2,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
-import { clientAddress } from '../../../lib/base/address.ts';
-import { resolveConfig } from '../../../lib/config.ts';
-import { isRingletError, RingletError } from '../../../lib/errors.ts';
+import { clientAddress } from '../../../lib/core/base/address.ts';
+import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { isRingletError, RingletError } from '../../../lib/core/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
 import type { ThreadBody } from '../../../workers/host/thread-worker.ts';
 import { Control, exposeControl } from '../../../workers/link/control.ts';

@@ -4,9 +4,9 @@
  */
 import { MessageChannel } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
-import type { ActorAddress, RequestId } from '../../../lib/base/address.ts';
+import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
+import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { type Bucket, string } from '../../../lib/index.ts';
-import { type Message, MessageKind, ping } from '../../../lib/protocol/messages.ts';
 import { FramePort, type FramePortLimits } from '../../../workers/link/frame-port.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { samples } from '../../helpers/protocol/samples.ts';

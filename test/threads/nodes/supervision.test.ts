@@ -4,9 +4,9 @@
  */
 import type { Worker } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
-import type { RequestId } from '../../../lib/base/address.ts';
+import type { RequestId } from '../../../lib/core/base/address.ts';
+import { pingReply } from '../../../lib/core/protocol/messages.ts';
 import { string } from '../../../lib/index.ts';
-import { pingReply } from '../../../lib/protocol/messages.ts';
 import { openHost } from '../../../workers/host/open-host.ts';
 import type { ThreadHost } from '../../../workers/host/thread-host.ts';
 import { runChild } from '../../helpers/cluster/cluster-process.ts';

@@ -3,7 +3,7 @@
  * checked by the rules of that format.
  */
 import test from 'ava';
-import { assert } from '../../../lib/base/assert.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import { RequestLatencies } from '../../../workers/link/request-latencies.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

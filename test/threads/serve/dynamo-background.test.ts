@@ -1,6 +1,6 @@
 /** What goes on behind tables of DynamoDB's API, with single steps held up or failing at the worst moment. */
 import test, { type ExecutionContext } from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
 import { Lag } from '../../../lib/serve/dynamo/changes/late-changes.ts';
 import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';

@@ -4,7 +4,7 @@
  */
 
 import test from 'ava';
-import { RingletError } from '../../../lib/errors.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { pause, repeat } from '../../../lib/serve/background.ts';
 import { ChangeLog, Sequence } from '../../../lib/serve/dynamo/changes/change-log.ts';
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';

@@ -3,7 +3,7 @@
  * the program: a 500 would be a bug, and a program would send it again.
  */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { DynamoError } from '../../../lib/serve/dynamo/errors.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';

@@ -23,7 +23,7 @@ import {
   type StreamRecord,
 } from '@aws-sdk/client-dynamodb-streams';
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { type ServedCluster, serve } from '../../../lib/serve/serve.ts';
 import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';

@@ -1,7 +1,7 @@
 /** All that a cluster can do is done from a process that has no nodes, or is refused by name. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { adviceOf, problemOf } from '../../../lib/errors.ts';
+import { adviceOf, problemOf } from '../../../lib/core/errors.ts';
 import { Cluster, json, type RingletError } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';

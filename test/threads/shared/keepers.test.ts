@@ -1,10 +1,10 @@
 /** Requests about items when their keeper changes, with keepers that say what they are asked. */
 import { queryObjects } from 'node:v8';
 import test from 'ava';
-import type { RequestSettings } from '../../../lib/client/client.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import type { ItemAccess } from '../../../lib/map/item-access.ts';
-import type { PlannedWrite } from '../../../lib/map/many-writes.ts';
+import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { ItemAccess } from '../../../lib/api/map/item-access.ts';
+import type { PlannedWrite } from '../../../lib/api/map/many-writes.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { type ItemSource, SharedItems } from '../../../workers/shared/shared-items.ts';
 
 test('what a keeper has stored of many writes is not written again by the next one', async (t) => {

@@ -1,7 +1,7 @@
 /** Nothing is lost, and nothing happens twice, when the process with the nodes is killed. `npm run shared-kills` has more rounds. */
 import path from 'node:path';
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { SharedKills } from '../../helpers/shared/shared-kills.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

@@ -5,8 +5,8 @@ import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { queryObjects } from 'node:v8';
 import type { ExecutionContext } from 'ava';
-import { MalformedError } from '../../../lib/base/bytes.ts';
-import { encodeError } from '../../../lib/errors.ts';
+import { MalformedError } from '../../../lib/core/base/bytes.ts';
+import { encodeError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
 import {
   type HeldDirectory,

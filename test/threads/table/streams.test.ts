@@ -1,5 +1,5 @@
 /** Watches on a stream that behaves as the service's may: shards divide, lists come in pages, iterators expire. */
-import { RingletError } from '../../../lib/errors.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import type { TableRequests } from '../../../lib/table/table-requests.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';

@@ -11,7 +11,7 @@ import {
   equalBytes,
   MalformedError,
   writeBinaryString,
-} from '../../../lib/base/bytes.ts';
+} from '../../../lib/core/base/bytes.ts';
 import '../../helpers/runner/same-cases.ts';
 
 /** One value of each type that a writer accepts. */

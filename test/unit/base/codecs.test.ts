@@ -1,11 +1,11 @@
 /** Value codecs: what comes back, and what is refused when it is written. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { Codec } from '../../../lib/base/codec.ts';
-import { bytes, string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
-import { ValueFormat } from '../../../lib/bucket/value-format.ts';
-import { type ErrorCode, isRingletError } from '../../../lib/errors.ts';
+import { ValueFormat } from '../../../lib/api/bucket/value-format.ts';
+import type { Codec } from '../../../lib/core/base/codec.ts';
+import { bytes, string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
 import { anyCharacter } from '../../helpers/runner/any-character.ts';
 import '../../helpers/runner/same-cases.ts';
 

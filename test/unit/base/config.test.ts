@@ -1,7 +1,7 @@
 /** Options of a cluster: defaults, ranges, relations between options, misspelled names. */
 import test from 'ava';
-import { readOptions, show } from '../../../lib/base/check.ts';
-import { nearestName } from '../../../lib/base/suggestion.ts';
+import { readOptions, show } from '../../../lib/core/base/check.ts';
+import { nearestName } from '../../../lib/core/base/suggestion.ts';
 import {
   type ClusterOptions,
   checkTimeout,
@@ -11,8 +11,8 @@ import {
   type Limits,
   resolveConfig,
   resolveReplication,
-} from '../../../lib/config.ts';
-import { type ErrorCode, isRingletError } from '../../../lib/errors.ts';
+} from '../../../lib/core/config/config.ts';
+import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
 import type {
   BackupOptions,
   BucketOptions,

@@ -8,7 +8,7 @@ import {
   messageOf,
   RingletError,
   stacksOf,
-} from '../../../lib/errors.ts';
+} from '../../../lib/core/errors.ts';
 
 const sent = (error: unknown) => decodeError(structuredClone(encodeError(error)));
 

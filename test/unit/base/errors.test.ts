@@ -13,7 +13,7 @@ import {
   problemOf,
   RingletError,
   typeName,
-} from '../../../lib/errors.ts';
+} from '../../../lib/core/errors.ts';
 
 const NOTICE = 'The operation may have been applied, so check before you retry it.';
 

@@ -2,14 +2,14 @@
  * Hash functions: published test vectors of MurmurHash3, and the quality of the 64-bit key hash.
  */
 import test from 'ava';
-import { bytesOfBinaryString } from '../../../lib/base/bytes.ts';
+import { bytesOfBinaryString } from '../../../lib/core/base/bytes.ts';
 import {
   createHashSeed,
   hashBytes,
   hashKey,
   hashKeyHigh,
   hashString,
-} from '../../../lib/base/hash.ts';
+} from '../../../lib/core/base/hash.ts';
 
 const KEY_COUNT = 200_000;
 

@@ -1,7 +1,7 @@
 /** Finds everything that `JSON.parse` would silently lose, and nothing else. */
 import test from 'ava';
 import fc from 'fast-check';
-import { findJsonLoss } from '../../../lib/base/json-loss.ts';
+import { findJsonLoss } from '../../../lib/core/base/json-loss.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const kept = [

@@ -1,10 +1,10 @@
 /** Lines of keys: their order, their limits, and when a wait ends. */
 import { getEventListeners } from 'node:events';
 import test from 'ava';
-import { type Caller, KeyQueue } from '../../../lib/base/key-queue.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { sleepOf } from '../../../lib/base/time.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { type Caller, KeyQueue } from '../../../lib/core/base/key-queue.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { sleepOf } from '../../../lib/core/base/time.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 
 /** A clock whose timers fire a little early, as those of Node.js do. */

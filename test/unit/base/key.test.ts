@@ -1,9 +1,9 @@
 /** Keys: which values are accepted, which are equal, and how applications get them back. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { binaryStringOf } from '../../../lib/base/bytes.ts';
-import { binaryKey, publicKey } from '../../../lib/base/key.ts';
-import { type ErrorCode, isRingletError } from '../../../lib/errors.ts';
+import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
+import { binaryKey, publicKey } from '../../../lib/core/base/key.ts';
+import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
 import { anyCharacter } from '../../helpers/runner/any-character.ts';
 import '../../helpers/runner/same-cases.ts';
 

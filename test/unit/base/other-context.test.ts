@@ -4,17 +4,17 @@
  */
 import { createContext, runInContext } from 'node:vm';
 import test from 'ava';
-import { checkSignal } from '../../../lib/base/check.ts';
-import type { Codec } from '../../../lib/base/codec.ts';
-import { bytes } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
+import { checkSignal } from '../../../lib/core/base/check.ts';
+import type { Codec } from '../../../lib/core/base/codec.ts';
+import { bytes } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import {
   codeOf,
   encodeError,
   isRingletError,
   messageOf,
   RingletError,
-} from '../../../lib/errors.ts';
+} from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const context = createContext({ URL });

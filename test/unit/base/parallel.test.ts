@@ -1,6 +1,6 @@
 /** Many tasks, of which a limited number runs at the same time. */
 import test from 'ava';
-import { inParallel, partsOf, Slots } from '../../../lib/base/parallel.ts';
+import { inParallel, partsOf, Slots } from '../../../lib/core/base/parallel.ts';
 
 /** Tasks that end when the test says so. */
 class Tasks {

@@ -1,7 +1,7 @@
 /** Random numbers: reproducible, evenly distributed, and `split` has no side effects. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function draws(random: Prng, count = 20): number[] {

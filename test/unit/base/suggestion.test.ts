@@ -1,6 +1,6 @@
 /** "Did you mean" finds misspellings, reordered words and the names that other libraries use. */
 import test from 'ava';
-import { suggestion } from '../../../lib/base/suggestion.ts';
+import { suggestion } from '../../../lib/core/base/suggestion.ts';
 
 const known = [
   'attemptsMax',

@@ -3,16 +3,16 @@
  * §4.4, §4.5).
  */
 import test from 'ava';
-import { bucketPrefix, recordKey } from '../../../lib/base/address.ts';
-import type { Codec } from '../../../lib/base/codec.ts';
-import { string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
-import type { Key } from '../../../lib/base/key.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import type { Entry } from '../../../lib/bucket/entry.ts';
-import type { BucketOptions } from '../../../lib/bucket/options.ts';
-import { type ErrorCode, isRingletError } from '../../../lib/errors.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import type { Entry } from '../../../lib/api/bucket/entry.ts';
+import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import { bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
+import type { Codec } from '../../../lib/core/base/codec.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import type { Key } from '../../../lib/core/base/key.ts';
+import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const seed = 7;

@@ -1,11 +1,11 @@
 /** Keys with damaged copies can be replaced and deleted, based on the sound copies that are left. */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
-import { importLines } from '../../../lib/cluster/import.ts';
-import { ClusterMap } from '../../../lib/map/cluster-map.ts';
-import type { MapEnvironment } from '../../../lib/map/map-environment.ts';
-import { openItems } from '../../../lib/map/open-items.ts';
+import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
+import { importLines } from '../../../lib/api/cluster/import.ts';
+import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
+import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
+import { openItems } from '../../../lib/api/map/open-items.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** A cluster with one key, whose copies at its first owners are damaged. */

@@ -1,9 +1,9 @@
 /** Other requests of buckets: `has`, `getMany`, `batch`, `ifContext` and retried updates. */
 import test from 'ava';
-import { bytes, string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
-import type { BucketOptions } from '../../../lib/bucket/options.ts';
-import { isRingletError, type RingletError } from '../../../lib/errors.ts';
+import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import { bytes, string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const seed = 7;

@@ -10,13 +10,13 @@ import type {
   requestOptionNames,
   setOptionNames,
   updateOptionNames,
-} from '../../../lib/bucket/options.ts';
+} from '../../../lib/api/bucket/options.ts';
 import {
   type ClientGet,
   type ClientPut,
   MessageKind,
   requestIn,
-} from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/protocol/messages.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 type Fixture = VirtualFixture;

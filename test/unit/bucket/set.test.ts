@@ -3,11 +3,11 @@
  * makes for one key take effect in their order.
  */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import type { BucketOptions } from '../../../lib/bucket/options.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import type { BucketOptions } from '../../../lib/api/bucket/options.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   SimulatedCluster,
   type SimulatedClusterOptions,

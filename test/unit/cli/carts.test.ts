@@ -11,7 +11,7 @@ import {
   mergeCarts,
 } from '../../../lib/cli/carts/cart.ts';
 import { CartReplay } from '../../../lib/cli/carts/cart-replay.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 import '../../helpers/runner/same-cases.ts';
 

@@ -4,8 +4,8 @@
  */
 import path from 'node:path';
 import test from 'ava';
-import { defaultLimits } from '../../../lib/config.ts';
-import { type ErrorCode, errorCodes, RingletError } from '../../../lib/errors.ts';
+import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { type ErrorCode, errorCodes, RingletError } from '../../../lib/core/errors.ts';
 import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
 import { isThere, readText } from '../../helpers/project/project-files.ts';
@@ -65,7 +65,7 @@ test('pages that the source refers to exist, in error messages and help as well 
         ([, page, anchor]) => ({ file: file.path, page: `docs/${page}`, anchor }),
       ),
     );
-  t.true(mentions.some(({ file }) => file === 'lib/base/check.ts'));
+  t.true(mentions.some(({ file }) => file === 'lib/core/base/check.ts'));
   const isBroken = ({ page, anchor }: (typeof mentions)[number]) =>
     !isThere(page) || (anchor !== undefined && !anchorsOf(readText(page)).includes(anchor));
   t.deepEqual(mentions.filter(isBroken), []);

@@ -1,15 +1,15 @@
 /** The prompt of `ringlet start`: entries, faults, counters, help. */
 import test from 'ava';
-import type { Codec } from '../../../lib/base/codec.ts';
-import { bytes, string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
+import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
+import { Trace } from '../../../lib/api/cluster/trace.ts';
+import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
+import { openItems } from '../../../lib/api/map/open-items.ts';
 import type { Screen } from '../../../lib/cli/shell/command.ts';
 import { mapEntries } from '../../../lib/cli/shell/map-entries.ts';
 import { createShell } from '../../../lib/cli/shell/shell.ts';
-import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
-import { Trace } from '../../../lib/cluster/trace.ts';
-import { ClusterMap } from '../../../lib/map/cluster-map.ts';
-import { openItems } from '../../../lib/map/open-items.ts';
+import type { Codec } from '../../../lib/core/base/codec.ts';
+import { bytes, string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openShell } from '../../helpers/command/shell-target.ts';
 

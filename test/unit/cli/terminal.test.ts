@@ -1,7 +1,5 @@
 /** What all commands share: options, errors, tables and latencies. */
 import test from 'ava';
-import { checkNodeVersion } from '../../../lib/base/node-version.ts';
-import { untilAborted } from '../../../lib/base/until-aborted.ts';
 import {
   ExitStatus,
   errorLine,
@@ -12,7 +10,9 @@ import {
 import { Latencies } from '../../../lib/cli/terminal/latencies.ts';
 import { parseReplication, parseShare, whole } from '../../../lib/cli/terminal/options.ts';
 import { formatTable } from '../../../lib/cli/terminal/output.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { checkNodeVersion } from '../../../lib/core/base/node-version.ts';
+import { untilAborted } from '../../../lib/core/base/until-aborted.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 
 const never = new AbortController().signal;
 

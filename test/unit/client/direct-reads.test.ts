@@ -1,15 +1,15 @@
 /** Direct reads from shared memory: when they succeed, and when the client must send a message. */
 import test from 'ava';
+import { DirectReads } from '../../../lib/api/client/direct-reads.ts';
+import { HostMemory, memoryOf } from '../../../lib/api/client/host-memory.ts';
 import {
   type ActorAddress,
   nodeAddress,
   type PartitionId,
   type RecordKey,
-} from '../../../lib/base/address.ts';
-import { DirectReads } from '../../../lib/client/direct-reads.ts';
-import { HostMemory, memoryOf } from '../../../lib/client/host-memory.ts';
-import { ReadGate } from '../../../lib/runtime/read-gate.ts';
-import { hashCopy, type SharedCopies } from '../../../lib/runtime/shared-copies.ts';
+} from '../../../lib/core/base/address.ts';
+import { ReadGate } from '../../../lib/core/runtime/read-gate.ts';
+import { hashCopy, type SharedCopies } from '../../../lib/core/runtime/shared-copies.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const owners = [0, 1, 2].map(nodeAddress);

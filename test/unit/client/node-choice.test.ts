@@ -1,15 +1,19 @@
 /** Which node a client sends a request to, as the ring and what it hears of the nodes change. */
 import test from 'ava';
-import { type ActorAddress, nodeAddress, type PartitionId } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
 import {
   CUT_OFF_MS,
   NodeChoice,
   SILENT_MS,
   Silence,
   WRITE_RETRY_MS,
-} from '../../../lib/client/node-choice.ts';
-import { createRing, type Ring, reviseRing } from '../../../lib/ring/ring.ts';
+} from '../../../lib/api/client/node-choice.ts';
+import {
+  type ActorAddress,
+  nodeAddress,
+  type PartitionId,
+} from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { createRing, type Ring, reviseRing } from '../../../lib/core/ring/ring.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { weightedMembers } from '../../helpers/protocol/ring-members.ts';
 

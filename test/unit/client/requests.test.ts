@@ -4,19 +4,23 @@
  */
 import test from 'ava';
 import {
+  Client,
+  type ClientPutResult,
+  type RequestSettings,
+} from '../../../lib/api/client/client.ts';
+import { type NodeStatus, SILENT_MS } from '../../../lib/api/client/node-choice.ts';
+import {
   type ActorAddress,
   bucketPrefix,
   clientAddress,
   type PartitionId,
   type RequestId,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { Client, type ClientPutResult, type RequestSettings } from '../../../lib/client/client.ts';
-import { type NodeStatus, SILENT_MS } from '../../../lib/client/node-choice.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
-import { defaultLimits, type Limits } from '../../../lib/config.ts';
-import type { RingletError } from '../../../lib/errors.ts';
+} from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/config.ts';
+import type { RingletError } from '../../../lib/core/errors.ts';
 import {
   type ClientPut,
   type Message,
@@ -24,9 +28,9 @@ import {
   type PutStatus,
   requestStalled,
   type ScanStatus,
-} from '../../../lib/protocol/messages.ts';
-import { diskFullReplyOf } from '../../../lib/protocol/refusals.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { diskFullReplyOf } from '../../../lib/core/protocol/refusals.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 import { samples } from '../../helpers/protocol/samples.ts';

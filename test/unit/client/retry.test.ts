@@ -1,8 +1,8 @@
 /** Retries: after which errors, with which pauses, and which error is thrown in the end. */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import { type RetrySettings, retry } from '../../../lib/client/retry.ts';
-import { type ErrorCode, RingletError } from '../../../lib/errors.ts';
+import { type RetrySettings, retry } from '../../../lib/api/client/retry.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 
 const busy = (definite = true) => new RingletError('RINGLET_TIMEOUT', 'busy', { definite });
 

@@ -2,10 +2,10 @@
  * Sessions: their guarantees across coordinators, failures and removed deletes, and their tokens.
  */
 import test from 'ava';
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import { Session } from '../../../lib/client/session.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import { Session } from '../../../lib/api/client/session.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { type FixtureOptions, VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 /** Background repair never runs in these tests. */

@@ -1,7 +1,7 @@
 /** Requests that are aborted while they wait for others of the same key. */
 import test from 'ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
-import { type QueuedWrite, WriteQueue } from '../../../lib/client/write-queue.ts';
+import { type QueuedWrite, WriteQueue } from '../../../lib/api/client/write-queue.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 const key = 'k' as RecordKey;
 

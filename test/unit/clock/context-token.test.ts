@@ -1,10 +1,10 @@
 /** Context tokens: each way in which one can be wrong has its error. */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { createHashSeed, hashBytes, hashKey } from '../../../lib/base/hash.ts';
-import { decodeContextToken, encodeContextToken } from '../../../lib/clock/context-token.ts';
-import { createActorId, type VersionVector } from '../../../lib/clock/version-vector.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { createHashSeed, hashBytes, hashKey } from '../../../lib/core/base/hash.ts';
+import { decodeContextToken, encodeContextToken } from '../../../lib/core/clock/context-token.ts';
+import { createActorId, type VersionVector } from '../../../lib/core/clock/version-vector.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 
 const keyHash = hashKey('\x05cartscart:42', createHashSeed(1));
 const preferred = nodeAddress(3);

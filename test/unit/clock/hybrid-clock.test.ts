@@ -1,7 +1,7 @@
 /** The hybrid clock: near real time, always ahead of what it has seen, never pulled too far. */
 import test from 'ava';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { HybridClock } from '../../../lib/clock/hybrid-clock.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { HybridClock } from '../../../lib/core/clock/hybrid-clock.ts';
 
 const WALL_MS = Date.UTC(2026, 6, 1);
 

@@ -1,7 +1,11 @@
 /** Version sets: worked examples, and stories of how other stores lost or multiplied values. */
 import test from 'ava';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { binaryStringOf, bytesOfBinaryString, MalformedError } from '../../../lib/base/bytes.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import {
+  binaryStringOf,
+  bytesOfBinaryString,
+  MalformedError,
+} from '../../../lib/core/base/bytes.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -19,8 +23,8 @@ import {
   type VersionSet,
   withCopies,
   withoutExpired,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId, type VersionVector } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId, type VersionVector } from '../../../lib/core/clock/version-vector.ts';
 
 const x = createActorId(0, 7);
 const y = createActorId(1, 7);

@@ -1,7 +1,7 @@
 /** Version vectors: tables of cases for order, join and encoding. */
 import test from 'ava';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { ByteReader, ByteWriter, MalformedError } from '../../../lib/base/bytes.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
 import {
   type ActorId,
   counterOf,
@@ -15,7 +15,7 @@ import {
   VECTOR_COUNT_MAX,
   type VersionVector,
   writeVector,
-} from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-vector.ts';
 
 /** `vector(1, 5, 3, 2)` knows five writes of actor 1 and two of actor 3. */
 function vector(...numbers: number[]): VersionVector {

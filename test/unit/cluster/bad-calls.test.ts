@@ -3,7 +3,7 @@
  * cluster. See `test/helpers/cluster/bad-input.ts`.
  */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { Cluster, RingletError, string } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import {

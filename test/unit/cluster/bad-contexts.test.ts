@@ -1,15 +1,15 @@
 /** Context tokens and sessions that are refused: see `test/helpers/cluster/bad-input.ts`. */
 import test from 'ava';
-import { bucketPrefix, nodeAddress, recordKey } from '../../../lib/base/address.ts';
-import { createHashSeed, hashKey } from '../../../lib/base/hash.ts';
-import { Session } from '../../../lib/client/session.ts';
-import { decodeContextToken, encodeContextToken } from '../../../lib/clock/context-token.ts';
+import { Session } from '../../../lib/api/client/session.ts';
+import { bucketPrefix, nodeAddress, recordKey } from '../../../lib/core/base/address.ts';
+import { createHashSeed, hashKey } from '../../../lib/core/base/hash.ts';
+import { decodeContextToken, encodeContextToken } from '../../../lib/core/clock/context-token.ts';
 import {
   createActorId,
   nodeOfActor,
   VECTOR_COUNT_MAX,
   type VersionVector,
-} from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-vector.ts';
 import type { Cluster, ErrorCode } from '../../../lib/index.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import {

@@ -1,11 +1,11 @@
 /** Exports and lists of maps: after a crash, and while nodes are down. */
 import test from 'ava';
-import { splitRecordKey } from '../../../lib/base/address.ts';
-import type { ClusterEnvironment } from '../../../lib/cluster/cluster.ts';
-import { type ExportOptions, exportLines } from '../../../lib/cluster/export.ts';
-import { ClusterMap } from '../../../lib/map/cluster-map.ts';
-import { openItems } from '../../../lib/map/open-items.ts';
-import { transact } from '../../../lib/map/transact.ts';
+import type { ClusterEnvironment } from '../../../lib/api/cluster/cluster.ts';
+import { type ExportOptions, exportLines } from '../../../lib/api/cluster/export.ts';
+import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
+import { openItems } from '../../../lib/api/map/open-items.ts';
+import { transact } from '../../../lib/api/map/transact.ts';
+import { splitRecordKey } from '../../../lib/core/base/address.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Exports as a process does that has just opened the cluster. */

@@ -1,6 +1,6 @@
 /** Limits that an application has set apply, and not the defaults. */
 import test from 'ava';
-import type { ErrorCode } from '../../../lib/errors.ts';
+import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const BYTES_MAX = 8;

@@ -2,8 +2,8 @@
  * Requests that name the node that takes them, as if a load balancer had chosen it (Dynamo §4.5).
  */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 function open() {

@@ -1,6 +1,6 @@
 /** The exact values of a node's counters, which vary with timing on real threads. */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { keysOf, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 

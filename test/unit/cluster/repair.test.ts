@@ -1,18 +1,18 @@
 /** `cluster.repair`: which partitions it asks for, what it counts, and what it skips. */
 import test from 'ava';
+import type { ClientRepair, ClientRepairResult } from '../../../lib/api/client/client.ts';
+import {
+  type RepairOptions,
+  type RepairProgress,
+  repairPartitions,
+} from '../../../lib/api/cluster/repair.ts';
 import {
   type ActorAddress,
   INTENT_PREFIX,
   nodeAddress,
   type RecordKey,
-} from '../../../lib/base/address.ts';
-import type { ClientRepair, ClientRepairResult } from '../../../lib/client/client.ts';
-import {
-  type RepairOptions,
-  type RepairProgress,
-  repairPartitions,
-} from '../../../lib/cluster/repair.ts';
-import { type ErrorCode, RingletError } from '../../../lib/errors.ts';
+} from '../../../lib/core/base/address.ts';
+import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 import { type FakeHost, type Row, scopeOf } from '../../helpers/cluster/fake-stores.ts';
 
 const config = {

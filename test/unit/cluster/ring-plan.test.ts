@@ -2,9 +2,9 @@
  * Plans to change the ring: what they refuse at once, what a preview shows, and what a commit does.
  */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
-import type { RingPlan } from '../../../lib/cluster/ring/ring-plan.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import type { RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { PlannedRing, planFor } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 test('a join takes copies from all others, and moves few more than necessary', async (t) => {

@@ -1,6 +1,6 @@
 /** Changes of the ring that are cancelled: in time, too late, and just as a node leaves. */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { PlannedRing } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 const departure = (index: number) =>

@@ -2,9 +2,9 @@
  * Traces in virtual time: what they show of some histories, and that other requests are not traced.
  */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import type { Trace } from '../../../lib/cluster/trace.ts';
-import type { TraceOptions } from '../../../lib/cluster/tracing.ts';
+import type { Trace } from '../../../lib/api/cluster/trace.ts';
+import type { TraceOptions } from '../../../lib/api/cluster/tracing.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
 import { describeFailure, type SimulatedSession, simulate } from '../../../lib/sim/simulate.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** `cluster.verify`: what it counts, for nodes that hold what a test gives them. */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { type VerifyReport, verifyCopies } from '../../../lib/cluster/verification.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { type VerifyReport, verifyCopies } from '../../../lib/api/cluster/verification.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import {
   type FakeHost,
   PARTITION_COUNT,

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { isRingletError } from '../../../lib/errors.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   asCopy,
   CLUSTER_FORMAT_VERSION,

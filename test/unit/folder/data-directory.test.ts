@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { isRingletError } from '../../../lib/errors.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { ClusterShape } from '../../../workers/folder/cluster-file.ts';
 import { type DataDirectory, openDataDirectory } from '../../../workers/folder/data-directory.ts';

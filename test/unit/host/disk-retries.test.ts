@@ -1,6 +1,6 @@
 /** The pauses between attempts to start a node whose disk gives trouble. */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { DiskRetries } from '../../../workers/host/node-supervisor.ts';
 
 test('a node with a bad disk starts at once a few times, and then after growing pauses', (t) => {

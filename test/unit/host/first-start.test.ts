@@ -1,8 +1,8 @@
 /** How many nodes may lose their files while the others can still have every acknowledged write. */
 import test from 'ava';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import { createMembers, createRing } from '../../../lib/ring/ring.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import { canHaveAllWrites, startNodes } from '../../../workers/host/first-start.ts';
 
 /** How many of the first nodes can be lost before some acknowledged write may be gone. */

@@ -1,6 +1,6 @@
 /** How the host combines the memberships that its nodes report. */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { learnState } from '../../../workers/host/host-ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { quote } from '../../../lib/errors.ts';
+import { quote } from '../../../lib/core/errors.ts';
 import { copyDirectory } from '../../../workers/inspect/directory-copy.ts';
 import { fillFolder } from '../../helpers/store/data-folder.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';

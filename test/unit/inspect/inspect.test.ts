@@ -10,7 +10,7 @@ import { setImmediate } from 'node:timers/promises';
 import { fc, testProp } from '@fast-check/ava';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { isRingletError } from '../../../lib/errors.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   type DirectoryReport,
   inspectNode,

@@ -1,9 +1,9 @@
 /** The changes that wait for a reader: the memory that they take, and what the reader gets of them. */
 import test from 'ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import type { StoredChange } from '../../../lib/map/watch/change-feed.ts';
-import { ChangeQueue } from '../../../lib/map/watch/change-queue.ts';
-import { ItemWatch } from '../../../lib/map/watch/item-watches.ts';
+import type { StoredChange } from '../../../lib/api/map/watch/change-feed.ts';
+import { ChangeQueue } from '../../../lib/api/map/watch/change-queue.ts';
+import { ItemWatch } from '../../../lib/api/map/watch/item-watches.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };
 /** A change of a key with one letter, beside its values. */

@@ -1,17 +1,17 @@
 /** Lists by an index of which many entries are left over from earlier values of their items. */
 import test from 'ava';
+import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
+import { entriesOf } from '../../../lib/api/map/index/map-index.ts';
+import { scanIndex } from '../../../lib/api/map/index/map-indexes.ts';
+import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
+import type { ItemReader } from '../../../lib/api/map/item-reads.ts';
 import {
   indexPrefix,
   type PartitionId,
   type RecordKey,
   splitRecordKey,
-} from '../../../lib/base/address.ts';
-import { json } from '../../../lib/base/json.ts';
-import { keyAfterPrefix } from '../../../lib/bucket/scan.ts';
-import { entriesOf } from '../../../lib/map/index/map-index.ts';
-import { scanIndex } from '../../../lib/map/index/map-indexes.ts';
-import { indexerOf } from '../../../lib/map/index/value-indexer.ts';
-import type { ItemReader } from '../../../lib/map/item-reads.ts';
+} from '../../../lib/core/base/address.ts';
+import { json } from '../../../lib/core/base/json.ts';
 
 const codec = json<{ readonly age: number }>();
 const index = { name: 'age', id: 1, fields: ['age'], codec: codec.name, isWhole: true };

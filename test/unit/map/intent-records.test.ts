@@ -1,11 +1,11 @@
 /** Records of transactions that a dead process has left. */
 import test from 'ava';
-import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { IntentRecords } from '../../../lib/map/intent-records.ts';
-import type { FoundItem } from '../../../lib/map/item.ts';
-import type { ItemRequests } from '../../../lib/map/item-requests.ts';
-import { run, type Steps } from '../../../lib/map/steps.ts';
-import { Transaction } from '../../../lib/map/transaction.ts';
+import { IntentRecords } from '../../../lib/api/map/intent-records.ts';
+import type { FoundItem } from '../../../lib/api/map/item.ts';
+import type { ItemRequests } from '../../../lib/api/map/item-requests.ts';
+import { run, type Steps } from '../../../lib/api/map/steps.ts';
+import { Transaction } from '../../../lib/api/map/transaction.ts';
+import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 
 const location = { partition: 0 as PartitionId, recordKey: `${INTENT_PREFIX}0` as RecordKey };
 const noWrites = Uint8Array.of(0);

@@ -1,8 +1,8 @@
 /** The timer for the ends of watched items, under a clock that the test moves. */
 import test from 'ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { sleepOf } from '../../../lib/base/time.ts';
-import { ItemEnds } from '../../../lib/map/watch/item-ends.ts';
+import { ItemEnds } from '../../../lib/api/map/watch/item-ends.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { sleepOf } from '../../../lib/core/base/time.ts';
 
 const COUNT_MAX = 8;
 const NEVER = Number.POSITIVE_INFINITY;

@@ -1,24 +1,24 @@
 /** Changes of items: their order, their deadlines and their errors. */
 import test from 'ava';
+import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import { headOf } from '../../../lib/api/map/item.ts';
+import { ItemKeeper, type KeeperEnvironment, REMOVAL } from '../../../lib/api/map/item-keeper.ts';
+import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
+import { run, type Steps } from '../../../lib/api/map/steps.ts';
 import {
   type ActorAddress,
   bucketPrefix,
   type RequestId,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { assert } from '../../../lib/base/assert.ts';
-import { binaryKey } from '../../../lib/base/key.ts';
-import { sleepOf } from '../../../lib/base/time.ts';
-import type { RequestSettings } from '../../../lib/client/client.ts';
-import { encodeVersionSet, NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import type { ActorId } from '../../../lib/clock/version-vector.ts';
-import { resolveConfig } from '../../../lib/config.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import { headOf } from '../../../lib/map/item.ts';
-import { ItemKeeper, type KeeperEnvironment, REMOVAL } from '../../../lib/map/item-keeper.ts';
-import type { ItemLocation } from '../../../lib/map/item-requests.ts';
-import { run, type Steps } from '../../../lib/map/steps.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/base/address.ts';
+import { assert } from '../../../lib/core/base/assert.ts';
+import { binaryKey } from '../../../lib/core/base/key.ts';
+import { sleepOf } from '../../../lib/core/base/time.ts';
+import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
+import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 type Fake = KeeperEnvironment['client'];

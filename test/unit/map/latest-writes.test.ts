@@ -1,8 +1,8 @@
 /** What a keeper remembers of the last writes, and what it forgets. */
 import test from 'ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
-import type { FoundItem } from '../../../lib/map/item.ts';
-import { LatestWrites } from '../../../lib/map/latest-writes.ts';
+import type { FoundItem } from '../../../lib/api/map/item.ts';
+import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 const write = (ticket: number, value: Uint8Array | null): FoundItem => ({
   ...{ ticket, value, expiresMs: 7, context: [], isAgreed: true },

@@ -1,7 +1,7 @@
 /** A map whose keys other threads can look for. */
 import test from 'ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
-import { mayHaveKey, SharedKeyMap } from '../../../lib/map/shared-key-map.ts';
+import { mayHaveKey, SharedKeyMap } from '../../../lib/api/map/shared-key-map.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 test('other threads find each key as long as it is there', (t) => {
   const map = new SharedKeyMap<number>();

@@ -1,12 +1,12 @@
 /** Reads of one copy: which nodes are asked. */
 import test from 'ava';
-import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { RequestSettings } from '../../../lib/client/client.ts';
-import { defaultReplication } from '../../../lib/config.ts';
-import { SingleCopies } from '../../../lib/map/single-copies.ts';
-import { createRing, reviseRing } from '../../../lib/ring/ring.ts';
+import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import { SingleCopies } from '../../../lib/api/map/single-copies.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { defaultReplication } from '../../../lib/core/config/config.ts';
+import { createRing, reviseRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 test('single copies are read from those that own them now', async (t) => {

@@ -1,10 +1,10 @@
 /** Tickets of maps, whatever the clock says. */
 import test from 'ava';
-import type { PartitionId } from '../../../lib/base/address.ts';
-import { type FoundItem, findItem, type ItemWrite } from '../../../lib/map/item.ts';
-import type { ItemRequests, TimedSettings } from '../../../lib/map/item-requests.ts';
-import { run, wait } from '../../../lib/map/steps.ts';
-import { Tickets } from '../../../lib/map/tickets.ts';
+import { type FoundItem, findItem, type ItemWrite } from '../../../lib/api/map/item.ts';
+import type { ItemRequests, TimedSettings } from '../../../lib/api/map/item-requests.ts';
+import { run, wait } from '../../../lib/api/map/steps.ts';
+import { Tickets } from '../../../lib/api/map/tickets.ts';
+import type { PartitionId } from '../../../lib/core/base/address.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,14 +1,14 @@
 /** A transaction that was given up in the middle, and those who then want its items. */
 import test from 'ava';
-import { mapPrefix, type RecordKey, recordKey } from '../../../lib/base/address.ts';
-import { sleepOf } from '../../../lib/base/time.ts';
-import type { RequestSettings } from '../../../lib/client/client.ts';
-import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import { resolveConfig } from '../../../lib/config.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import { ItemKeeper, type KeeperEnvironment } from '../../../lib/map/item-keeper.ts';
-import { run } from '../../../lib/map/steps.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
+import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import { ItemKeeper, type KeeperEnvironment } from '../../../lib/api/map/item-keeper.ts';
+import { run } from '../../../lib/api/map/steps.ts';
+import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
+import { sleepOf } from '../../../lib/core/base/time.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 test('two who want its items at the same time finish it once', (t) => {

@@ -3,7 +3,7 @@
  * of several calls the last one stays.
  */
 import test from 'ava';
-import { bytes } from '../../../lib/base/codecs.ts';
+import { bytes } from '../../../lib/core/base/codecs.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 /** Calls that write `value`, which is overwritten as soon as the map has it. */

@@ -10,14 +10,14 @@ import {
   type RequestId,
   recordKey,
   TICKETS_KEY,
-} from '../../../lib/base/address.ts';
-import { GROUP_SEPARATOR } from '../../../lib/base/key.ts';
+} from '../../../lib/core/base/address.ts';
+import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import {
   describe,
   describeAddress,
@@ -26,8 +26,13 @@ import {
   describeRecord,
   describeValue,
   describeVector,
-} from '../../../lib/protocol/describe.ts';
-import { emptyPage, kindName, type Message, MessageKind } from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/protocol/describe.ts';
+import {
+  emptyPage,
+  kindName,
+  type Message,
+  MessageKind,
+} from '../../../lib/core/protocol/messages.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples, sampleVector } from '../../helpers/protocol/samples.ts';
 

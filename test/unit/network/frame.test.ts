@@ -5,10 +5,20 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
-import { MalformedError, NO_BYTES } from '../../../lib/base/bytes.ts';
-import { FrameBuilder, type FrameSink } from '../../../lib/protocol/frame.ts';
-import { clientPut, type Message, memberStatus, ping } from '../../../lib/protocol/messages.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../../lib/core/base/address.ts';
+import { MalformedError, NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { FrameBuilder, type FrameSink } from '../../../lib/core/protocol/frame.ts';
+import {
+  clientPut,
+  type Message,
+  memberStatus,
+  ping,
+} from '../../../lib/core/protocol/messages.ts';
 import { copiesIn, putOfCopy } from '../../helpers/protocol/copies.ts';
 import { readFrame } from '../../helpers/protocol/read-frame.ts';
 import { samples } from '../../helpers/protocol/samples.ts';

@@ -1,12 +1,12 @@
 /** Random delays have the right distributions, and estimated sizes grow with the payload. */
 import test from 'ava';
-import type { PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import type { ActorId } from '../../../lib/clock/version-vector.ts';
-import { drawExponential, drawLatencyMs } from '../../../lib/network/latency.ts';
-import { resolveLinkSettings } from '../../../lib/network/rules.ts';
-import { messageBytes } from '../../../lib/protocol/frame.ts';
-import { ping } from '../../../lib/protocol/messages.ts';
+import type { PartitionId, RecordKey, RequestId } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
+import { drawExponential, drawLatencyMs } from '../../../lib/core/network/latency.ts';
+import { resolveLinkSettings } from '../../../lib/core/network/rules.ts';
+import { messageBytes } from '../../../lib/core/protocol/frame.ts';
+import { ping } from '../../../lib/core/protocol/messages.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 

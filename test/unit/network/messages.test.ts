@@ -1,6 +1,6 @@
 /** The message table, and the replies that the runtime sends for a node that cannot answer. */
 import test from 'ava';
-import { nodeAddress, type RequestId } from '../../../lib/base/address.ts';
+import { nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
 import {
   askerOf,
   emptyPage,
@@ -9,8 +9,8 @@ import {
   MessageKind,
   messageTraits,
   type SentKindName,
-} from '../../../lib/protocol/messages.ts';
-import { diskFullReplyOf, queueTimeoutMs, refusalOf } from '../../../lib/protocol/refusals.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { diskFullReplyOf, queueTimeoutMs, refusalOf } from '../../../lib/core/protocol/refusals.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 
 const node = nodeAddress(1);

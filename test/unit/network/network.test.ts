@@ -6,19 +6,19 @@ import {
   nodeAddress,
   type RecordKey,
   type RequestId,
-} from '../../../lib/base/address.ts';
-import { isRingletError } from '../../../lib/errors.ts';
-import { RULE_COUNT_MAX } from '../../../lib/network/faults.ts';
-import type { LinkCounters } from '../../../lib/network/link.ts';
-import { Network } from '../../../lib/network/network.ts';
-import type { VerdictEvent } from '../../../lib/network/observers.ts';
+} from '../../../lib/core/base/address.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import { RULE_COUNT_MAX } from '../../../lib/core/network/faults.ts';
+import type { LinkCounters } from '../../../lib/core/network/link.ts';
+import { Network } from '../../../lib/core/network/network.ts';
+import type { VerdictEvent } from '../../../lib/core/network/observers.ts';
 import {
   type LinkSettings,
   type MessageRuleOptions,
   type NetworkCommandOptions,
   resolveCommand,
-} from '../../../lib/network/rules.ts';
-import { type Message, MessageKind, ping } from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/network/rules.ts';
+import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 
 const NODE_COUNT = 5;

@@ -1,15 +1,15 @@
 /** Commands to the links: defaults, and all ways in which a command can be wrong. */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import {
   defaultLinkSettings,
   type LinkSettings,
   type NetworkCommandOptions,
   resolveCommand,
   resolveLinkSettings,
-} from '../../../lib/network/rules.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/network/rules.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 
 const NODE_COUNT = 5;
 const a = nodeAddress(0);

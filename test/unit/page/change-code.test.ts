@@ -1,7 +1,7 @@
 /** The code that the page shows for a change of an item makes that change, whatever the names and the text are. */
 import test from 'ava';
-import { bytes, string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
+import { bytes, string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import { codeOfChange, type ItemChange } from '../../../lib/page/items/change-code.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 

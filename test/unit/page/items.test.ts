@@ -1,7 +1,7 @@
 /** The page's calls about items on a simulated cluster, whose time passes only while somebody waits. */
 
 import test from 'ava';
-import { json } from '../../../lib/base/json.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import { createItemCalls } from '../../../lib/page/items/item-calls.ts';
 import type { StoreName } from '../../../lib/page/items/item-view.ts';
 import { REQUESTS_BUCKET } from '../../../lib/page/own-buckets.ts';

@@ -1,7 +1,7 @@
 /** What the page tells of links: how long answers take, and what is lost, soon after either has changed. */
 import test from 'ava';
 import type { NamedPeerStats } from '../../../actors/node.ts';
-import type { LinkStats } from '../../../lib/cluster/cluster-network.ts';
+import type { LinkStats } from '../../../lib/api/cluster/cluster-network.ts';
 import { LinkWatch } from '../../../lib/page/link-watch.ts';
 
 const ids = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 /** The story of a seed: what the page shows at a moment is what the world was like then. */
 import test from 'ava';
-import type { NetworkCommandOptions } from '../../../lib/network/rules.ts';
+import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import { readLinkFaults } from '../../../lib/page/browser/story/link-faults.ts';
 import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
 import {

@@ -1,7 +1,7 @@
 /** What the panel "Requests" asks for, of a simulated cluster: it has the same buckets and traces as one on threads. */
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import {
   type ClientRequest,
   codeOfRequest,

@@ -11,8 +11,8 @@ import {
   SHARE_MIN,
   UNITS_PER_SECOND_MAX,
 } from '../../../actors/replica/admission.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const LATENCY_MS_MAX = 50;

@@ -9,12 +9,12 @@ import {
   keyOrders,
   type PartitionId,
   type RecordKey,
-} from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { encodeVersionSet, NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import type { ActorId } from '../../../lib/clock/version-vector.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import { createMemoryImage, openMemoryStore } from '../../../lib/store/memory-store.ts';
+} from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 
 const HOME = 0 as PartitionId;
 const END = '\x05' as RecordKey;

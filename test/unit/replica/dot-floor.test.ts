@@ -1,13 +1,13 @@
 /** The dot floor: what a node still knows of dots after their records are gone. */
 import test from 'ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import {
   contextOf,
   emptyVersionSet,
   updateVersionSet,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { type ActorId, createActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { type ActorId, createActorId } from '../../../lib/core/clock/version-vector.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 
 const P = 1 as PartitionId;

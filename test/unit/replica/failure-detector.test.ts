@@ -14,9 +14,9 @@ import {
   type PeerStats,
   URGENT_PROBE_COUNT_MAX,
 } from '../../../actors/replica/failure-detector.ts';
-import { type ActorAddress, clientAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import { type ActorAddress, clientAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const SWEEP_MS = 100;

@@ -6,15 +6,15 @@ import {
   nodeAddress,
   type PartitionId,
   type RecordKey,
-} from '../../../lib/base/address.ts';
+} from '../../../lib/core/base/address.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   updateVersionSet,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import {
   ReplicaMachine,
   type ReplicaMachineOptions,

@@ -3,8 +3,8 @@
  */
 import test from 'ava';
 import { MemberProgress } from '../../../actors/replica/member-progress.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { openMemoryStore } from '../../../lib/store/memory-store.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 
 const peer = nodeAddress(1);
 

@@ -2,7 +2,7 @@
  * What a node remembers of its partitions: epochs, partitions to compare, and suspect partitions.
  */
 import test from 'ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 
 const id = (partition: number) => partition as PartitionId;

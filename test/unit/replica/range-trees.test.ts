@@ -1,9 +1,9 @@
 /** Hash trees of a node's partitions: what they say of records that the node no longer owns. */
 import test from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { emptyVersionSet, encodeVersionSet } from '../../../lib/clock/version-set.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { emptyVersionSet, encodeVersionSet } from '../../../lib/core/clock/version-set.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 
 const partition = 0 as PartitionId;
 const key = 'k' as RecordKey;

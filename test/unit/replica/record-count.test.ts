@@ -1,9 +1,9 @@
 /** How many records a node says that it has, before and after it has read through its store. */
 import test from 'ava';
 import { RecordCount } from '../../../actors/replica/record-count.ts';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
-import { createMemoryImage, openMemoryStore } from '../../../lib/store/memory-store.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 
 const PARTITION_COUNT = 8;
 const record = (size: number) => new Uint8Array(size).fill(1);

@@ -12,7 +12,7 @@ import {
   type PartitionId,
   type RecordKey,
   recordKey,
-} from '../../../lib/base/address.ts';
+} from '../../../lib/core/base/address.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -22,14 +22,14 @@ import {
   syncVersionSets,
   updateVersionSet,
   type VersionSet,
-} from '../../../lib/clock/version-set.ts';
+} from '../../../lib/core/clock/version-set.ts';
 import {
   type ActorId,
   createActorId,
   VECTOR_COUNT_MAX,
   type VersionVector,
-} from '../../../lib/clock/version-vector.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+} from '../../../lib/core/clock/version-vector.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { type PutOptions, putOf } from '../../helpers/protocol/copies.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 

@@ -7,11 +7,11 @@ import {
   clientAddress,
   nodeAddress,
   type RequestId,
-} from '../../../lib/base/address.ts';
-import { json } from '../../../lib/base/json.ts';
-import { decodeVersionSet, siblingsOf } from '../../../lib/clock/version-set.ts';
-import { kindName, type Message, MessageKind, ping } from '../../../lib/protocol/messages.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
+} from '../../../lib/core/base/address.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import { decodeVersionSet, siblingsOf } from '../../../lib/core/clock/version-set.ts';
+import { kindName, type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { checkError, checkIdle } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';

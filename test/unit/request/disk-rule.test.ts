@@ -1,7 +1,7 @@
 /** A write in a ring on several disks is acknowledged when it is on two of them. */
 import { AWAY_MS } from '../../../actors/replica/failure-detector.ts';
-import type { GetResult } from '../../../lib/client/client.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
+import type { GetResult } from '../../../lib/api/client/client.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { a, aloneOf, b, c, nodesOn, openOnDisks } from '../../helpers/cluster/on-disks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';

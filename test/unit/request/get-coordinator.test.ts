@@ -2,8 +2,8 @@
  * Reads at their coordinator, under the virtual clock: which nodes they ask, what they answer, and
  * what they repair.
  */
-import { nodeAddress } from '../../../lib/base/address.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { checkError, checkIdle, requestsAlone } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -1,8 +1,8 @@
 /** The running quantile that decides when a read is hedged. */
 import test from 'ava';
 import { LatencyQuantile } from '../../../actors/request/request-services.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { Prng } from '../../../lib/base/prng.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 
 test('settles near the true quantile of a steady distribution', (t) => {
   const quantile = new LatencyQuantile(0.95, 5);

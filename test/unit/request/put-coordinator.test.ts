@@ -2,10 +2,11 @@
  * Quorums and writes at their coordinator, under the virtual clock: what is stored where, and what
  * is certain after a failure.
  */
-import { nodeAddress } from '../../../lib/base/address.ts';
-import type { Bucket } from '../../../lib/bucket/bucket.ts';
-import { RingletError } from '../../../lib/errors.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
+
+import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { checkError, checkIdle } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../../helpers/protocol/copies.ts';

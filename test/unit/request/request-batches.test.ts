@@ -3,11 +3,11 @@ import test from 'ava';
 import { FailureDetector } from '../../../actors/replica/failure-detector.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { RequestBatches } from '../../../actors/request/request-batches.ts';
-import { type ActorAddress, nodeAddress, type RequestId } from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { gossipDigest, type Message } from '../../../lib/protocol/messages.ts';
-import { traceIdOf } from '../../../lib/protocol/trace-ids.ts';
-import { LoadEstimates } from '../../../lib/runtime/load.ts';
+import { type ActorAddress, nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { gossipDigest, type Message } from '../../../lib/core/protocol/messages.ts';
+import { traceIdOf } from '../../../lib/core/protocol/trace-ids.ts';
+import { LoadEstimates } from '../../../lib/core/runtime/load.ts';
 
 const [self, a, b] = [0, 1, 2].map(nodeAddress) as [ActorAddress, ActorAddress, ActorAddress];
 

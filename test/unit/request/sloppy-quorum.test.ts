@@ -3,11 +3,11 @@
  * there is none (Dynamo §4.6).
  */
 import test, { type ExecutionContext } from 'ava';
-import type { ActorAddress } from '../../../lib/base/address.ts';
-import { hashKey } from '../../../lib/base/hash.ts';
-import { encodeContextToken } from '../../../lib/clock/context-token.ts';
-import type { ErrorCode } from '../../../lib/errors.ts';
-import { CORRUPT } from '../../../lib/store/contract.ts';
+import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { hashKey } from '../../../lib/core/base/hash.ts';
+import { encodeContextToken } from '../../../lib/core/clock/context-token.ts';
+import type { ErrorCode } from '../../../lib/core/errors.ts';
+import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { type FixtureOptions, VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../../helpers/protocol/copies.ts';
 

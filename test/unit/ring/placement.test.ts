@@ -3,8 +3,8 @@
  * failed nodes.
  */
 import test from 'ava';
-import { placePartitions } from '../../../lib/ring/placement.ts';
-import { countCrowded } from '../../../lib/ring/spacing.ts';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
+import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 
 function place(weights: readonly number[], partitionCount: number, replicationFactor: number) {
   return placePartitions({ weights, partitionCount, replicationFactor });

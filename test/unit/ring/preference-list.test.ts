@@ -1,13 +1,13 @@
 /** Preference lists: the walk on rings small enough to read, and the table that remembers it. */
 import test from 'ava';
-import type { PartitionId } from '../../../lib/base/address.ts';
+import type { PartitionId } from '../../../lib/core/base/address.ts';
 import {
   createRing,
   PRIMARY_COUNT_MAX,
   PreferenceLists,
   preferenceList,
   type Ring,
-} from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 /** A ring with the owners as given. */

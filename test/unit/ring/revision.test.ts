@@ -3,8 +3,8 @@
  * racks.
  */
 import test from 'ava';
-import { placePartitions } from '../../../lib/ring/placement.ts';
-import { countCrowded } from '../../../lib/ring/spacing.ts';
+import { placePartitions } from '../../../lib/core/ring/placement.ts';
+import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 
 interface Case {
   readonly name: string;

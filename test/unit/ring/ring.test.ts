@@ -1,13 +1,13 @@
 /** The ring: which partition a hash belongs to, and how a ring is measured. */
 import test from 'ava';
-import { createHashSeed, hashKey } from '../../../lib/base/hash.ts';
+import { createHashSeed, hashKey } from '../../../lib/core/base/hash.ts';
 import {
   createRing,
   partitionOf,
   partitionOfHash,
   type Ring,
   ringBalance,
-} from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/ring/ring.ts';
 import { weightedMembers } from '../../helpers/protocol/ring-members.ts';
 
 const hashSeed = createHashSeed(46);

@@ -3,8 +3,8 @@
  * not in force yet, and the history of a ring may list some.
  */
 import test from 'ava';
-import type { PartitionId, RecordKey } from '../../../lib/base/address.ts';
-import { describeRing } from '../../../lib/cluster/ring/ring-status.ts';
+import { describeRing } from '../../../lib/api/cluster/ring/ring-status.ts';
+import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 /**

@@ -1,7 +1,11 @@
 /** Which disks may alone hold writes, and which may be excused. Nodes 0 and 2 are on x, node 1 is on y. */
 import test from 'ava';
-import { nodeAddress } from '../../../lib/base/address.ts';
-import { DiskCover, type NodeCondition, WHOLE_MS_MIN } from '../../../lib/runtime/disk-cover.ts';
+import { nodeAddress } from '../../../lib/core/base/address.ts';
+import {
+  DiskCover,
+  type NodeCondition,
+  WHOLE_MS_MIN,
+} from '../../../lib/core/runtime/disk-cover.ts';
 
 type Change = Partial<NonNullable<NodeCondition['stats']>> | null;
 

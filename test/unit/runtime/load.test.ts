@@ -3,10 +3,10 @@
  * choices.
  */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { LoadEstimates, OwnLoad } from '../../../lib/runtime/load.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { LoadEstimates, OwnLoad } from '../../../lib/core/runtime/load.ts';
 
 const [a, b, c] = [nodeAddress(0), nodeAddress(1), nodeAddress(2)];
 const nodes = [a, b, c];

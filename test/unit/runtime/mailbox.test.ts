@@ -6,10 +6,10 @@ import {
   clientAddress,
   nodeAddress,
   type RequestId,
-} from '../../../lib/base/address.ts';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { type Message, ping } from '../../../lib/protocol/messages.ts';
-import { Lane, Mailbox } from '../../../lib/runtime/mailbox.ts';
+} from '../../../lib/core/base/address.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { type Message, ping } from '../../../lib/core/protocol/messages.ts';
+import { Lane, Mailbox } from '../../../lib/core/runtime/mailbox.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import '../../helpers/runner/same-cases.ts';

@@ -1,10 +1,10 @@
 /** Timers: order, ties, cancelling, bounds. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import type { RequestId } from '../../../lib/base/address.ts';
-import { type Message, ping } from '../../../lib/protocol/messages.ts';
-import type { TimerId } from '../../../lib/runtime/actor.ts';
-import { Timers } from '../../../lib/runtime/node-cell.ts';
+import type { RequestId } from '../../../lib/core/base/address.ts';
+import { type Message, ping } from '../../../lib/core/protocol/messages.ts';
+import type { TimerId } from '../../../lib/core/runtime/actor.ts';
+import { Timers } from '../../../lib/core/runtime/node-cell.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function message(id: number): Message {

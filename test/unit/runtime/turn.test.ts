@@ -10,21 +10,21 @@ import {
   type PartitionId,
   type RecordKey,
   type RequestId,
-} from '../../../lib/base/address.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { RingletError } from '../../../lib/errors.ts';
+} from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import {
   coordinatorTimeout,
   type Message,
   MessageKind,
   type Ping,
   ping,
-} from '../../../lib/protocol/messages.ts';
-import type { Actor, Context } from '../../../lib/runtime/actor.ts';
-import { NodeCell } from '../../../lib/runtime/node-cell.ts';
-import { TurnRunner } from '../../../lib/runtime/turn.ts';
-import type { PartitionStore } from '../../../lib/store/contract.ts';
-import { createMemoryImage, openMemoryStore } from '../../../lib/store/memory-store.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import type { Actor, Context } from '../../../lib/core/runtime/actor.ts';
+import { NodeCell } from '../../../lib/core/runtime/node-cell.ts';
+import { TurnRunner } from '../../../lib/core/runtime/turn.ts';
+import type { PartitionStore } from '../../../lib/core/store/contract.ts';
+import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 

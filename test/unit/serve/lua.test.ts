@@ -1,7 +1,7 @@
 /** What a script may become, and what ends it. */
 import test from 'ava';
 import fc from 'fast-check';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { Items, Snapshot } from '../../../lib/serve/redis/items.ts';
 import { compile } from '../../../lib/serve/redis/lua/compile.ts';
 import { Operators } from '../../../lib/serve/redis/lua/operators.ts';

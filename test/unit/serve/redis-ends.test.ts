@@ -1,6 +1,6 @@
 /** What commands of Redis leave of the time at which a key ends. */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import type { ConnectionCommand, KeyCommand } from '../../../lib/serve/redis/commands/command.ts';
 import { findCommand } from '../../../lib/serve/redis/commands/command-table.ts';
 import { MissingItems, Snapshot } from '../../../lib/serve/redis/items.ts';

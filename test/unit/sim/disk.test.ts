@@ -3,8 +3,8 @@
  * is opened.
  */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCrash } from '../../../lib/sim/disk/disk-failures.ts';
 import type { CommittedPut } from '../../../lib/sim/disk/disk-file.ts';
 import type { SimulatedEntry } from '../../../lib/sim/disk/simulated-store.ts';

@@ -3,7 +3,7 @@
  * there were too many.
  */
 import test from 'ava';
-import { nodeAddress, type PartitionId } from '../../../lib/base/address.ts';
+import { nodeAddress, type PartitionId } from '../../../lib/core/base/address.ts';
 import { damageOf, FaultModel } from '../../../lib/sim/faults/fault-model.ts';
 import { faultKinds } from '../../../lib/sim/plan/plan.ts';
 

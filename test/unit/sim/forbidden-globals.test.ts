@@ -1,6 +1,6 @@
 /** While a world runs, clocks, timers and random numbers throw. Afterwards they work again. */
 import test from 'ava';
-import { AssertionError } from '../../../lib/base/assert.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
 import { withForbiddenGlobals } from '../../../lib/sim/world/forbidden-globals.ts';
 
 const CapturedDate = Date;

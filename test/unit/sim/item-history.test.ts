@@ -1,6 +1,6 @@
 /** The judge of maps, with histories that are right or wrong for one reason. */
 import test from 'ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/judge/item-history.ts';
 
 const tea = 'tea' as RecordKey;

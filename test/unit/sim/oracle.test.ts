@@ -1,8 +1,8 @@
 /** The oracle: for each invariant, histories that keep it and histories that break it. */
 import test from 'ava';
-import { AssertionError } from '../../../lib/base/assert.ts';
-import { NO_EXPIRY, type VersionSet } from '../../../lib/clock/version-set.ts';
-import { type ActorId, createActorId } from '../../../lib/clock/version-vector.ts';
+import { AssertionError } from '../../../lib/core/base/assert.ts';
+import { NO_EXPIRY, type VersionSet } from '../../../lib/core/clock/version-set.ts';
+import { type ActorId, createActorId } from '../../../lib/core/clock/version-vector.ts';
 import {
   Oracle,
   type OracleChecker,

@@ -3,8 +3,8 @@
  * the machine.
  */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const DURATION_MS = 1000;

@@ -3,8 +3,8 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import { REPLICATION_FACTOR_MAX } from '../../../lib/config.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/config.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import { isQuorumRead, planKeys } from '../../../lib/sim/plan/buckets.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';

@@ -1,6 +1,6 @@
 /** Schedulers: what they may choose, and that few changes of order reach every order. */
 import test from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { createScheduler, type SchedulerOptions } from '../../../lib/sim/world/scheduler.ts';
 
 /** The orders in which a scheduler runs tasks that are all ready from the start, once each. */

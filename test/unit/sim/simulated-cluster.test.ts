@@ -1,11 +1,11 @@
 /** The simulated cluster as applications use it: time, requests, faults, inspection, forks. */
 import { inspect } from 'node:util';
 import test from 'ava';
-import { string } from '../../../lib/base/codecs.ts';
-import { json } from '../../../lib/base/json.ts';
-import { Counters } from '../../../lib/bucket/counters.ts';
-import { isRingletError } from '../../../lib/errors.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
+import { Counters } from '../../../lib/api/bucket/counters.ts';
+import { string } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import {
   SimulatedCluster,
   type SimulatedClusterOptions,

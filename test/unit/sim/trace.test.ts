@@ -8,16 +8,16 @@ import {
   type RecordKey,
   type RequestId,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { encodeVersionSet, NO_EXPIRY } from '../../../lib/clock/version-set.ts';
-import type { ActorId } from '../../../lib/clock/version-vector.ts';
+} from '../../../lib/core/base/address.ts';
+import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
 import {
   type Message,
   MessageKind,
   memberStatus,
   ping,
   syncRootsReply,
-} from '../../../lib/protocol/messages.ts';
+} from '../../../lib/core/protocol/messages.ts';
 import { createTraceFilter, MessageTrace } from '../../../lib/sim/world/trace.ts';
 import { World } from '../../../lib/sim/world/world.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';

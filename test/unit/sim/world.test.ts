@@ -2,12 +2,12 @@
  * The world: its clock, schedulers, threads and faults, and that a run depends only on its seed.
  */
 import test from 'ava';
-import { type ActorAddress, nodeAddress } from '../../../lib/base/address.ts';
-import type { ClusterOptions } from '../../../lib/config.ts';
-import type { RingletError } from '../../../lib/errors.ts';
-import { isHeartbeat } from '../../../lib/protocol/heartbeat.ts';
-import { partitionOf } from '../../../lib/ring/ring.ts';
-import type { ChangeRequest } from '../../../lib/ring/ring-change.ts';
+import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
+import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { RingletError } from '../../../lib/core/errors.ts';
+import { isHeartbeat } from '../../../lib/core/protocol/heartbeat.ts';
+import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import type { ChangeRequest } from '../../../lib/core/ring/ring-change.ts';
 import type { SchedulerOptions } from '../../../lib/sim/world/scheduler.ts';
 import { World, type WorldOptions } from '../../../lib/sim/world/world.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';

@@ -1,6 +1,6 @@
 /** Boots of the machine: their names, and what a store does after a restart. */
 import test from 'ava';
-import { isSameBoot, nameBoot } from '../../../lib/store/boot.ts';
+import { isSameBoot, nameBoot } from '../../../lib/core/store/boot.ts';
 import { type NodeStoreOptions, openNodeStore } from '../../../workers/store/open-store.ts';
 import {
   bytesOf,

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { Place } from '../../../lib/store/place.ts';
+import type { Place } from '../../../lib/core/store/place.ts';
 import { CommitLog } from '../../../workers/journal/commit-log.ts';
 import { logSuffixes } from '../../../workers/journal/file-names.ts';
 import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { defaultLimits } from '../../../lib/config.ts';
-import { isRingletError } from '../../../lib/errors.ts';
+import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { storeError, untilRefused } from '../../../workers/store/store-errors.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';

@@ -1,6 +1,6 @@
 /** Digests and hash trees: what they depend on, how they travel, what they tell apart. */
 import test from 'ava';
-import type { RecordKey } from '../../../lib/base/address.ts';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
 import {
   DIGEST_BYTES,
   digestBytes,
@@ -8,7 +8,7 @@ import {
   isEqualDigest,
   recordDigest,
   writeDigest,
-} from '../../../lib/store/digest.ts';
+} from '../../../lib/core/store/digest.ts';
 import {
   allLeaves,
   HashTree,
@@ -16,7 +16,7 @@ import {
   LEAF_COUNT,
   LEAVES_BYTES,
   leafOf,
-} from '../../../lib/store/hash-tree.ts';
+} from '../../../lib/core/store/hash-tree.ts';
 
 const keys = Array.from({ length: 2000 }, (_, index) => `\x05carts${index}` as RecordKey);
 

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { defaultLimits } from '../../../lib/config.ts';
+import { defaultLimits } from '../../../lib/core/config/config.ts';
 import { seedOf } from '../../../workers/journal/commit-log.ts';
 import { LogFile } from '../../../workers/journal/log-file.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';

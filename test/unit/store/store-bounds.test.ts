@@ -1,8 +1,8 @@
 /** The memory and the files of a store stay bounded, and its background work comes to an end. */
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { defaultLimits } from '../../../lib/config.ts';
-import type { StoredRecord } from '../../../lib/store/contract.ts';
+import { defaultLimits } from '../../../lib/core/config/config.ts';
+import type { StoredRecord } from '../../../lib/core/store/contract.ts';
 import { createFile, fill, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import {
   bytesOf,

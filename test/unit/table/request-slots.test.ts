@@ -1,7 +1,7 @@
 /** A store limits its requests in flight, and each request releases its slot however it ends. */
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { Prng } from '../../../lib/base/prng.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { TableRequests } from '../../../lib/table/table-requests.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 

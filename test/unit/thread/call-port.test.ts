@@ -1,7 +1,7 @@
 /** Calls between threads: each one ends, and whoever carries it out learns when nobody waits. */
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
-import { adviceOf, problemOf, RingletError } from '../../../lib/errors.ts';
+import { adviceOf, problemOf, RingletError } from '../../../lib/core/errors.ts';
 import { CallPort } from '../../../workers/link/call-port.ts';
 
 interface Server {

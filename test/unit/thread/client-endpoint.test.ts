@@ -8,10 +8,10 @@ import {
   nodeAddress,
   type PartitionId,
   recordKey,
-} from '../../../lib/base/address.ts';
-import { resolveConfig } from '../../../lib/config.ts';
-import { refusalOf } from '../../../lib/protocol/refusals.ts';
-import { createRing } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/base/address.ts';
+import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { refusalOf } from '../../../lib/core/protocol/refusals.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
 import { ClientEndpoint } from '../../../workers/link/client-endpoint.ts';
 import { FramePort } from '../../../workers/link/frame-port.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';

@@ -1,8 +1,8 @@
 /** What a client in another thread may send at the same time. */
 import type { MessagePort } from 'node:worker_threads';
 import test from 'ava';
-import { mapPrefix, type PartitionId, recordKey } from '../../../lib/base/address.ts';
-import { NO_EXPIRY } from '../../../lib/clock/version-set.ts';
+import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { CallMessage } from '../../../workers/link/call-port.ts';
 import { RemoteItems } from '../../../workers/link/remote-items.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';

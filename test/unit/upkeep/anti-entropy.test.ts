@@ -5,11 +5,11 @@
 
 import test from 'ava';
 import { RecordWalk } from '../../../actors/replica/record-walk.ts';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { intervalOf, wholePartition } from '../../../lib/base/key-interval.ts';
-import { decodeVersionSet, siblingCount } from '../../../lib/clock/version-set.ts';
-import { MessageKind, type RepairRangeReply } from '../../../lib/protocol/messages.ts';
-import { CORRUPT, type StoreEntry } from '../../../lib/store/contract.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { intervalOf, wholePartition } from '../../../lib/core/base/key-interval.ts';
+import { decodeVersionSet, siblingCount } from '../../../lib/core/clock/version-set.ts';
+import { MessageKind, type RepairRangeReply } from '../../../lib/core/protocol/messages.ts';
+import { CORRUPT, type StoreEntry } from '../../../lib/core/store/contract.ts';
 import { copiesIn, keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';
 

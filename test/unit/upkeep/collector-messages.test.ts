@@ -1,9 +1,9 @@
 /** The messages of a collection: repeated, late, lost, or from members that know of a later one. */
 import test from 'ava';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
-import { nodeAddress, type RequestId } from '../../../lib/base/address.ts';
-import { collect, collectCheck, MessageKind } from '../../../lib/protocol/messages.ts';
-import { digestBytes } from '../../../lib/store/digest.ts';
+import { nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
+import { collect, collectCheck, MessageKind } from '../../../lib/core/protocol/messages.ts';
+import { digestBytes } from '../../../lib/core/store/digest.ts';
 import {
   COLLECT_MS,
   checkGone,

@@ -1,8 +1,8 @@
 /** The collector forgets a deleted key only when nothing can bring it back. */
 import test from 'ava';
-import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/base/address.ts';
-import { contextOf, decodeVersionSet } from '../../../lib/clock/version-set.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import {
   COLLECT_MS,
   checkGone,

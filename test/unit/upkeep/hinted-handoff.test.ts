@@ -6,14 +6,19 @@ import test, { type ExecutionContext } from 'ava';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { HintedHandoff } from '../../../actors/upkeep/hinted-handoff.ts';
-import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../../lib/base/address.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../../lib/core/base/address.ts';
 import {
   emptyVersionSet,
   encodeVersionSet,
   updateVersionSet,
-} from '../../../lib/clock/version-set.ts';
-import { createActorId } from '../../../lib/clock/version-vector.ts';
-import type { Limits } from '../../../lib/config.ts';
+} from '../../../lib/core/clock/version-set.ts';
+import { createActorId } from '../../../lib/core/clock/version-vector.ts';
+import type { Limits } from '../../../lib/core/config/config.ts';
 import {
   type CollectionEpoch,
   type Message,
@@ -21,8 +26,8 @@ import {
   type ReplicaPut,
   type ReplicaPutReply,
   replicaPutReply,
-} from '../../../lib/protocol/messages.ts';
-import { createRing, PreferenceLists } from '../../../lib/ring/ring.ts';
+} from '../../../lib/core/protocol/messages.ts';
+import { createRing, PreferenceLists } from '../../../lib/core/ring/ring.ts';
 import { owning, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 

@@ -9,14 +9,14 @@ import {
   nodeAddress,
   type PartitionId,
   type RecordKey,
-} from '../../../lib/base/address.ts';
-import { createHashSeed } from '../../../lib/base/hash.ts';
-import { siblingCount } from '../../../lib/clock/version-set.ts';
-import { MessageKind } from '../../../lib/protocol/messages.ts';
-import { createRing, reviseRing } from '../../../lib/ring/ring.ts';
-import { RingCache, RingView } from '../../../lib/ring/ring-view.ts';
-import type { Context } from '../../../lib/runtime/actor.ts';
-import type { TransferState } from '../../../lib/runtime/transfer.ts';
+} from '../../../lib/core/base/address.ts';
+import { createHashSeed } from '../../../lib/core/base/hash.ts';
+import { siblingCount } from '../../../lib/core/clock/version-set.ts';
+import { MessageKind } from '../../../lib/core/protocol/messages.ts';
+import { createRing, reviseRing } from '../../../lib/core/ring/ring.ts';
+import { RingCache, RingView } from '../../../lib/core/ring/ring-view.ts';
+import type { Context } from '../../../lib/core/runtime/actor.ts';
+import type { TransferState } from '../../../lib/core/runtime/transfer.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { type Envelope, type Faults, LinkedMachines } from '../../helpers/protocol/machines.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';

@@ -1,8 +1,5 @@
 /** The operations of a workload, and the runner that performs them. */
 import test from 'ava';
-import { ByteReader } from '../../../lib/base/bytes.ts';
-import { Prng } from '../../../lib/base/prng.ts';
-import { runOperations } from '../../../lib/base/runner.ts';
 import {
   CoreWorkload,
   createValuePool,
@@ -10,7 +7,10 @@ import {
   recordName,
 } from '../../../lib/cli/workload/core-workload.ts';
 import { resolveWorkload, type WorkloadSettings } from '../../../lib/cli/workload/settings.ts';
-import { RingletError } from '../../../lib/errors.ts';
+import { ByteReader } from '../../../lib/core/base/bytes.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { runOperations } from '../../../lib/core/base/runner.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 
 function settingsOf(properties: Record<string, string>): WorkloadSettings {
   return resolveWorkload(new Map(Object.entries(properties)));

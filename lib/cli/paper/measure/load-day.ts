@@ -7,9 +7,9 @@
 
 import type { OpenedHost } from '../../../../workers/instruments.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { bucketPrefix, recordKey } from '../../../base/address.ts';
-import { inParallel } from '../../../base/parallel.ts';
-import { Prng } from '../../../base/prng.ts';
+import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
+import { inParallel } from '../../../core/base/parallel.ts';
+import { Prng } from '../../../core/base/prng.ts';
 import { partitionOf, type RequestSettings, type Ring } from '../../../sim/instruments.ts';
 import type { ExperimentOptions } from '../experiment.ts';
 import { loadShareAt } from './day.ts';

@@ -11,9 +11,9 @@ import {
   type PartitionId,
   type RecordKey,
   recordKey,
-} from '../../../base/address.ts';
-import { assert } from '../../../base/assert.ts';
-import type { Prng } from '../../../base/prng.ts';
+} from '../../../core/base/address.ts';
+import { assert } from '../../../core/base/assert.ts';
+import type { Prng } from '../../../core/base/prng.ts';
 import type { NodeOptions } from '../../../index.ts';
 import type { RequestSettings } from '../../../sim/instruments.ts';
 import { partitionOf, World, type WorldOptions } from '../../../sim/instruments.ts';

@@ -5,7 +5,7 @@
  * A message takes a minimum time and an extra time that follows a power law, in steps of 9 %. The constants are chosen so
  * that client-driven coordination comes to about the latencies of the paper's table 2.
  */
-import type { Prng } from '../../../base/prng.ts';
+import type { Prng } from '../../../core/base/prng.ts';
 import type { World } from '../../../simulator.ts';
 
 /** The least time that a message takes. */

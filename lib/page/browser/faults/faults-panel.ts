@@ -3,7 +3,7 @@
  *
  * Invariant: the server is asked only while the panel can be seen.
  */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import type { FaultName, FaultOptions, MetFault } from '../../../serve/fault-options.ts';
 import { codeOfFaults, type FaultsNews } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';

@@ -4,7 +4,7 @@
  * Invariant: the cluster is asked only while the panel can be seen, one question at a time, and the less often the longer
  * its answers take.
  */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import type { JobState } from '../../../jobs/job.ts';
 import {
   changesOf,

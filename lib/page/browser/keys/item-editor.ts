@@ -1,5 +1,5 @@
 /** Changes, adds and deletes an item. What would be saved stands below as code. */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import { codeOfChange } from '../../items/change-code.ts';
 import { convertValue } from '../../items/convert-value.ts';
 import type {

@@ -1,5 +1,5 @@
 /** The items of a store, each a button that opens it. Tab leads into the list and out of it, arrows go from item to item. */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import type { ItemSummary, ItemView, StoreName } from '../../items/item-view.ts';
 import type { ViewSource } from '../../view.ts';
 import { html, setText } from '../dom.ts';

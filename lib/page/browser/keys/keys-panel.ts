@@ -4,7 +4,7 @@
  * Invariant: the cluster is asked for one page of items at a time, and only after a person has done something,
  * or nodes have gone or come back.
  */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import type { StoreKind, StoreName } from '../../items/item-view.ts';
 import type { ClusterView, ViewSource } from '../../view.ts';
 import { html, setText } from '../dom.ts';

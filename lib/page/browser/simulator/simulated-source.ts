@@ -1,6 +1,6 @@
 /** A simulated cluster in the browser, whose time passes as fast as that of the clock on the wall. */
-import { nodeAddress, splitRecordKey } from '../../../base/address.ts';
-import { json } from '../../../base/json.ts';
+import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
+import { json } from '../../../core/base/json.ts';
 import { storedKeys } from '../../../sim/instruments.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
 import { type CallTarget, createCalls } from '../../calls.ts';

@@ -1,5 +1,5 @@
 /** A recording at one moment, as the page shows it. */
-import type { RecordKey } from '../../../base/address.ts';
+import type { RecordKey } from '../../../core/base/address.ts';
 import { describeAddress, describeKey } from '../../../sim/instruments.ts';
 import { isCutOff } from '../../link-watch.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';

@@ -2,7 +2,7 @@
  * Opens the story of a seed. The address has the seed and what differs from its plan, so a link to the page is enough to show
  * somebody a run. The seed is run in the browser, by a worker if there are any.
  */
-import { messageOf } from '../../../errors.ts';
+import { messageOf } from '../../../core/errors.ts';
 import { readStoryAddress, storyAddress } from '../../../sim/instruments.ts';
 import type { Plan } from '../../../simulator.ts';
 import { drawPlan, faultKinds } from '../../../simulator.ts';

@@ -6,8 +6,8 @@
  *
  * Invariant: a recording is plain data, so that a worker can send it to its page.
  */
-import type { ActorAddress, RecordKey } from '../../../base/address.ts';
-import { problemOf } from '../../../errors.ts';
+import type { ActorAddress, RecordKey } from '../../../core/base/address.ts';
+import { problemOf } from '../../../core/errors.ts';
 import type {
   CommittedPut,
   NodeEvent,

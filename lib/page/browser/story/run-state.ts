@@ -3,7 +3,7 @@
  *
  * Invariant: a state is the sum of its changes, so a story keeps only these.
  */
-import type { ActorAddress, PartitionId, RecordKey } from '../../../base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../../core/base/address.ts';
 import {
   CORRUPT,
   decodeHint,

@@ -2,7 +2,7 @@
  * BatchGetItem and BatchWriteItem: single requests side by side. What the cluster could not do comes
  * back as unprocessed, and the program sends it again.
  */
-import { isRingletError } from '../../../errors.ts';
+import { isRingletError } from '../../../core/errors.ts';
 import { validationError } from '../errors.ts';
 import { readOwnProjection } from '../expressions/expression-reader.ts';
 import {

@@ -5,7 +5,7 @@
  * A request is checked in two passes, as the service does it. The first one ends at a wrong type. The
  * second one collects up to ten violated limits.
  */
-import { shorten } from '../../../base/check.ts';
+import { shorten } from '../../../core/base/check.ts';
 import { validationError } from '../errors.ts';
 import {
   checkValueTypes,

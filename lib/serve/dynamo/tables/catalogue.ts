@@ -8,8 +8,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { KeyQueue } from '../../../base/key-queue.ts';
-import { inParallel, partsOf as partsOfList } from '../../../base/parallel.ts';
+import { KeyQueue } from '../../../core/base/key-queue.ts';
+import { inParallel, partsOf as partsOfList } from '../../../core/base/parallel.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
 import { Sequence } from '../changes/change-log.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';

@@ -1,5 +1,5 @@
 /** The items of a table, in a map of the cluster: see `item-places.ts`. */
-import type { KeyQueue } from '../../../base/key-queue.ts';
+import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
 import type { Sender } from '../../tried/sender.ts';
 import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';

@@ -1,5 +1,5 @@
 /** Commands on the bits of a string. The first is the highest of the first byte. */
-import { NO_BYTES } from '../../../base/bytes.ts';
+import { NO_BYTES } from '../../../core/base/bytes.ts';
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';

@@ -1,0 +1,619 @@
+/**
+ * Buckets: what an application reads and writes through. A bucket has a name, a codec for its
+ * values, quorums for its requests and a way to reconcile siblings (Dynamo §4.1, §6).
+ */
+
+import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkWhole,
+  conflictingOptions,
+  noOptions,
+  readOptions,
+} from '../../core/base/check.ts';
+import type { Codec } from '../../core/base/codec.ts';
+import { bytes as bytesCodec } from '../../core/base/codecs.ts';
+import { inspect } from '../../core/base/console.ts';
+import { type Key, publicKey } from '../../core/base/key.ts';
+import { checkEach, requestEach } from '../../core/base/lists.ts';
+import { decodeContextToken } from '../../core/clock/context-token.ts';
+import {
+  contextOf,
+  decodeVersionSet,
+  expiryOf,
+  NO_EXPIRY,
+  siblingsOf,
+  withoutExpired,
+} from '../../core/clock/version-set.ts';
+import { NOTHING } from '../../core/clock/version-vector.ts';
+import {
+  checkTtl,
+  type Limits,
+  type Replication,
+  replicationPaths,
+  resolveReplication,
+} from '../../core/config/config.ts';
+import { renameGet, withCaller } from '../../core/errors.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import type { Client, GetResult } from '../client/client.ts';
+import { type RetryEnvironment, retry } from '../client/retry.ts';
+import {
+  type BatchOperation,
+  type BatchOutcome,
+  batchOutcome,
+  checkDistinct,
+  readOperation,
+} from './batch.ts';
+import { Entry, nothingReturned, type PutResult, refusePromise, tokenOf } from './entry.ts';
+import { BucketFormat, type Located } from './format.ts';
+import {
+  type BucketOptions,
+  bucketOptionNames,
+  checkFanout,
+  type DeleteOptions,
+  deleteOptionNames,
+  type GetOptions,
+  getOptionNames,
+  type Lifetime,
+  type PutOptions,
+  putOptionNames,
+  type RequestOptions,
+  requestOptionNames,
+  requestSettings,
+  type SetOptions,
+  type Settings,
+  setOptionNames,
+  type UpdateOptions,
+  updateOptionNames,
+  type WriteBasis,
+} from './options.ts';
+import { type Page, type PageOptions, pageOptionNames, rangeAfter, readPage } from './page.ts';
+import {
+  BucketRequests,
+  type CheckedWrite,
+  type RequestEnvironment,
+  type SeenContext,
+} from './requests.ts';
+import {
+  readScanOptions,
+  type Scan,
+  type ScannedRecord,
+  type ScanOptions,
+  scanOptionNames,
+  scanRecords,
+} from './scan.ts';
+import { ValueFormat } from './value-format.ts';
+
+/** A key that was written with fewer copies than its bucket is now opened with. */
+export interface FewerCopies {
+  readonly bucket: string;
+  /** A node that has the key. */
+  readonly node: ActorAddress;
+  /** N that the key was written with. */
+  readonly written: number;
+  /** N that the bucket is opened with. */
+  readonly opened: number;
+}
+
+/** The internal services that all buckets of a cluster share. Applications do not use this type. */
+export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment {
+  readonly client: Pick<Client, 'get' | 'scan' | 'startGet' | 'startPut'>;
+  readonly ring: Ring;
+  readonly limits: Limits;
+  readonly replication: Replication;
+  readonly requestTimeoutMs: number;
+  /**
+   * Called when a read finds a key that was written with fewer copies than its bucket is opened
+   * with.
+   */
+  readonly onFewerCopies?: (found: FewerCopies) => void;
+}
+
+const RETRY_COUNT_MAX = 1000;
+
+/** One value of a key, as yielded by `bucket.items()`. */
+export interface ListedValue<T> {
+  /** The decoded value. */
+  readonly value: T;
+  /** The value's expiry as Unix time in milliseconds, or `null` if it never expires. */
+  readonly expiresMs: number | null;
+}
+
+/** A key with its values and metadata, as yielded by `bucket.items()`. */
+export interface ListedKey<T> {
+  /** The key: a string if its bytes are valid UTF-8, otherwise a `Uint8Array`. */
+  readonly key: Key;
+  /** An opaque token for the versions that were read. Pass it to `put()` to replace them. */
+  readonly context: string;
+  /** The key's concurrent values. There is usually only one. */
+  readonly siblings: readonly ListedValue<T>[];
+  /** The replication factor (N) that the key was written with. */
+  readonly n: number;
+  /** Whether the value was written through a bucket that was opened with `lastWriterWins`. */
+  readonly lastWriterWins: boolean;
+}
+
+/**
+ * An eventually consistent collection of keys and values with tunable quorums, as in Amazon's
+ * Dynamo. Open one with `cluster.bucket(name, options)`.
+ *
+ * Concurrent writes to a key are kept as siblings until they are merged. For atomic updates, use a
+ * map instead.
+ */
+export class Bucket<T> {
+  /** The bucket's name. */
+  readonly name: string;
+  private readonly environment: BucketEnvironment;
+  private readonly format: BucketFormat;
+  private readonly valueFormat: ValueFormat<T>;
+  private readonly resolve: BucketOptions<T>['resolve'];
+  private readonly requests: BucketRequests;
+  /** Milliseconds until a value expires. */
+  private readonly ttlMs: number;
+  /** The settings of requests without options. */
+  private readonly settings: Settings;
+
+  /** For internal use. Applications open a bucket with `cluster.bucket(name, options)`. */
+  constructor(name: string, options: BucketOptions<T>, environment: BucketEnvironment) {
+    const given = readOptions('bucket option', options, bucketOptionNames, replicationPaths);
+    const { codec = bytesCodec as unknown as Codec<T>, replication = {} } = given;
+    const { resolve, lastWriterWins = false, ttlMs = Number.POSITIVE_INFINITY } = given;
+    if (resolve !== undefined) checkFunction('resolve', resolve);
+    checkBoolean('lastWriterWins', lastWriterWins);
+    this.name = name;
+    this.environment = environment;
+    this.valueFormat = new ValueFormat('bucket', name, codec, environment.limits.valueBytesMax);
+    this.format = new BucketFormat(name, environment);
+    this.resolve = resolve;
+    this.requests = new BucketRequests(environment, lastWriterWins);
+    this.ttlMs = checkTtl(ttlMs);
+    this.settings = Object.freeze({
+      replication: resolveReplication(replication, environment.replication),
+      timeoutMs: environment.requestTimeoutMs,
+      countsWaiting: false,
+      signal: null,
+      required: NOTHING,
+      session: null,
+      coordinatorId: undefined,
+    });
+  }
+
+  /** The codec that serializes this bucket's values. */
+  get codec(): Codec<T> {
+    return this.valueFormat.codec;
+  }
+
+  /**
+   * Reads a key from R replicas and returns an entry with its value, siblings and context (Dynamo
+   * §4.5). If the key does not exist, the entry's `value` is `undefined`.
+   *
+   * @throws {RingletError} RINGLET_TIMEOUT, RINGLET_QUORUM_UNMET, RINGLET_UNAVAILABLE,
+   * RINGLET_OVERLOADED, RINGLET_NODE_STOPPED, RINGLET_RECORD_CORRUPT, RINGLET_SESSION_BEHIND,
+   * RINGLET_SESSION_FULL, RINGLET_VALUE_UNREADABLE, RINGLET_ABORTED or RINGLET_CLOSED. All are
+   * definite.
+   * @example const { value, context } = await carts.get('cart:42');
+   */
+  get(key: Key, options: GetOptions = noOptions): Promise<Entry<T>> {
+    try {
+      const given = readOptions('get option', options, getOptionNames);
+      return this.read(this.format.locate(key), checkFanout(given.fanout), this.settingsOf(given));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /**
+   * Returns whether a key exists, without decoding its value. In a session, this counts as having
+   * read the key.
+   *
+   * @throws {RingletError} The same errors as {@link get}, except RINGLET_VALUE_UNREADABLE.
+   * @example if (!(await carts.has('cart:42'))) console.log('empty');
+   */
+  async has(key: Key, options: GetOptions = noOptions): Promise<boolean> {
+    const given = readOptions('has option', options, getOptionNames);
+    const fanout = checkFanout(given.fanout);
+    const settings = this.settingsOf(given);
+    try {
+      return await this.requests.read(this.format.locate(key), fanout, settings, ({ record }) => {
+        return record !== null && expiryOf(decodeVersionSet(record)) > this.wallMs;
+      });
+    } catch (error) {
+      throw renameGet(error, 'has');
+    }
+  }
+
+  /**
+   * Reads up to 100,000 keys. Each key is a separate request with its own quorum and timeout, and
+   * up to 256 run concurrently.
+   *
+   * @returns One entry for each key, in the same order. A missing key has an entry without a value.
+   * @throws {RingletError} The same errors as {@link get}. If any key cannot be read, the whole
+   * call fails, and the message gives that key's index.
+   * @example const [first, second] = await carts.getMany(['cart:42', 'cart:43']);
+   */
+  async getMany(keys: readonly Key[], options: GetOptions = noOptions): Promise<Entry<T>[]> {
+    const given = readOptions('getMany option', options, getOptionNames);
+    const fanout = checkFanout(given.fanout);
+    const settings = this.settingsOf(given);
+    const located = checkEach('keys', keys, (key) => this.format.locate(key));
+    try {
+      return await requestEach('keys', located, (one) => this.read(one, fanout, settings));
+    } catch (error) {
+      throw renameGet(error, 'getMany');
+    }
+  }
+
+  /**
+   * Writes a value that replaces the key's current value and all its siblings. It resolves when W
+   * nodes have stored the value.
+   *
+   * One client's calls for the same key run in order, so the last call wins.
+   *
+   * `set()` reads the key first, so R nodes must respond as well. It replaces every acknowledged
+   * value that this read sees, which is all of them with `strict` and R + W > N. If two clients set
+   * a key concurrently, the later write wins. Only if the clients disagree about which nodes are up
+   * can both values remain, as siblings until the next `set()`.
+   *
+   * @throws {RingletError} The errors of {@link get}, which are definite, and those of {@link put}
+   * except RINGLET_CONFLICT and RINGLET_TOO_MANY_SIBLINGS.
+   * @example await carts.set('cart:42', { items: ['book'] });
+   */
+  async set(key: Key, value: T, options: SetOptions = noOptions): Promise<PutResult> {
+    const given = readOptions('set option', options, setOptionNames);
+    const write = this.writeOf(key, this.valueFormat.encode(value), given);
+    return this.requests.set(write, this.settingsOf(given));
+  }
+
+  /**
+   * Writes a value to W nodes, replacing only the versions that `options.context` covers (Dynamo
+   * §4.5). To overwrite a key unconditionally, use {@link set}.
+   *
+   * Pass the `context` of the read that the value is based on. Without a context, the value becomes
+   * a sibling of any existing values. In a session, it also replaces the versions that the session
+   * has seen.
+   *
+   * @throws {RingletError} Indefinite errors, after which the value may still appear:
+   * RINGLET_TIMEOUT, RINGLET_QUORUM_UNMET, RINGLET_NODE_STOPPED and RINGLET_ABORTED. Definite
+   * errors: RINGLET_UNAVAILABLE, RINGLET_OVERLOADED, RINGLET_TOO_MANY_SIBLINGS, RINGLET_DISK_FULL,
+   * RINGLET_CLOSED, RINGLET_CONFLICT if the session has not read the siblings of its own last
+   * write, RINGLET_CONTEXT_STALE with `ifContext`, and errors for invalid arguments.
+   * @example await carts.put('cart:42', cart, { context });
+   */
+  put(key: Key, value: T, options: PutOptions = noOptions): Promise<PutResult> {
+    try {
+      const given = readOptions('put option', options, putOptionNames);
+      const write = this.writeOf(key, this.valueFormat.encode(value), given);
+      return this.requests.put(write, this.settingsOf(given));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /**
+   * Deletes a key by writing a tombstone.
+   *
+   * With a `context`, it deletes only the versions that were read, and concurrent writes survive.
+   * Without one, it reads the key first. A key can be deleted even if too many of its replicas are
+   * corrupt to read it.
+   *
+   * @throws {RingletError} The same errors as {@link get} and {@link put}.
+   * @example await carts.delete('cart:42');
+   */
+  async delete(key: Key, options: DeleteOptions = noOptions): Promise<void> {
+    const given = readOptions('delete option', options, deleteOptionNames);
+    await this.requests.delete(this.writeOf(key, null, given), this.settingsOf(given));
+  }
+
+  /**
+   * Writes or deletes up to 100,000 keys. A batch is not atomic: each operation succeeds or fails
+   * independently.
+   *
+   * Up to 256 operations run concurrently and in no fixed order, so each key may appear only once.
+   *
+   * @returns One outcome for each operation, in the same order. For a failed operation,
+   * `error.definite` is true if it certainly was not applied.
+   * @throws {RingletError} If an argument is invalid. The message gives the operation's index, and
+   * nothing has been written.
+   * @example
+   * const outcomes = await carts.batch([
+   *   { type: 'set', key: 'cart:42', value: cart },
+   *   { type: 'delete', key: 'cart:43' },
+   * ]);
+   * const failed = outcomes.filter(({ status }) => status === 'failed');
+   */
+  async batch(
+    operations: readonly BatchOperation<T>[],
+    options: RequestOptions = noOptions,
+  ): Promise<BatchOutcome[]> {
+    const settings = this.settingsOf(readOptions('batch option', options, requestOptionNames));
+    const writes = checkEach('operations', operations, (operation) => {
+      const { type, key, value, ...given } = readOperation(operation);
+      const encoded = value === null ? null : this.valueFormat.encode(value.value);
+      return { type, write: this.writeOf(key, encoded, given) };
+    });
+    checkDistinct(writes.map(({ write }) => write.located.recordKey));
+    return requestEach('operations', writes, ({ type, write }) =>
+      batchOutcome(() => this.requests[type](write, settings)),
+    );
+  }
+
+  /**
+   * Reads a key, passes its value to a callback, and writes the result back. The update is not
+   * atomic: concurrent updates become siblings, which the bucket's resolver merges on the next
+   * read, so none is lost.
+   *
+   * @param change A synchronous callback that receives the current value, or `undefined` if the key
+   * does not exist, and returns the new value. It should not mutate its argument. With `retries`,
+   * it may be called more than once.
+   * @returns The value that was written.
+   * @throws {RingletError} The same errors as {@link get} and {@link put}, and RINGLET_CONFLICT if
+   * the key has siblings and the bucket has no resolver. If `change` throws, nothing is written and
+   * its error is rethrown.
+   * @example await carts.update('cart:42', (cart) => addItem(cart, item));
+   */
+  async update(
+    key: Key,
+    change: (value: T | undefined) => T,
+    options: UpdateOptions = noOptions,
+  ): Promise<T> {
+    const given = readOptions('update option', options, updateOptionNames);
+    const { retries = 0, idempotent = false, ttlMs = this.ttlMs } = given;
+    checkTtl(ttlMs);
+    checkWhole('retries', retries, 0, RETRY_COUNT_MAX);
+    checkBoolean('idempotent', idempotent);
+    const settings = this.settingsOf(given);
+    const located = this.format.locate(key);
+    checkFunction('change', change);
+    const attempt = async (timeoutMs: number): Promise<T> => {
+      const timed = { ...settings, timeoutMs };
+      const entry = await this.read(located, 'quorum', timed);
+      const changed = refusePromise('update', change(entry.value));
+      const write = { located, value: this.encodeChanged(changed), ttlMs };
+      await this.requests.write(write, this.seenOf(located, entry.context), timed);
+      return changed;
+    };
+    return this.requests.inOrder('update', { located, value: null }, settings, (settings) =>
+      retry(this.environment, { ...settings, retries, idempotent }, attempt),
+    );
+  }
+
+  /** A change that returns nothing is a common slip, and the codec's error would not tell. */
+  private encodeChanged(changed: T): Uint8Array {
+    try {
+      return this.valueFormat.encode(changed);
+    } catch (cause) {
+      if (changed !== undefined) throw cause;
+      throw nothingReturned(cause);
+    }
+  }
+
+  /**
+   * Returns a short, random, unique ID. Store such IDs in values to tell apart the changes of
+   * different writers when you merge siblings.
+   *
+   * @example const item = { id: carts.createId(), title: 'book' };
+   */
+  createId(): string {
+    const { random } = this.environment;
+    return `${random.uint32().toString(36)}-${random.uint32().toString(36)}`;
+  }
+
+  /**
+   * Scans the bucket in byte order of its keys, and yields `[key, entry]` pairs with the entry that
+   * {@link get} would return. Deleted keys are skipped.
+   *
+   * A scan is not a snapshot. A key that exists throughout the scan appears exactly once, but a key
+   * that is written or deleted concurrently may or may not appear. R replica nodes of each
+   * partition must respond. Writes that are held as hints appear only after hinted handoff. To
+   * resume after an error, set `gt` to the last key that you received. To paginate, use
+   * {@link page}.
+   *
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   * @example
+   * for await (const [key, { value }] of carts.entries({ prefix: 'cart:' })) {
+   *   console.log(key, value);
+   * }
+   */
+  entries(options: ScanOptions = noOptions): AsyncGenerator<[Key, Entry<T>], void, void> {
+    return this.list(options, (located, { record, coordinator: preferred }) => [
+      located.key,
+      this.entryOf(located, { record, preferred }),
+    ]);
+  }
+
+  /**
+   * Scans the bucket like {@link entries}, and yields each key with its values, their expiry times,
+   * and the bucket options that it was written with.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example
+   * for await (const { key, siblings } of carts.items()) {
+   *   console.log(key, siblings.map(({ expiresMs }) => expiresMs));
+   * }
+   */
+  items(options: ScanOptions = noOptions): AsyncGenerator<ListedKey<T>, void, void> {
+    return this.list(options, (located, { record, coordinator }) => {
+      const { key, hash } = located;
+      const set = withoutExpired(decodeVersionSet(record), this.wallMs);
+      const siblings = siblingsOf(set).flatMap(({ value, expiresMs }) =>
+        value === null
+          ? []
+          : {
+              value: this.valueFormat.decode(value, key),
+              expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs,
+            },
+      );
+      // The last value may have expired since the scan looked at it.
+      if (siblings.length === 0) return null;
+      const { replicationFactor: n, lastWriterWins } = set;
+      const context = tokenOf(contextOf(set), coordinator, hash);
+      return { key, context, siblings, n, lastWriterWins };
+    });
+  }
+
+  /**
+   * Returns one page of the scan that {@link entries} would make, and a cursor for the next page. A
+   * key that exists throughout appears on exactly one page.
+   *
+   * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
+   * @example
+   * const { items, cursor } = await carts.page({ prefix: 'cart:', limit: 20 });
+   * for (const { key, entry } of items) console.log(key, entry.value);
+   */
+  async page(
+    options: ScanOptions & PageOptions = noOptions,
+  ): Promise<Page<{ readonly key: Key; readonly entry: Entry<T> }>> {
+    const names = { ...scanOptionNames, ...pageOptionNames };
+    const { cursor, limit, ...others } = readOptions('page option', options, names);
+    const { prefix } = this.format;
+    const { keyBytesMax: positionBytesMax } = this.environment.limits;
+    const { scan, settings } = this.planScan(others);
+    const page = await readPage(
+      {
+        scope: {
+          kind: 'bucket',
+          name: this.name,
+          selection: '',
+          order: scan.order,
+          positionBytesMax,
+        },
+        list: (after, count) =>
+          this.records({ ...rangeAfter(scan, prefix, after), limit: count }, settings),
+        positionOf: ({ key }) => key.slice(prefix.length),
+      },
+      { cursor, limit },
+    );
+    const items = page.items.map(({ key, partition, record, coordinator: preferred }) => {
+      const located = this.format.locateRecord(key, partition);
+      return { key: located.key, entry: this.entryOf(located, { record, preferred }) };
+    });
+    return { items, cursor: page.cursor };
+  }
+
+  /** @param view Makes of a record what the application gets; `null` leaves the key out. */
+  private async *list<Listed>(
+    options: ScanOptions,
+    view: (located: Located, found: ScannedRecord) => Listed | null,
+  ): AsyncGenerator<Listed, void, void> {
+    for await (const found of this.scan(options, false)) {
+      const listed = view(this.format.locateRecord(found.key, found.partition), found);
+      if (listed !== null) yield listed;
+    }
+  }
+
+  /**
+   * Scans the bucket like {@link entries}, and yields only the keys. Nodes do not send the values.
+   *
+   * @throws {RingletError} The same errors as {@link entries}, except RINGLET_VALUE_UNREADABLE.
+   * @example for await (const key of carts.keys({ limit: 10 })) console.log(key);
+   */
+  async *keys(options: ScanOptions = noOptions): AsyncGenerator<Key, void, void> {
+    for await (const { key } of this.scan(options, true)) yield publicKey(splitRecordKey(key).key);
+  }
+
+  /**
+   * Scans the bucket like {@link entries}, and yields only the values.
+   *
+   * @throws {RingletError} The same errors as {@link entries}, and RINGLET_CONFLICT if a key has
+   * siblings and the bucket has no resolver.
+   * @example for await (const cart of carts.values()) console.log(cart);
+   */
+  async *values(options: ScanOptions = noOptions): AsyncGenerator<T, void, void> {
+    for await (const [, { value }] of this.entries(options)) yield value as T;
+  }
+
+  /** Returns the summary that `console.log()` prints for the bucket. */
+  [inspect](): string {
+    const { n, r, w } = this.settings.replication;
+    return `Bucket(${this.name}, codec ${this.codec.name}, N=${n} R=${r} W=${w})`;
+  }
+
+  private settingsOf(given: RequestOptions): Settings {
+    if (given === noOptions) return this.settings;
+    return requestSettings(given, this.settings, this.environment.ring);
+  }
+
+  /**
+   * Checks what a write is about.
+   *
+   * @param value Encoded; `null` for a tombstone.
+   */
+  private writeOf(
+    key: Key,
+    value: Uint8Array | null,
+    { context, ifContext, ttlMs }: WriteBasis & Lifetime,
+  ): CheckedWrite {
+    const isConditional = ifContext !== undefined;
+    if (isConditional && context !== undefined) throw conflictingOptions('context', 'ifContext');
+    const located = this.format.locate(key);
+    const token = isConditional ? ifContext : context;
+    const ownTtlMs = ttlMs === undefined ? this.ttlMs : checkTtl(ttlMs);
+    return {
+      located,
+      value,
+      // Tombstones do not expire.
+      ttlMs: value === null ? Number.POSITIVE_INFINITY : ownTtlMs,
+      seen: token === undefined ? null : this.seenOf(located, token),
+      isConditional,
+    };
+  }
+
+  /** Decodes a context token. Fails if it belongs to another key. */
+  private seenOf({ hash }: Located, token: string): SeenContext {
+    return decodeContextToken(token, hash, this.environment.limits.contextBytesMax);
+  }
+
+  private read(located: Located, fanout: 'quorum' | 'all', settings: Settings): Promise<Entry<T>> {
+    return this.requests.read(located, fanout, settings, (result) => this.entryOf(located, result));
+  }
+
+  private scan(options: ScanOptions, keysOnly: boolean): AsyncIterable<ScannedRecord> {
+    const { scan, settings } = this.planScan(options);
+    return this.records({ ...scan, keysOnly }, settings);
+  }
+
+  private planScan(options: ScanOptions): { scan: Scan; settings: Settings } {
+    const { keyBytesMax } = this.environment.limits;
+    const { scan, request } = readScanOptions(this.format.prefix, options, keyBytesMax);
+    return { scan, settings: this.settingsOf({ ...request, pr: 0, strict: true }) };
+  }
+
+  private async *records(
+    scan: Scan,
+    settings: Settings,
+  ): AsyncGenerator<ScannedRecord, void, void> {
+    try {
+      yield* scanRecords(this.environment, scan, settings);
+    } catch (error) {
+      throw withCaller(error);
+    }
+  }
+
+  private get wallMs(): number {
+    return this.environment.time.wallMs;
+  }
+
+  private entryOf(
+    located: Located,
+    { record, preferred }: Pick<GetResult, 'record' | 'preferred'>,
+  ): Entry<T> {
+    const { key } = located;
+    if (record === null) {
+      return new Entry<T>(key, [], this.resolve, () => tokenOf([], preferred, located.hash));
+    }
+    const set = withoutExpired(decodeVersionSet(record), this.wallMs);
+    const siblings: T[] = [];
+    for (const { value } of siblingsOf(set))
+      if (value !== null) siblings.push(this.valueFormat.decode(value, key));
+    const { replicationFactor: written } = set;
+    const { n: opened } = this.settings.replication;
+    // A deleted key has no value that a read could miss.
+    if (written < opened && siblings.length > 0) {
+      this.environment.onFewerCopies?.({ bucket: this.name, node: preferred, written, opened });
+    }
+    return new Entry<T>(key, siblings, this.resolve, () =>
+      tokenOf(contextOf(set), preferred, located.hash),
+    );
+  }
+}

@@ -1,0 +1,152 @@
+/** The results of a bucket's requests. */
+import type { ActorAddress } from '../../core/base/address.ts';
+import { show } from '../../core/base/check.ts';
+import { inspect } from '../../core/base/console.ts';
+import type { KeyHash } from '../../core/base/hash.ts';
+import type { Key } from '../../core/base/key.ts';
+import { encodeContextToken } from '../../core/clock/context-token.ts';
+import type { VersionVector } from '../../core/clock/version-vector.ts';
+import { RingletError } from '../../core/errors.ts';
+import type { BucketOptions } from './options.ts';
+
+/** The result of a successful write to a bucket. */
+export interface PutResult {
+  /**
+   * The key's new context. Pass it to the next write to replace this value without reading it
+   * first. It is `undefined` if the key has siblings that this writer has not seen.
+   */
+  readonly context: string | undefined;
+}
+
+/**
+ * Reads private members for a getter that all entries share. Objects with getters of their own are
+ * slow to create.
+ */
+let contextOfEntry: (entry: Entry<unknown>) => string;
+
+/**
+ * Contexts are encoded when they are asked for. Most never are, and encoding takes a fifth of the
+ * time of a read from shared memory.
+ */
+const entryContext = {
+  get(this: Entry<unknown>): string {
+    return contextOfEntry(this);
+  },
+  enumerable: true,
+} as const;
+
+/**
+ * The result of reading a key from a bucket: its value, siblings and context. `JSON.stringify()`,
+ * `structuredClone()` and `{ ...entry }` preserve all three.
+ */
+export class Entry<T> {
+  /**
+   * The key's value, or `undefined` if the key does not exist. If the key has siblings, this is the
+   * result of the bucket's resolver.
+   *
+   * @throws {RingletError} RINGLET_CONFLICT if the key has siblings and the bucket has no resolver.
+   * Clones of such an entry have no `value`. RINGLET_OPTION_INVALID if the resolver returns
+   * `undefined` or a Promise.
+   */
+  declare readonly value: T | undefined;
+  /**
+   * An opaque token for the versions that this read saw. Pass it to the next `put()` or `delete()`
+   * to replace them (Dynamo §4.4).
+   */
+  declare readonly context: string;
+  /**
+   * The key's concurrent values, in the same order for every reader. There is usually one, and
+   * there are none if the key does not exist.
+   */
+  declare readonly siblings: readonly T[];
+  readonly #encodeContext: () => string;
+
+  /** For internal use. Applications get entries from `bucket.get()`. */
+  constructor(
+    key: Key,
+    siblings: readonly T[],
+    resolve: BucketOptions<T>['resolve'],
+    encodeContext: () => string,
+  ) {
+    this.#encodeContext = encodeContext;
+    if (siblings.length <= 1) this.value = siblings[0];
+    else {
+      const get = () => resolveSiblings(siblings, key, resolve);
+      Object.defineProperty(this, 'value', { get, enumerable: resolve !== undefined });
+    }
+    Object.defineProperty(this, 'context', entryContext);
+    this.siblings = siblings;
+  }
+
+  static {
+    contextOfEntry = (entry) => entry.#encodeContext();
+  }
+
+  /**
+   * Returns what `console.log()` prints for the entry. It does not call the resolver, which could
+   * throw.
+   */
+  [inspect](): object {
+    const { siblings, context } = this;
+    return siblings.length > 1 ? { siblings, context } : { value: siblings[0], context };
+  }
+}
+
+function resolveSiblings<T>(
+  siblings: readonly T[],
+  key: Key,
+  resolve: BucketOptions<T>['resolve'],
+): T {
+  if (resolve === undefined) {
+    throw new RingletError(
+      'RINGLET_CONFLICT',
+      `The key ${show(key)} has ${siblings.length} siblings (concurrent values), and the bucket has no resolver`,
+      {
+        advice:
+          'Open the bucket with `resolve` or `lastWriterWins`, read `entry.siblings` and merge them yourself, or replace them with set().',
+      },
+    );
+  }
+  const value: T | undefined = refusePromise('resolve', resolve(siblings, key));
+  if (value !== undefined) return value;
+  const problem = "The bucket's `resolve` function returned undefined";
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'Return the merged value of the siblings.',
+  });
+}
+
+/**
+ * Returns what a function of the application returned, unless that is a promise.
+ *
+ * @param name The method that took the callback, or `resolve` for a bucket's resolver.
+ * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
+ */
+export function refusePromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
+  if (typeof value !== 'object' || value === null || !('then' in value)) return value;
+  if (typeof value.then !== 'function') return value;
+  // Nobody else waits for this promise, so its rejection would end the process.
+  value.then(undefined, () => {});
+  if (name === 'resolve') {
+    const problem =
+      "The bucket's `resolve` function must be synchronous, but it returned a Promise";
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Remove `async`, and return the merged value directly.',
+    });
+  }
+  const problem = `${name}(): the callback must be synchronous, but it returned a Promise`;
+  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice: `Do the asynchronous work first, then call ${name}() with a synchronous callback.`,
+  });
+}
+
+/** The error for an `update` callback that returned `undefined`. */
+export function nothingReturned(cause?: unknown): RingletError {
+  return new RingletError('RINGLET_VALUE_TYPE', 'update(): the callback returned undefined', {
+    cause,
+    advice: 'Return the new value from the callback. To remove the key, call delete().',
+  });
+}
+
+export function tokenOf(vector: VersionVector, preferred: ActorAddress, keyHash: KeyHash): string {
+  return encodeContextToken({ vector, preferred, keyHash });
+}

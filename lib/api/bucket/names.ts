@@ -1,0 +1,59 @@
+/**
+ * Lists the buckets or the maps that have keys. Nodes keep no list of them, so this looks for the
+ * first key, then for the first key after that bucket or map, and so on.
+ */
+import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import { readOptions } from '../../core/base/check.ts';
+import { publicKey } from '../../core/base/key.ts';
+import {
+  type AllBucketsEnvironment,
+  allKeys,
+  keyAfterPrefix,
+  readAllBucketsSettings,
+  type Scan,
+  scanRecords,
+} from './scan.ts';
+
+/** The options of `cluster.buckets()` and `cluster.maps()`. */
+export interface BucketsOptions {
+  /**
+   * The number of replica nodes that must respond for each partition. With fewer than all of them,
+   * the result can miss a bucket or map whose replication factor is lower than the cluster's.
+   *
+   * @default N, or the number of nodes if there are fewer
+   */
+  readonly r?: number | undefined;
+  /**
+   * The timeout in milliseconds for each page of keys.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** A signal that cancels the listing with RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const namesOptionNames = { r: true, timeoutMs: true, signal: true } as const;
+
+export async function listNames(
+  kind: 'buckets' | 'maps',
+  environment: AllBucketsEnvironment,
+  options: BucketsOptions,
+): Promise<string[]> {
+  const given = readOptions(`${kind} option`, options, namesOptionNames);
+  const settings = readAllBucketsSettings(environment, given);
+  const names: string[] = [];
+  const all = allKeys[kind];
+  let from: RecordKey | null = all.from;
+  while (from !== null) {
+    const first: Scan = { ...all, from, limit: 1, keysOnly: true };
+    from = null;
+    for await (const { key } of scanRecords(environment, first, settings)) {
+      const { name } = splitRecordKey(key);
+      // Names are always text.
+      names.push(publicKey(name) as string);
+      from = keyAfterPrefix(key.slice(0, 1 + name.length)) as RecordKey;
+    }
+  }
+  return names.sort();
+}

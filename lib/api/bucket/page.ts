@@ -1,0 +1,85 @@
+/**
+ * Keyset pagination for maps, indexes, buckets and job queues. Every listing is sorted by a unique
+ * position, and a page starts right after the position in its cursor.
+ *
+ * Invariant: an item that keeps its position appears on exactly one page, whatever else is written
+ * between the pages.
+ */
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import { checkWhole } from '../../core/base/check.ts';
+import { type CursorScope, decodeCursor, encodeCursor } from '../../core/base/cursor.ts';
+import type { Scan } from './scan.ts';
+
+/** The options that select one page of a listing. */
+export interface PageOptions {
+  /**
+   * The `cursor` of the previous page. Omit it, or pass `null`, to get the first page.
+   *
+   * @default the first page
+   */
+  readonly cursor?: string | null | undefined;
+  /** The maximum number of items on the page, from 1 to 100,000. @default 100 */
+  readonly limit?: number | undefined;
+}
+
+/** One page of a listing, as returned by `page()`. */
+export interface Page<Item> {
+  /** The items on this page, in the order of the listing. */
+  readonly items: Item[];
+  /**
+   * The cursor for the next page, or `null` if this is the last page. It is a URL-safe string that
+   * stays valid across restarts and in other processes.
+   */
+  readonly cursor: string | null;
+}
+
+/** A listing that can start after any of its positions. */
+export interface Listing<Found> {
+  readonly scope: CursorScope;
+  /**
+   * @param after The position of the previous page's last item, or `null` for the first page.
+   * @param limit The number of items that will be read at most.
+   */
+  list(after: string | null, limit: number): AsyncIterable<Found>;
+  /** Returns an item's position as a binary string. */
+  positionOf(found: Found): string;
+}
+
+export const pageOptionNames = { cursor: true, limit: true } as const;
+
+const LIMIT_DEFAULT = 100;
+const LIMIT_MAX = 100_000;
+
+/** @throws {RingletError} RINGLET_CURSOR_INVALID, RINGLET_OPTION_INVALID, and the listing's errors */
+export async function readPage<Found>(
+  { scope, list, positionOf }: Listing<Found>,
+  { cursor = null, limit = LIMIT_DEFAULT }: PageOptions,
+): Promise<Page<Found>> {
+  checkWhole('limit', limit, 1, LIMIT_MAX);
+  const after = cursor === null ? null : decodeCursor(scope, cursor);
+  const items: Found[] = [];
+  // One extra item tells whether another page follows, so that the last page is never empty.
+  for await (const found of list(after, limit + 1)) {
+    if (items.length === limit) {
+      return { items, cursor: encodeCursor(scope, positionOf(items.at(-1)!)) };
+    }
+    items.push(found);
+  }
+  return { items, cursor: null };
+}
+
+/**
+ * Returns the part of a range that follows a position.
+ *
+ * @param start The common prefix of the range's keys, which positions omit.
+ */
+export function rangeAfter<Range extends Pick<Scan, 'from' | 'to' | 'order'>>(
+  range: Range,
+  start: string,
+  position: string | null,
+): Range {
+  if (position === null) return range;
+  const last = (start + position) as RecordKey;
+  if (range.order === 'descending') return last < range.to ? { ...range, to: last } : range;
+  return last >= range.from ? { ...range, from: keyAfter(last) } : range;
+}

@@ -1,0 +1,385 @@
+/**
+ * Scans: the keys of a bucket in order. A bucket's keys are spread over all partitions, and each
+ * partition has its own in order. A scan reads a page of every partition and returns the keys that
+ * come before anything unread. Where few keys are left it reads the next page.
+ *
+ * Invariants:
+ * 1. A key that exists during the whole scan comes once, in order. One that is written or
+ *    deleted meanwhile may come or not.
+ * 2. Memory does not grow with the bucket: a scan holds a few pages of limited size for each
+ *    partition.
+ */
+import {
+  type ActorAddress,
+  INTENT_PREFIX,
+  isBefore,
+  type KeyOrder,
+  keyAfter,
+  MAP_START,
+  type PartitionId,
+  type RecordKey,
+  TICKETS_KEY,
+} from '../../core/base/address.ts';
+import { checkBoolean, checkSignal, checkWhole, readOptions } from '../../core/base/check.ts';
+import { binaryKey, type Key } from '../../core/base/key.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
+import { NOTHING } from '../../core/clock/version-vector.ts';
+import {
+  checkTimeout,
+  type Given,
+  type Replication,
+  resolveReplication,
+} from '../../core/config/config.ts';
+import { checkAborted, isRingletError } from '../../core/errors.ts';
+import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import type { Client, RequestSettings } from '../client/client.ts';
+
+/**
+ * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
+ * string keys by their UTF-8 encoding.
+ */
+export interface ScanOptions {
+  /** Includes only keys greater than this one. @default no bound */
+  readonly gt?: Key | undefined;
+  /** Includes only keys greater than or equal to this one. @default no bound */
+  readonly gte?: Key | undefined;
+  /** Includes only keys less than this one. @default no bound */
+  readonly lt?: Key | undefined;
+  /** Includes only keys less than or equal to this one. @default no bound */
+  readonly lte?: Key | undefined;
+  /** Includes only keys that start with this prefix. @default all keys */
+  readonly prefix?: Key | undefined;
+  /** The maximum number of results. @default no limit */
+  readonly limit?: number | undefined;
+  /** Whether to scan in descending order. @default false */
+  readonly reverse?: boolean | undefined;
+  /**
+   * The number of replica nodes that must respond for each partition. Fallback nodes do not count.
+   *
+   * @default the bucket's `replication.r`
+   */
+  readonly r?: number | undefined;
+  /**
+   * The timeout in milliseconds for each page of keys.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** A signal that cancels the scan with RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The range of a scan: from `from` to just before `to`. */
+export interface Scan {
+  readonly from: RecordKey;
+  readonly to: RecordKey;
+  readonly order: KeyOrder;
+  readonly limit: number;
+  /** Replicas send records with empty values. */
+  readonly keysOnly: boolean;
+  /** The only partition that can have the first key. @default the one of its hash */
+  readonly home?: PartitionId;
+  /** All keys are in that partition. @default false */
+  readonly isHomeOnly?: boolean;
+}
+
+/** A key that exists, with its record. */
+export interface ScannedRecord {
+  readonly key: RecordKey;
+  readonly partition: PartitionId;
+  readonly record: Uint8Array;
+  /** The node that answered for this key. */
+  readonly coordinator: ActorAddress;
+}
+
+export interface ScanEnvironment {
+  readonly client: Pick<Client, 'get' | 'scan'>;
+  readonly ring: Ring;
+  readonly time: Pick<HostTime, 'wallMs'>;
+}
+
+/** The parts that a scan of all buckets uses. The N of buckets may differ. */
+export interface AllBucketsEnvironment extends ScanEnvironment {
+  readonly replication: Replication;
+  readonly requestTimeoutMs: number;
+  /** Nodes that share the ring. */
+  readonly memberCount: number;
+}
+
+const ALL: Omit<Scan, 'from' | 'to'> = {
+  order: 'ascending',
+  limit: Number.POSITIVE_INFINITY,
+  keysOnly: false,
+};
+
+/** All keys of all buckets, of all maps, and of all transactions that are under way. */
+export const allKeys: Readonly<Record<'buckets' | 'maps' | 'transactions', Scan>> = {
+  buckets: { ...ALL, from: '\x01' as RecordKey, to: MAP_START as RecordKey },
+  maps: { ...ALL, from: MAP_START as RecordKey, to: INTENT_PREFIX as RecordKey },
+  transactions: {
+    ...ALL,
+    from: keyAfter(TICKETS_KEY),
+    to: keyAfterPrefix(INTENT_PREFIX) as RecordKey,
+  },
+};
+
+export const scanOptionNames: Record<keyof ScanOptions, true> = {
+  gt: true,
+  gte: true,
+  lt: true,
+  lte: true,
+  prefix: true,
+  limit: true,
+  reverse: true,
+  r: true,
+  timeoutMs: true,
+  signal: true,
+};
+
+/** Partitions that are read at the same time. */
+const PARALLEL_COUNT = 64;
+
+/**
+ * Keys of a page. Without a limit the first pages are small, for callers that stop after a few
+ * keys; each following page is twice as large.
+ */
+const PAGE_COUNT_MIN = 4;
+const PAGE_COUNT_MAX = 64;
+
+/** The same for a scan of one partition alone. */
+const HOME_PAGE_COUNT_MIN = 128;
+const HOME_PAGE_COUNT_MAX = 256;
+
+/**
+ * Bytes of one page of each partition, all together. With many partitions pages still have at least
+ * {@link PAGE_BYTES_MIN}, since smaller ones are not worth a message.
+ */
+const PAGES_BYTES = 8 * 1024 * 1024;
+const PAGE_BYTES_MIN = 1024;
+const PAGE_BYTES_MAX = 64 * 1024;
+
+/**
+ * Splits options into the range of keys and the options of the requests.
+ *
+ * @param bucketStart The beginning of all keys of the bucket.
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, and what is wrong with a
+ * key
+ */
+export function readScanOptions(bucketStart: string, options: ScanOptions, keyBytesMax: number) {
+  const given = readOptions('scan option', options, scanOptionNames);
+  const { gt, gte, lt, lte, prefix = '', limit, reverse = false, ...request } = given;
+  const keyOf = (bound: Key) => bucketStart + (bound === '' ? '' : binaryKey(bound, keyBytesMax));
+  const start = keyOf(prefix);
+  const starts = [start];
+  if (gte !== undefined) starts.push(keyOf(gte));
+  if (gt !== undefined) starts.push(keyAfter(keyOf(gt)));
+  const ends = [keyAfterPrefix(start)];
+  if (lt !== undefined) ends.push(keyOf(lt));
+  if (lte !== undefined) ends.push(keyAfter(keyOf(lte)));
+  const scan: Scan = {
+    from: starts.sort().at(-1) as RecordKey,
+    to: ends.sort()[0] as RecordKey,
+    order: checkBoolean('reverse', reverse) ? 'descending' : 'ascending',
+    limit:
+      limit === undefined
+        ? Number.POSITIVE_INFINITY
+        : checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER),
+    keysOnly: false,
+  };
+  return { scan, request };
+}
+
+/**
+ * Settings of a scan over buckets whose N is not known. All owners are asked, unless `r` is given.
+ */
+export function readAllBucketsSettings(
+  { replication, memberCount, requestTimeoutMs }: AllBucketsEnvironment,
+  given: Given<{ r: number; timeoutMs: number; signal: AbortSignal }>,
+): RequestSettings {
+  const { r = Math.min(replication.n, memberCount), timeoutMs = requestTimeoutMs, signal } = given;
+  return {
+    replication: resolveReplication({ r, pr: 0, strict: true }, replication),
+    timeoutMs: checkTimeout('timeoutMs', timeoutMs),
+    signal: checkSignal(signal),
+    required: NOTHING,
+  };
+}
+
+/**
+ * The first key after all that begin with `start`. There always is one: `start` has a bucket's
+ * name, which is text and so not all 0xff.
+ */
+export function keyAfterPrefix(start: string): string {
+  const kept = start.replace(/\xff+$/, '');
+  return kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
+}
+
+/** The state of a scan in one partition. */
+interface Cursor {
+  readonly partition: PartitionId;
+  /** The keys from here up to `to` have not been read yet. */
+  from: RecordKey;
+  to: RecordKey;
+  isComplete: boolean;
+  /** Records that were read and not returned yet, in order. */
+  found: FoundRecord[];
+}
+
+/** A record of a page. `null`: it is read by itself, see {@link ScanReader.readAlone}. */
+type FoundRecord = Omit<ScannedRecord, 'record'> & { readonly record: Uint8Array | null };
+
+/**
+ * Yields the keys that exist, in order.
+ *
+ * @throws {RingletError} as `Client.scan`; RINGLET_RECORD_CORRUPT at a key of which every copy is
+ * damaged
+ */
+export async function* scanRecords(
+  environment: ScanEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): AsyncGenerator<ScannedRecord, void, void> {
+  const { limit } = scan;
+  if (scan.from >= scan.to || limit === 0) return;
+  const reader = new ScanReader(environment, scan, settings);
+  let count = 0;
+  while (!reader.isComplete) {
+    for (const found of await reader.read()) {
+      checkAborted('Scan', settings.signal);
+      const record = found.record ?? (await reader.readAlone(found));
+      if (record === null || expiryOf(decodeVersionSet(record)) <= environment.time.wallMs)
+        continue;
+      yield { ...found, record };
+      if (++count === limit) return;
+    }
+  }
+}
+
+/**
+ * Keys of a scan's first pages. With a limit, one page of each partition is nearly always enough:
+ * keys are spread by chance, so a partition hardly ever has more of the wanted keys than the mean
+ * and four standard deviations.
+ */
+function firstPageCount(limit: number, partitionCount: number, countMax: number): number {
+  if (limit === Number.POSITIVE_INFINITY) {
+    return partitionCount === 1 ? HOME_PAGE_COUNT_MIN : PAGE_COUNT_MIN;
+  }
+  const mean = limit / partitionCount;
+  const enough = Math.ceil(mean + 4 * Math.sqrt(mean) + 1);
+  return Math.max(PAGE_COUNT_MIN, Math.min(countMax, enough));
+}
+
+function partitionsOf({ partitionCount }: Ring): PartitionId[] {
+  return Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
+}
+
+/** Reads all partitions side by side. */
+class ScanReader {
+  private readonly client: ScanEnvironment['client'];
+  private readonly order: KeyOrder;
+  private readonly keysOnly: boolean;
+  private readonly settings: RequestSettings;
+  /** Partitions that still have something to read or to return. */
+  private cursors: readonly Cursor[];
+  private countMax: number;
+  private readonly pageCountMax: number;
+  private readonly bytesMax: number;
+
+  constructor({ client, ring }: ScanEnvironment, scan: Scan, settings: RequestSettings) {
+    const { from, to, order, limit, keysOnly } = scan;
+    this.client = client;
+    this.order = order;
+    this.keysOnly = keysOnly;
+    this.settings = settings;
+    // Only one partition can have the first key. In the others the range begins after it, which is
+    // less work for a store.
+    const { home = partitionOf(ring, from), isHomeOnly = false } = scan;
+    const afterFirst = keyAfter(from);
+    const partitions = isHomeOnly ? [home] : partitionsOf(ring);
+    this.cursors = partitions.map((partition) => {
+      const start = partition === home ? from : afterFirst;
+      return { partition, from: start, to, isComplete: false, found: [] };
+    });
+    this.pageCountMax = isHomeOnly ? HOME_PAGE_COUNT_MAX : PAGE_COUNT_MAX;
+    this.countMax = firstPageCount(limit, partitions.length, this.pageCountMax);
+    const share = Math.floor(PAGES_BYTES / partitions.length);
+    this.bytesMax = Math.max(PAGE_BYTES_MIN, Math.min(PAGE_BYTES_MAX, share));
+  }
+
+  get isComplete(): boolean {
+    return this.cursors.length === 0;
+  }
+
+  /**
+   * Reads the next page of partitions with few records left.
+   *
+   * @returns the next records in order, up to the first key that may be unread
+   */
+  async read(): Promise<FoundRecord[]> {
+    const isLow = ({ isComplete, found }: Cursor) =>
+      !isComplete && found.length <= this.countMax / 2;
+    await inParallel(this.cursors.filter(isLow), PARALLEL_COUNT, (cursor) => this.fill(cursor));
+    this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
+    const taken = this.take();
+    this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
+    return taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
+  }
+
+  private async fill(cursor: Cursor): Promise<void> {
+    const { order, countMax, bytesMax, keysOnly } = this;
+    const { partition, from, to, found } = cursor;
+    const wanted = { partition, from, to, order, countMax, bytesMax, keysOnly };
+    const { page, coordinator } = await this.ask(() => this.client.scan(wanted, this.settings));
+    const { through, keys, records } = page;
+    for (const [index, key] of keys.entries()) {
+      found.push({ key, partition, record: records[index]!, coordinator });
+    }
+    if (through === null) cursor.isComplete = true;
+    else if (order === 'ascending') cursor.from = keyAfter(through);
+    else cursor.to = through;
+  }
+
+  private take(): FoundRecord[] {
+    const unread = this.cursors.filter(({ isComplete }) => !isComplete);
+    if (this.order === 'ascending') {
+      const from = unread.map((cursor) => cursor.from).sort()[0];
+      return this.takeWhile((key) => from === undefined || key < from);
+    }
+    const to = unread
+      .map((cursor) => cursor.to)
+      .sort()
+      .at(-1);
+    return this.takeWhile((key) => to === undefined || key >= to);
+  }
+
+  private takeWhile(isNext: (key: RecordKey) => boolean): FoundRecord[] {
+    return this.cursors.flatMap(({ found }) => {
+      const end = found.findIndex(({ key }) => !isNext(key));
+      return found.splice(0, end < 0 ? found.length : end);
+    });
+  }
+
+  /**
+   * Reads a record that no page has, because it is large or because the copy that was read is
+   * damaged.
+   */
+  async readAlone({ partition, key }: FoundRecord): Promise<Uint8Array | null> {
+    const { record } = await this.ask(() =>
+      this.client.get(partition, key, 'quorum', this.settings),
+    );
+    return record;
+  }
+
+  /** Retries when the coordinator stops, so that a long scan survives the death of a node. */
+  private async ask<Result>(begin: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      try {
+        return await begin();
+      } catch (error) {
+        if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+      }
+    }
+  }
+}

@@ -1,0 +1,88 @@
+/** How buckets and maps turn values into bytes, and back: with their codec. */
+import { copyBytes, isBytes } from '../../core/base/bytes.ts';
+import { invalidOption, show } from '../../core/base/check.ts';
+import { type Codec, isExclusive } from '../../core/base/codec.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
+
+/** A codec of this package. Others may take something else as their second argument. */
+type SizedEncode<T> = (value: T, bytesMax: number) => Uint8Array;
+
+export class ValueFormat<T> {
+  readonly codec: Codec<T>;
+  private readonly kind: 'bucket' | 'map';
+  private readonly name: string;
+  private readonly valueBytesMax: number;
+  /** Nobody else has the bytes that the codec returns. */
+  private readonly isExclusive: boolean;
+
+  /**
+   * @param kind With `name`, whose values these are, for errors.
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   */
+  constructor(kind: 'bucket' | 'map', name: string, codec: Codec<T>, valueBytesMax: number) {
+    if (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
+      throw invalidOption('codec', codec, 'a codec, such as json()');
+    }
+    this.codec = codec;
+    this.kind = kind;
+    this.name = name;
+    this.valueBytesMax = valueBytesMax;
+    this.isExclusive = isExclusive(codec.encode);
+  }
+
+  /**
+   * Turns a value into bytes that nobody changes afterwards, so that a write may wait or be sent
+   * again.
+   *
+   * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_TOO_LARGE, and what the codec throws
+   */
+  encode(value: T): Uint8Array {
+    const { codec, valueBytesMax } = this;
+    let encoded: unknown;
+    try {
+      encoded = this.isExclusive
+        ? (codec.encode as SizedEncode<T>)(value, valueBytesMax)
+        : codec.encode(value);
+    } catch (cause) {
+      // The codec may be the application's own, and values may have getters: anything can be thrown.
+      if (isRingletError(cause)) throw withCaller(cause);
+      const problem = `The codec ${show(codec.name)} threw an error while encoding the value`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        cause,
+        advice: 'See `error.cause` for the reason, and pass a value that this codec supports.',
+      });
+    }
+    if (!isBytes(encoded)) {
+      const problem = `The codec ${show(codec.name)} returned a value of type ${typeName(encoded)} from encode()`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        advice: 'Change encode() to return a Uint8Array.',
+      });
+    }
+    if (encoded.length > valueBytesMax) {
+      const problem = `The encoded value is ${encoded.length} bytes, but the limit is ${valueBytesMax} bytes`;
+      throw new RingletError('RINGLET_VALUE_TOO_LARGE', problem, {
+        advice: 'Split the value across several keys, or compress it.',
+      });
+    }
+    return this.isExclusive ? encoded : copyBytes(encoded);
+  }
+
+  /**
+   * @param key The value's key, for the error.
+   * @throws {RingletError} RINGLET_VALUE_UNREADABLE
+   */
+  decode(value: Uint8Array, key: ItemKey): T {
+    try {
+      return this.codec.decode(value);
+    } catch (cause) {
+      const named = Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
+      const owner = `${this.kind} ${show(this.name)}`;
+      const problem = `The codec ${show(this.codec.name)} cannot decode the value of key ${named} in ${owner}`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+        cause,
+        advice: `Open the ${this.kind} with the codec that wrote the value, or with \`codec: bytes\` to inspect it.`,
+      });
+    }
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * The errors of a client's requests, made from a node's reply or from the state of the ring.
+ *
+ * Invariant: an error is definite only if the operation was not applied and never will be.
+ */
+import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
+import { callName, show } from '../../core/base/check.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import type { Replication } from '../../core/config/config.ts';
+import { type ErrorCode, RingletError } from '../../core/errors.ts';
+import type {
+  ClientGetReply,
+  ClientPutReply,
+  ClientScanReply,
+  GetStatus,
+  PutStatus,
+} from '../../core/protocol/messages.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import type { ClientOperation } from './client-link.ts';
+
+/** What an error needs to know about its request. */
+interface FailedRequest {
+  readonly caller: string;
+  /** The key, or the first key of a scan. `null` for repairs and ring changes. */
+  readonly subject: RecordKey | null;
+  readonly operation: ClientOperation;
+  readonly settings: {
+    readonly replication?: Replication;
+    readonly coordinatorId?: string | undefined;
+  };
+}
+
+/** Advice for a request that got too few responses before its timeout. */
+export const TIMEOUT_ADVICE =
+  'Check `cluster.stats()` for slow or unreachable nodes, or increase `timeoutMs`.';
+
+/** Advice for a request that the client has no room to queue. */
+export const BACKPRESSURE_ADVICE = 'Await earlier requests before you start more, then retry.';
+
+const OVERLOAD_ADVICE = 'Reduce the number of concurrent requests, and retry with backoff.';
+
+const MOVED: Problem = [
+  'RINGLET_UNAVAILABLE',
+  'no node accepted the request, because a ring change is moving its partition',
+  'Retry after a short delay.',
+];
+
+/** Only buckets have quorums that the application can lower. A map always needs a majority. */
+function quorumAdvice({ operation, subject }: FailedRequest): string {
+  const quorum = operation === 'put' ? 'write quorum `w`' : 'read quorum `r`';
+  const lower = subject !== null && isBucketKey(subject) ? `, or lower the ${quorum}` : '';
+  return `Restart the nodes that are down or heal the network${lower}. Nodes can take a moment to reconnect, so retry with backoff.`;
+}
+
+/**
+ * The error of a request for which too few nodes are up, or for a named node that is down or
+ * unknown.
+ *
+ * @param upCount Members that are up.
+ */
+export function unavailableError(
+  request: FailedRequest,
+  { members }: Ring,
+  upCount: number,
+): RingletError {
+  const call = callName(request.caller);
+  const { coordinatorId } = request.settings;
+  if (coordinatorId === undefined) {
+    const counts = `${upCount} of ${members.length}`;
+    const problem = `${call}: too few nodes are up (${counts}), and the request needs ${needOf(request)}`;
+    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice: quorumAdvice(request) });
+  }
+  const ids = members.map((member) => member.id);
+  const name = show(coordinatorId);
+  if (ids.includes(coordinatorId)) {
+    const problem = `${call}: the requested coordinator, node ${name}, is down`;
+    const advice = 'Restart that node, or omit `coordinator` to use any node that is up.';
+    return new RingletError('RINGLET_UNAVAILABLE', problem, { advice });
+  }
+  const problem = `${call}: the requested coordinator, node ${name}, is not in this cluster`;
+  const advice = suggestion(coordinatorId, ids) || 'Pass one of the IDs in `cluster.nodeIds`.';
+  return new RingletError('RINGLET_NODE_UNKNOWN', problem, { advice });
+}
+
+/** The error of a call that began after the cluster was closed. */
+export function closedError(caller: string): RingletError {
+  return new RingletError('RINGLET_CLOSED', `${callName(caller)}: the cluster is closed`, {
+    advice: 'Await all requests before you call close(), or open the cluster again.',
+  });
+}
+
+/** Describes the nodes that must be up for a request. */
+function needOf({ operation, subject, settings: { replication } }: FailedRequest): string {
+  if (operation === 'change') return 'at least one node';
+  if (replication === undefined) return 'a replica node of the partition';
+  const { n, r, w, pr, pw, strict } = replication;
+  const [count, primaryCount] = operation === 'put' ? [w, pw] : [r, pr];
+  if (strict) {
+    const ofKey = subject !== null && isBucketKey(subject) ? "the key's" : "the item's";
+    return `${count} of ${operation === 'scan' ? "each partition's" : ofKey} ${n} replica nodes`;
+  }
+  const primaries =
+    primaryCount > 0 ? `, including ${primaryCount} of the key's replica nodes` : '';
+  return `${count} ${count === 1 ? 'node' : 'nodes'}${primaries}`;
+}
+
+/** The error of a read or scan whose reply has this status. */
+export function readError(
+  request: FailedRequest,
+  status: Exclude<GetStatus, 'found' | 'missing'>,
+  { needed, received }: ClientGetReply | ClientScanReply,
+): RingletError {
+  const count = `${received} of ${needed} required replicas responded`;
+  const problems: Record<typeof status, Problem> = {
+    timeout: ['RINGLET_TIMEOUT', `timed out after ${count}`, TIMEOUT_ADVICE],
+    'quorum-unmet': ['RINGLET_QUORUM_UNMET', `only ${count}`, quorumAdvice(request)],
+    unavailable: [
+      'RINGLET_UNAVAILABLE',
+      `too few nodes are reachable for a read quorum of ${needed}`,
+      quorumAdvice(request),
+    ],
+    corrupt: [
+      'RINGLET_RECORD_CORRUPT',
+      `only ${count} with intact data, and the record is corrupt on the others`,
+      'Overwrite the key with set(), delete it, or restore it from a backup.',
+    ],
+    overloaded: ['RINGLET_OVERLOADED', 'the nodes are overloaded', OVERLOAD_ADVICE],
+    moved: MOVED,
+    behind: [
+      'RINGLET_SESSION_BEHIND',
+      'no reachable node has the version that this session has already seen',
+      'Retry when the other nodes are back, or read without the session to accept a stale value.',
+    ],
+  };
+  const [code, problem, advice] = problems[status];
+  return new RingletError(code, `${callName(request.caller)}: ${problem}`, {
+    definite: true,
+    advice,
+  });
+}
+
+/** The error of a write whose reply has this status. */
+export function putError(
+  request: FailedRequest,
+  status: Exclude<PutStatus, 'stored'>,
+  { needed, received }: ClientPutReply,
+): RingletError {
+  const count = `${received} of ${needed} required replicas acknowledged the write`;
+  const problems: Record<typeof status, Problem> = {
+    timeout: ['RINGLET_TIMEOUT', `timed out after ${count}`, TIMEOUT_ADVICE],
+    'quorum-unmet': ['RINGLET_QUORUM_UNMET', `only ${count}`, quorumAdvice(request)],
+    unavailable: [
+      'RINGLET_UNAVAILABLE',
+      `too few nodes are reachable for a write quorum of ${needed}`,
+      quorumAdvice(request),
+    ],
+    'unknown-dot': [
+      'RINGLET_CONTEXT_UNKNOWN_DOT',
+      'the `context` option refers to an earlier write that the coordinator node has no record of, possibly because the node lost data',
+      'Read the key again, then retry the write based on that read.',
+    ],
+    'too-many-siblings': [
+      'RINGLET_TOO_MANY_SIBLINGS',
+      'the key already has the maximum number of siblings (`limits.siblingCountMax`)',
+      'Replace the siblings with set(). To avoid new ones, pass a `context` to put(), or open the bucket with `lastWriterWins`.',
+    ],
+    'disk-full': [
+      'RINGLET_DISK_FULL',
+      "the coordinator node's disk is full",
+      'Free some disk space, then retry. Reads still work, and nodes accept writes again automatically.',
+    ],
+    overloaded: ['RINGLET_OVERLOADED', 'the coordinator node is overloaded', OVERLOAD_ADVICE],
+    moved: MOVED,
+  };
+  const [code, problem, advice] = problems[status];
+  return new RingletError(code, `${callName(request.caller)}: ${problem}`, { advice });
+}
+
+type Problem = readonly [code: ErrorCode, problem: string, advice: string];

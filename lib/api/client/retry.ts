@@ -1,0 +1,95 @@
+/**
+ * Repeats operations that failed for a passing reason, with growing random pauses.
+ *
+ * Invariant: an error is definite only if no attempt can have been applied, also not an earlier
+ * one.
+ */
+
+import type { Prng } from '../../core/base/prng.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { type ErrorCode, isRingletError } from '../../core/errors.ts';
+
+export interface RetryEnvironment {
+  readonly time: HostTime;
+  readonly random: Prng;
+}
+
+export interface RetrySettings {
+  /** Attempts after the first. */
+  readonly retries: number;
+  /**
+   * The operation may be applied twice. So it is also repeated after failures that are not
+   * definite.
+   */
+  readonly idempotent: boolean;
+  /** Timeout of one request. Each attempt makes two, a read and a write. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | null;
+}
+
+/** Errors after which another attempt may succeed. */
+const transientCodes: readonly ErrorCode[] = [
+  'RINGLET_UNAVAILABLE',
+  'RINGLET_OVERLOADED',
+  'RINGLET_TIMEOUT',
+  'RINGLET_QUORUM_UNMET',
+  'RINGLET_NODE_STOPPED',
+  'RINGLET_SESSION_BEHIND',
+];
+
+const REQUESTS_PER_ATTEMPT = 2;
+
+/**
+ * Pauses are random. Their limit doubles after each attempt, from the first to the second of these.
+ */
+const WAIT_MS_MIN = 10;
+const WAIT_MS_MAX = 1000;
+
+/**
+ * Repeats `attempt` until it succeeds or fails for good, or until no time or no attempt is left.
+ *
+ * @param attempt Gets the timeout for each of its requests.
+ * @throws the first error that was not definite, or else the last error
+ */
+export async function retry<Result>(
+  { time, random }: RetryEnvironment,
+  { retries, idempotent, timeoutMs, signal }: RetrySettings,
+  attempt: (timeoutMs: number) => Promise<Result>,
+): Promise<Result> {
+  const endMs = time.nowMs + REQUESTS_PER_ATTEMPT * timeoutMs;
+  let uncertain: unknown = null;
+  let waitMsMax = WAIT_MS_MIN;
+  for (let left = retries; ; left--) {
+    // A late timer may have left no time, and a timeout must be more than 0.
+    const leftMs = Math.max(1, endMs - time.nowMs);
+    try {
+      return await attempt(Math.min(timeoutMs, leftMs / REQUESTS_PER_ATTEMPT));
+    } catch (error) {
+      if (isRingletError(error) && !error.definite) uncertain ??= error;
+      const waitMs = random.float() * waitMsMax;
+      const isOver = left === 0 || time.nowMs + waitMs >= endMs;
+      if (isOver || !isTransient(error, idempotent)) throw uncertain ?? error;
+      await wait(time, waitMs, signal);
+      waitMsMax = Math.min(2 * waitMsMax, WAIT_MS_MAX);
+    }
+  }
+}
+
+/** True if another attempt may succeed, and does no harm. */
+export function isTransient(error: unknown, idempotent: boolean): boolean {
+  if (!isRingletError(error) || !transientCodes.includes(error.code)) return false;
+  return error.definite || idempotent;
+}
+
+/** Ends early if the signal is aborted. The next request then fails with that. */
+async function wait(time: HostTime, durationMs: number, signal: AbortSignal | null): Promise<void> {
+  if (signal === null) return time.sleep(durationMs);
+  return new Promise((resolve) => {
+    const end = (): void => {
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    signal.addEventListener('abort', end);
+    time.sleep(durationMs).then(end);
+  });
+}

@@ -1,0 +1,117 @@
+/** `cluster.node(id)`: a node of a running cluster, to stop, start or watch it. */
+import type { ActorAddress } from '../../core/base/address.ts';
+import { invalidOption } from '../../core/base/check.ts';
+import { inspect } from '../../core/base/console.ts';
+import type { ClusterHost } from '../../core/runtime/host.ts';
+
+/** The part of a thread's statistics that holds the statistics of its nodes. */
+export interface HostThreadStats<NodeStats> {
+  /** The statistics of each node that runs on the thread. */
+  readonly nodes: readonly NodeStats[];
+}
+
+/**
+ * A handle for one node of a running cluster, used to kill, restart, pause or monitor it. All
+ * methods reject with RINGLET_CLOSED after the cluster is closed, and with RINGLET_NODE_UNKNOWN
+ * after the node has left the cluster.
+ */
+export class ClusterNode<NodeStats> {
+  /** The node's id. */
+  readonly id: string;
+  private readonly address: ActorAddress;
+  private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
+
+  /** For internal use. Get an instance from `cluster.node(id)`. */
+  constructor(
+    id: string,
+    address: ActorAddress,
+    host: ClusterHost<readonly HostThreadStats<NodeStats>[]>,
+  ) {
+    this.id = id;
+    this.address = address;
+    this.host = host;
+  }
+
+  /**
+   * Whether the node is running. It is false after {@link kill}, and while the node is down because
+   * its thread or store has failed.
+   */
+  get isUp(): boolean {
+    return this.host.isUp(this.address);
+  }
+
+  /**
+   * Stops the node immediately, like a crash. Uncommitted writes in its store are lost, and it
+   * sends no more messages.
+   */
+  async kill(): Promise<void> {
+    await this.host.killNode(this.address);
+  }
+
+  /**
+   * Starts the node from its store, and restarts its thread if that has exited. A running node is
+   * killed first.
+   *
+   * @throws {RingletError} RINGLET_STORE_*, RINGLET_DATADIR_* or RINGLET_FORMAT_NEWER if its files
+   * cannot be used. RINGLET_NODE_STOPPED if it is stopped again while it is starting.
+   */
+  async restart(): Promise<void> {
+    await this.host.restartNode(this.address);
+  }
+
+  /**
+   * Kills the node and deletes its files, as if its disk had been replaced. After {@link restart},
+   * it starts empty and recovers its records from the other nodes. Data that only this node had is
+   * lost.
+   *
+   * @throws {RingletError} RINGLET_DATADIR if the files cannot be deleted, or if the node's
+   * directory is missing because its disk is not mounted.
+   */
+  async wipe(): Promise<void> {
+    await this.host.wipeNode(this.address);
+  }
+
+  /**
+   * Suspends the node, like a long GC pause. Its messages and timers wait until {@link resume}.
+   * Messages that exceed the mailbox limits are rejected.
+   *
+   * @throws {RingletError} RINGLET_NODE_STOPPED if the node or its thread is not running.
+   */
+  async pause(): Promise<void> {
+    await this.host.pauseNode(this.address);
+  }
+
+  /**
+   * Resumes the node after {@link pause}. It then processes the messages and timers that waited.
+   *
+   * @throws {RingletError} RINGLET_NODE_STOPPED if the node or its thread is not running.
+   */
+  async resume(): Promise<void> {
+    await this.host.resumeNode(this.address);
+  }
+
+  /**
+   * Shifts the node's wall clock to simulate clock skew, which affects last-writer-wins. The skew
+   * lasts until the next call, even if the node restarts.
+   *
+   * @param skewMs The offset from the machine's clock in milliseconds. Negative values are behind
+   * it.
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   */
+  async skewClock(skewMs: number): Promise<void> {
+    if (!Number.isFinite(skewMs)) {
+      throw invalidOption('skewMs', skewMs, 'a finite number of milliseconds');
+    }
+    await this.host.skewClock(this.address, skewMs);
+  }
+
+  /** Returns the node's gauges and its counters since it started, or `null` while it is down. */
+  async stats(): Promise<NodeStats | null> {
+    const nodes = (await this.host.stats()).flatMap((thread) => thread.nodes);
+    return nodes.find((node) => (node as { address?: unknown }).address === this.address) ?? null;
+  }
+
+  [inspect](): string {
+    return `ClusterNode(${this.id}, ${this.isUp ? 'up' : 'down'})`;
+  }
+}

@@ -1,0 +1,467 @@
+/**
+ * The cluster as an application holds it. A {@link ClusterHost} runs its nodes: on threads, in another process, or in
+ * the simulator.
+ */
+// For `Symbol.asyncDispose`, whatever the application's tsconfig.json has.
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import type { ActorAddress } from '../../core/base/address.ts';
+import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { inspect } from '../../core/base/console.ts';
+import type { Key } from '../../core/base/key.ts';
+import type { ClusterConfig } from '../../core/config/config.ts';
+import { isRingletError } from '../../core/errors.ts';
+import { PreferenceLists, preferenceList } from '../../core/ring/ring.ts';
+import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';
+import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
+import { BucketFormat, type Located } from '../bucket/format.ts';
+import { type BucketsOptions, listNames } from '../bucket/names.ts';
+import type { BucketOptions } from '../bucket/options.ts';
+import type { AllBucketsEnvironment } from '../bucket/scan.ts';
+import type { Client } from '../client/client.ts';
+import { closedError } from '../client/request-errors.ts';
+import { Session } from '../client/session.ts';
+import type { ItemAccess, OwnItems } from '../map/item-access.ts';
+import { MapAccess } from '../map/map-access.ts';
+import type { MapEnvironment } from '../map/map-environment.ts';
+import { openItems } from '../map/open-items.ts';
+import { ClusterNetwork } from './cluster-network.ts';
+import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
+import { ClusterEvents, fewerCopiesListener } from './events.ts';
+import { type ExportOptions, exportLines, type HintStats } from './export.ts';
+import { type ImportOptions, type ImportResult, importLines } from './import.ts';
+import type { OnListenerError } from './listener-guard.ts';
+import { NodeNames } from './node-names.ts';
+import { type RepairOptions, type RepairResult, repairPartitions } from './repair.ts';
+import { type ReplicaView, viewRecord } from './replica-view.ts';
+import { CommitQueue } from './ring/ring-commit.ts';
+import { RingPlan } from './ring/ring-plan.ts';
+import { type ClusterRing, describeRing } from './ring/ring-status.ts';
+import { RingTransition } from './ring/ring-transition.ts';
+import type { Trace } from './trace.ts';
+import { type TraceOptions, type TraceScope, Tracing } from './tracing.ts';
+import {
+  type VerifyOptions,
+  type VerifyReport,
+  type VerifyScope,
+  verifyCopies,
+} from './verification.ts';
+
+/** The parts that buckets and maps use. The client can also repair, trace and change the ring. */
+export interface ClusterEnvironment extends BucketEnvironment {
+  readonly client: BucketEnvironment['client'] &
+    Pick<
+      Client,
+      | 'put'
+      | 'startScan'
+      | 'startRepair'
+      | 'ring'
+      | 'outageCount'
+      | 'repair'
+      | 'changeRing'
+      | 'trace'
+    >;
+  readonly traceScope: TraceScope;
+  readonly onListenerError?: OnListenerError;
+}
+
+/** The components from which `Cluster.open` builds a cluster. For internal use. */
+interface ClusterParts<NodeStats> {
+  readonly config: ClusterConfig;
+  readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
+  readonly environment: ClusterEnvironment;
+  /** The path of the data directory. */
+  readonly dataDir: string;
+  /** The events that were emitted while the cluster was opening. */
+  readonly openEvents: readonly HostEvent[];
+  /**
+   * Provides access to map items.
+   * @default opened with the environment's client
+   */
+  readonly items?: ClusterItems;
+  /** Receives the access to map items, so that it can be offered to clients in other threads. */
+  readonly serveItems?: (items: OwnItems) => void;
+}
+
+export type ClusterItems = ItemAccess & Pick<OwnItems, 'close'>;
+
+/** A running cluster of nodes. `Cluster.open` returns one. */
+export class RunningCluster<NodeStats> extends MapAccess {
+  /**
+   * The cluster's options, with defaults filled in. `nodes` lists the nodes at the time the cluster
+   * was opened; use {@link nodeIds} for the current ones.
+   */
+  readonly config: ClusterConfig;
+  /** The path of the data directory, which holds the nodes' files. */
+  readonly dataDir: string;
+  /** Emits an event when a node starts or stops, or when a store, disk or bucket has a problem. */
+  readonly events: ClusterEvents;
+  /** Injects network faults between nodes, such as partitions, latency and message loss. */
+  readonly network: ClusterNetwork;
+  private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
+  private readonly environment: ClusterEnvironment;
+  private readonly items: ClusterItems;
+  protected readonly mapEnvironment: MapEnvironment;
+  private readonly names: NodeNames;
+  private readonly tracing: Tracing;
+  private readonly commits = new CommitQueue();
+  private lastTransition: RingTransition | null = null;
+  private closing: Promise<void> | null = null;
+
+  /** For internal use. Call `Cluster.open` to get a cluster. */
+  constructor(parts: ClusterParts<NodeStats>) {
+    super();
+    this.config = parts.config;
+    this.dataDir = parts.dataDir;
+    this.host = parts.host;
+    this.names = new NodeNames(() => parts.host.nodes);
+    const { client, time, traceScope: scope, onListenerError } = parts.environment;
+    this.events = new ClusterEvents(onListenerError);
+    this.network = new ClusterNetwork(this.names, parts.host, onListenerError);
+    const nameOf = (node: ActorAddress) => this.names.idOf(node);
+    const onFewerCopies = fewerCopiesListener(this.events, nameOf);
+    this.environment = { ...parts.environment, onFewerCopies };
+    if (parts.items === undefined) {
+      const items = openItems(this.environment);
+      parts.serveItems?.(items);
+      this.items = items;
+    } else this.items = parts.items;
+    this.mapEnvironment = { ...this.environment, items: this.items };
+    this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf });
+    for (const event of parts.openEvents) this.dispatch(event);
+  }
+
+  /**
+   * Returns a bucket: an eventually consistent key-value namespace with its own codec, quorums and
+   * conflict resolver. Buckets do not have to be created first. The same name and options always
+   * refer to the same bucket.
+   *
+   * @param name A string of 1 to 64 bytes in UTF-8.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N,
+   * RINGLET_QUORUM_IMPOSSIBLE
+   * @example
+   * const carts = cluster.bucket('carts', { codec: json<Cart>(), resolve: mergeCarts });
+   */
+  bucket<T = Uint8Array>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
+    return new Bucket<T>(name, options, this.environment);
+  }
+
+  /**
+   * Returns the sorted names of all buckets that contain at least one key. A bucket is omitted if
+   * all of its keys have been deleted or have expired.
+   *
+   * By default every replica must respond, so the call fails while a node is down. Pass a lower `r`
+   * to tolerate that.
+   *
+   * @throws {RingletError} The same errors as `bucket.entries`.
+   * @example for (const name of await cluster.buckets()) console.log(name);
+   */
+  buckets(options: BucketsOptions = {}): Promise<string[]> {
+    return listNames('buckets', this.allBuckets, options);
+  }
+
+  /**
+   * Returns the sorted names of all maps that contain at least one item.
+   *
+   * By default every replica must respond, so the call fails while a node is down. Pass a lower `r`
+   * to tolerate that.
+   *
+   * @throws {RingletError} The same errors as {@link buckets}.
+   * @example for (const name of await cluster.maps()) console.log(name);
+   */
+  maps(options: BucketsOptions = {}): Promise<string[]> {
+    return listNames('maps', this.allBuckets, options);
+  }
+
+  /**
+   * Creates a session, which gives bucket requests read-your-writes and monotonic reads. Pass it to
+   * each request as `{ session }`.
+   *
+   * The guarantees apply to each key separately. A write without a context replaces the versions
+   * that the session has seen. If no reachable replica is recent enough, a read fails with
+   * RINGLET_SESSION_BEHIND. A write that failed with an unknown outcome is not part of the session.
+   *
+   * @param token The `token` of an earlier session, to resume it. Omit it to start an empty
+   * session.
+   * @throws {RingletError} RINGLET_SESSION_INVALID
+   * @example
+   * const session = cluster.session();
+   * await carts.put('cart:42', cart, { session });
+   */
+  session(token?: string): Session {
+    return Session.from(token, this.environment);
+  }
+
+  /**
+   * Compares the replicas of each partition and repairs any differences now, instead of waiting for
+   * background anti-entropy. Partitions with an unreachable replica node are skipped. The repair
+   * checks its result as {@link verify} does, and reports the outcome as `isComplete`.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE,
+   * RINGLET_ABORTED, RINGLET_CLOSED
+   * @example
+   * const { isComplete } = await cluster.repair({ bucket: 'carts', onProgress: console.log });
+   */
+  repair(options: RepairOptions = {}): Promise<RepairResult> {
+    const { client, time } = this.environment;
+    const { config, verifyScope } = this;
+    return repairPartitions({ client, time, verifyScope, config }, options);
+  }
+
+  /**
+   * Exports the contents of buckets and maps as JSON Lines, with one line per key and no line
+   * terminators: `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. The export is
+   * lossless for every codec.
+   *
+   * A value is written as `json` if its bytes are exactly what `JSON.stringify` would produce, as
+   * `text` if they are other text, and as `base64` otherwise. A key that is not text is also
+   * written as `base64`. A key with siblings has a `siblings` array of such values. Map items have
+   * `map` instead of `bucket`, and a grouped key is a two-element array.
+   *
+   * The export is not a snapshot: as with `bucket.entries`, concurrent writes may or may not be
+   * included. By default every replica must respond, so the export fails while a node is down. Pass
+   * a lower `r` to tolerate that. Otherwise, the export first waits for hinted handoff, so that it
+   * includes writes to buckets that have not reached their replica nodes yet.
+   *
+   * @throws {RingletError} The iterator throws the same errors as `bucket.entries`, and
+   * RINGLET_UNAVAILABLE if hints cannot be delivered.
+   * @example
+   * for await (const line of cluster.export({ buckets: ['carts'] })) file.write(`${line}\n`);
+   */
+  export(options: ExportOptions = {}): AsyncGenerator<string, void, void> {
+    const { client, time } = this.environment;
+    const countHints = async () => {
+      const threads = (await this.host.stats()) as readonly HostThreadStats<HintStats>[];
+      const nodes = threads.flatMap((thread) => thread.nodes);
+      return new Map(nodes.map(({ id, counters }) => [id, counters.hintCount]));
+    };
+    return exportLines(
+      { ...this.allBuckets, client, time, items: this.items, countHints },
+      options,
+    );
+  }
+
+  /**
+   * Imports lines that {@link export} produced, from this cluster or another one. Each key is read
+   * and then replaced, including its siblings, unless it already has the same value. An interrupted
+   * import is therefore safe to run again. Keys that do not appear in the input are not changed.
+   *
+   * A concurrent write to the same key is kept as a sibling. In maps, and in buckets with
+   * `lastWriterWins`, the later write wins.
+   *
+   * @param lines The lines, as strings or UTF-8 bytes. Blank lines are skipped.
+   * @throws {RingletError} RINGLET_LINE_INVALID with the line number, unless you pass `onBadLine`.
+   * Also the same errors as `bucket.get` and `bucket.put`.
+   * @example
+   * const lines = readline.createInterface({ input: file });
+   * const { writtenCount } = await cluster.import(lines);
+   */
+  import(
+    lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
+    options: ImportOptions = {},
+  ): Promise<ImportResult> {
+    // The ring may have grown since the cluster was opened.
+    const { ring } = this.host.membership;
+    return importLines({ ...this.environment, ring, items: this.items }, lines, options);
+  }
+
+  private get allBuckets(): AllBucketsEnvironment {
+    return { ...this.environment, memberCount: this.host.membership.ring.members.length };
+  }
+
+  /**
+   * Returns a handle for one node, which you can use to kill, restart, pause or monitor it.
+   *
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN
+   * @example await cluster.node('b').kill();
+   */
+  node(id: string): ClusterNode<NodeStats> {
+    return new ClusterNode(id, this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN'), this.host);
+  }
+
+  /**
+   * The ids of all nodes in the order they were added, including nodes that are joining or leaving.
+   */
+  get nodeIds(): readonly string[] {
+    return this.names.ids;
+  }
+
+  /**
+   * Returns what each node stores for a key, in the order of {@link nodeIds}. Use it for debugging.
+   * It reads the stores directly, so it does not trigger read repair.
+   *
+   * @param bucket A bucket of this cluster. Only its name and codec are used.
+   * @throws {RingletError} RINGLET_CLOSED, the same errors as `bucket.get` for an invalid key, and
+   * any error that the codec throws.
+   * @example
+   * for (const { node, state, siblings } of await cluster.replicas(carts, 'cart:42')) {
+   *   console.log(node, state, siblings);
+   * }
+   */
+  async replicas<T>(bucket: Bucket<T>, key: Key): Promise<ReplicaView<T>[]> {
+    const { host } = this;
+    if (host.isClosed) throw closedError('replicas');
+    const { partition, recordKey } = this.locate(bucket, key);
+    const read = async ({ address, id }: HostNode): Promise<ReplicaView<T>> => {
+      const record = host.isUp(address)
+        ? await host.readRecord(address, partition, recordKey).catch(ignoreStopped)
+        : undefined;
+      return viewRecord(id, record, bucket.codec);
+    };
+    return Promise.all(host.nodes.map(read));
+  }
+
+  /**
+   * Returns the ids of the nodes that store a key's replicas, in the order of the key's preference
+   * list (Dynamo §4.3).
+   *
+   * @param n The number of nodes to return. Defaults to the cluster's replication factor.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, and the same errors as `bucket.get` for an
+   * invalid key.
+   * @example const [first] = cluster.preferenceList(carts, 'cart:42');
+   */
+  preferenceList(
+    bucket: { readonly name: string },
+    key: Key,
+    n = Math.min(this.config.replication.n, this.nodeIds.length),
+  ): string[] {
+    checkWhole('n', n, 1, this.nodeIds.length);
+    const { partition } = this.locate(bucket, key);
+    const owners = preferenceList(this.host.membership.ring, partition, n);
+    return owners.map((node) => this.names.idOf(node));
+  }
+
+  private locate(bucket: { readonly name: string }, key: Key): Located {
+    const { limits } = this.config;
+    return new BucketFormat(bucket.name, { ring: this.host.membership.ring, limits }).locate(key);
+  }
+
+  /**
+   * Returns the current state of the ring: its members, the replica nodes of each partition, and
+   * pending and completed membership changes.
+   *
+   * @example console.log(cluster.ring().members);
+   */
+  ring(): ClusterRing {
+    return describeRing(this.host);
+  }
+
+  /**
+   * Starts a plan to add, remove or reweight nodes while the cluster is running (Dynamo §4.9).
+   * Nothing changes until you call the plan's `commit()`.
+   *
+   * @example
+   * const change = await cluster.plan().join('f').leave('b').commit();
+   * await change.done;
+   */
+  plan(): RingPlan {
+    const { host, config, environment, commits: queue } = this;
+    const { client } = environment;
+    return new RingPlan({ queue, host, config, client, stats: () => host.stats() });
+  }
+
+  /**
+   * Returns all membership changes in progress as a single transition, or `null` if there are none.
+   * Use it to follow a change that was already in progress when the cluster was opened.
+   *
+   * @example await cluster.transition()?.done;
+   */
+  transition(): RingTransition | null {
+    const { host, config, environment, lastTransition } = this;
+    const { client } = environment;
+    this.lastTransition = RingTransition.underWay({ host, client, config }, lastTransition);
+    return this.lastTransition;
+  }
+
+  /**
+   * Returns the gauges and counters of every thread and of the nodes that run on it.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   */
+  stats(): Promise<readonly HostThreadStats<NodeStats>[]> {
+    return this.host.stats();
+  }
+
+  /**
+   * Checks that all replicas of every key are identical, by reading everything that the running
+   * nodes store. Writes in flight and undelivered hints show up as differences.
+   *
+   * @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED
+   * @example const { divergedCount, hintCount } = await cluster.verify();
+   */
+  async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
+    const given = readOptions('verify option', options, { signal: true, onProgress: true });
+    // In a closed cluster no node is up. No copies would be compared, and all would seem well.
+    if (this.host.isClosed) throw closedError('verify');
+    return verifyCopies(this.verifyScope, given);
+  }
+
+  private get verifyScope(): VerifyScope {
+    const { host } = this;
+    return {
+      host,
+      nodes: host.nodes.map(({ address }) => address),
+      partitionCount: this.config.partitions,
+      preferenceLists: new PreferenceLists(host.membership.ring),
+    };
+  }
+
+  /**
+   * Runs a function and records the messages that its requests cause between nodes, with their
+   * timing and outcome. The trace includes read repairs and hinted handoffs.
+   *
+   * Concurrent requests from other code are not recorded. Requests from a client in another thread
+   * cannot be traced.
+   *
+   * @param work The function to trace. If it throws, reading the trace's `result` throws that
+   * error.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_CLOSED
+   * @example console.log(String(await cluster.trace(() => carts.get('cart:42'))));
+   */
+  trace<T>(work: () => T | Promise<T>, options: TraceOptions = {}): Promise<Trace<T>> {
+    return this.tracing.trace(work, options);
+  }
+
+  /**
+   * For internal use. Emits an event that the nodes reported, such as a node stopping, to the
+   * listeners of `cluster.events`. For internal use.
+   */
+  dispatch({ member, ...event }: HostEvent): void {
+    this.events.publish({ ...event, node: this.names.idOf(member) });
+  }
+
+  /**
+   * Shuts the cluster down: rejects requests in flight, closes all stores cleanly and unlocks the
+   * data directory. It is safe to call more than once; every call waits for the same shutdown.
+   *
+   * @throws {RingletError} Any error from closing a store, after all resources have been released.
+   * @example await cluster.close(); // Or declare it with `await using`.
+   */
+  close(): Promise<void> {
+    this.tracing.close();
+    this.closing ??= this.closeHost(this.items.close());
+    return this.closing;
+  }
+
+  private closeHost(first: Promise<void> | null): Promise<void> {
+    return first === null ? this.host.close() : first.then(() => this.host.close());
+  }
+
+  /** Calls {@link close} at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  [inspect](): string {
+    const { config, nodeIds, dataDir, host } = this;
+    const { n, r, w } = config.replication;
+    const upCount = host.nodes.filter(({ address }) => host.isUp(address)).length;
+    const state = host.isClosed ? 'closed' : `${upCount} of ${nodeIds.length} nodes up`;
+    return `Cluster(${state}, N=${n} R=${r} W=${w}, ${dataDir})`;
+  }
+}
+
+/** For reads of a node that may have gone down: it then counts as having nothing. */
+function ignoreStopped(error: unknown): undefined {
+  if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+}

@@ -1,0 +1,195 @@
+/**
+ * `cluster.export`: lists all that the buckets and maps hold, as lines that other programs can read and
+ * `cluster.import` takes back.
+ */
+
+import { readOptions } from '../../core/base/check.ts';
+import { publicNames } from '../../core/base/key.ts';
+import { checkEach } from '../../core/base/lists.ts';
+import type { Timing } from '../../core/base/time.ts';
+import { decodeVersionSet, withoutExpired } from '../../core/clock/version-set.ts';
+import { checkAborted, RingletError } from '../../core/errors.ts';
+import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
+import {
+  type AllBucketsEnvironment,
+  allKeys,
+  readAllBucketsSettings,
+  readScanOptions,
+  type Scan,
+  scanRecords,
+} from '../bucket/scan.ts';
+import type { Client, RequestSettings } from '../client/client.ts';
+import { findItem, itemAt } from '../map/item.ts';
+import type { OwnItems } from '../map/item-access.ts';
+import { scanItems } from '../map/item-scan.ts';
+import { formatRecord, type LineValue, valuesOf } from './record-line.ts';
+
+/** Options for `cluster.export`. */
+export interface ExportOptions {
+  /**
+   * The names of the buckets to export.
+   * @default all buckets, or none if `maps` is set
+   */
+  readonly buckets?: readonly string[] | undefined;
+  /**
+   * The names of the maps to export.
+   * @default all maps, or none if `buckets` is set
+   */
+  readonly maps?: readonly string[] | undefined;
+  /**
+   * The number of replicas that must respond for each partition. With fewer than all, the export
+   * can miss keys of a bucket or map whose replication factor is lower than the cluster's, and
+   * writes to a bucket that exist only as undelivered hints.
+   *
+   * @default N, or the number of nodes if that is lower
+   */
+  readonly r?: number | undefined;
+  /**
+   * The timeout for each page of keys, in milliseconds.
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the export, which then fails with RINGLET_ABORTED. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const exportOptionNames = {
+  buckets: true,
+  maps: true,
+  r: true,
+  timeoutMs: true,
+  signal: true,
+} as const;
+
+/** The part of a node's statistics that an export needs. */
+export interface HintStats {
+  readonly id: string;
+  readonly counters: { readonly hintCount: number };
+}
+
+interface ExportEnvironment extends AllBucketsEnvironment {
+  readonly client: AllBucketsEnvironment['client'] & Pick<Client, 'ring'>;
+  readonly items: Pick<OwnItems, 'ready' | 'read'>;
+  readonly time: AllBucketsEnvironment['time'] & Timing;
+  /** Returns the number of undelivered hints on each node that is up, by node ID. */
+  countHints(): Promise<ReadonlyMap<string, number>>;
+}
+
+/** The export fails if hinted handoff makes no progress for this long, or for its timeout if that is longer. */
+const HINT_STALL_MS = 10_000;
+
+const HINT_POLL_MS = 50;
+
+/** The lines of all keys that exist, bucket by bucket and map by map, in the order of the keys. */
+export async function* exportLines(
+  environment: ExportEnvironment,
+  options: ExportOptions,
+): AsyncGenerator<string, void, void> {
+  const given = readOptions('export option', options, exportOptionNames);
+  const { buckets, maps, ...wanted } = given;
+  const settings = readAllBucketsSettings(environment, wanted);
+  const isAll = buckets === undefined && maps === undefined;
+  const bucketScans = isAll ? [allKeys.buckets] : scansOf('buckets', buckets);
+  const mapScans = isAll ? [allKeys.maps] : scansOf('maps', maps);
+  const { replication, memberCount } = environment;
+  const readsAll = settings.replication.r >= Math.min(replication.n, memberCount);
+  const hintCount =
+    readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
+  for (const scan of bucketScans) yield* linesOf(environment, scan, settings);
+  // This comes after the scan, whose own error names the nodes if some are down.
+  if (hintCount > 0) throw incompleteError(hintCount);
+  if (mapScans.length === 0) return;
+  // With fewer nodes than all, most copies of an item may be out of reach.
+  const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
+  if (await hasAny(environment, allKeys.transactions, settings)) {
+    await environment.items.ready(settings);
+  }
+  const records = isWhole ? scanItems : scanRecords;
+  for (const scan of mapScans) yield* linesOf(environment, scan, settings, records);
+}
+
+/**
+ * Waits for the delivery of the hints that exist now. A scan reads only replica nodes, so it would miss a
+ * write that exists only as hints. Writes to maps always reach a majority of the replica nodes.
+ *
+ * @returns the number of hints that are left, because a node is down or their delivery has stalled
+ */
+async function awaitHints(
+  environment: ExportEnvironment,
+  { timeoutMs, signal }: RequestSettings,
+): Promise<number> {
+  const { time, memberCount } = environment;
+  // Once a node has had no hints, any new ones belong to writes that are concurrent with the export.
+  const drained = new Set<string>();
+  let [lowestCount, endMs] = [Number.POSITIVE_INFINITY, 0];
+  for (;;) {
+    checkAborted('export()', signal);
+    const counts = await environment.countHints();
+    let leftCount = 0;
+    for (const [id, count] of counts) {
+      if (count === 0) drained.add(id);
+      if (!drained.has(id)) leftCount += count;
+    }
+    if (leftCount < lowestCount) {
+      [lowestCount, endMs] = [leftCount, time.nowMs + Math.max(HINT_STALL_MS, timeoutMs)];
+    }
+    if (leftCount === 0 || counts.size < memberCount || time.nowMs >= endMs) return leftCount;
+    await time.sleep(HINT_POLL_MS);
+  }
+}
+
+function incompleteError(hintCount: number): RingletError {
+  const hints = hintCount === 1 ? '1 hint was' : `${hintCount} hints were`;
+  const problem = `export(): the export may be incomplete, because ${hints} not delivered to the replica nodes`;
+  const advice =
+    'Retry when all nodes are up and can reach each other. To accept missing writes, read fewer than all replicas.';
+  return new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
+}
+
+function scansOf(option: 'buckets' | 'maps', names: readonly string[] = []): Scan[] {
+  const prefixOf = option === 'buckets' ? bucketKeyPrefix : mapKeyPrefix;
+  const prefixes = checkEach(option, names, prefixOf);
+  return [...new Set(prefixes)].map((prefix) => readScanOptions(prefix, {}, 1).scan);
+}
+
+/** Tells whether there are items. Without any, an export need not settle them, which would write. */
+async function hasAny(
+  environment: ExportEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): Promise<boolean> {
+  const any = { ...scan, limit: 1, keysOnly: true };
+  for await (const _ of scanRecords(environment, any, settings)) return true;
+  return false;
+}
+
+async function* linesOf(
+  environment: ExportEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+  records: typeof scanItems = scanRecords,
+): AsyncGenerator<string, void, void> {
+  const { replication, time } = environment;
+  for await (const { key, record } of records(environment, scan, settings)) {
+    const names = publicNames(key);
+    if (names.kind !== 'bucket' && names.kind !== 'map') continue;
+    const set = decodeVersionSet(record);
+    const { lastWriterWins, replicationFactor } = set;
+    const values =
+      names.kind === 'map'
+        ? newestOf(record, time.wallMs)
+        : valuesOf(withoutExpired(set, time.wallMs));
+    // The last value may have expired since the scan looked at it.
+    if (values.length === 0) continue;
+    // A line names its own N only if it is not the cluster's, as that of all maps is.
+    const isUsual = names.kind === 'map' || replicationFactor === replication.n;
+    const n = isUsual ? null : replicationFactor;
+    yield formatRecord({ ...names, n, lastWriterWins, values });
+  }
+}
+
+/** The value of an item of a map; none if it does not exist. */
+function newestOf(record: Uint8Array, wallMs: number): LineValue[] {
+  const { value, expiresMs } = itemAt(findItem(record, true), wallMs);
+  return value === null ? [] : [{ bytes: value, expiresMs }];
+}

@@ -1,0 +1,377 @@
+/**
+ * `cluster.import`: writes what `cluster.export` has listed. Each key is read first, and replaced
+ * as a whole unless it already holds the same. So an import that was cut off can be repeated.
+ *
+ * Invariants:
+ * 1. The error that ends an import is about the first line that is not stored. After a line that
+ *    cannot be used no further line begins.
+ * 2. Two lines of one key are never under way together, since they would become siblings.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import { equalBytes, isBytes } from '../../core/base/bytes.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkSignal,
+  invalidOption,
+  readOptions,
+} from '../../core/base/check.ts';
+import { createHashSeed } from '../../core/base/hash.ts';
+import type { Key } from '../../core/base/key.ts';
+import { Slots } from '../../core/base/parallel.ts';
+import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
+import { NOTHING } from '../../core/clock/version-vector.ts';
+import {
+  checkTimeout,
+  defaultLimits,
+  defaultReplication,
+  type Replication,
+  resolveReplication,
+} from '../../core/config/config.ts';
+import {
+  adviceOf,
+  checkAborted,
+  isRingletError,
+  problemOf,
+  RingletError,
+} from '../../core/errors.ts';
+import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
+import type { BucketEnvironment } from '../bucket/bucket.ts';
+import { readSoundCopies, type SoundCopies } from '../bucket/damaged-key.ts';
+import { BucketFormat } from '../bucket/format.ts';
+import type { Client, RequestSettings } from '../client/client.ts';
+import { retry } from '../client/retry.ts';
+import { hasSameValue, type Item, itemAt } from '../map/item.ts';
+import type { ItemAccess } from '../map/item-access.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
+import { MapFormat } from '../map/map-format.ts';
+import { majorityOf } from '../map/quorum.ts';
+import {
+  type LineRecord,
+  type LineValue,
+  lineError,
+  parseRecord,
+  valuesOf,
+} from './record-line.ts';
+
+/** Options for `cluster.import`. */
+export interface ImportOptions {
+  /**
+   * Called for each invalid line with its error and its line number, starting at 1. The line is
+   * then skipped. If the callback throws, the import fails with that error.
+   *
+   * @default the import fails at the first invalid line
+   */
+  readonly onBadLine?: ((error: RingletError, line: number) => void) | undefined;
+  /**
+   * The timeout for each request, in milliseconds. Transient failures are retried for up to twice
+   * this time.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the import. Keys that were already written are kept. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The result of `cluster.import`. Blank lines are not counted. */
+export interface ImportResult {
+  /** The number of keys that were written. */
+  readonly writtenCount: number;
+  /** The number of keys that were not written because they already had the same value. */
+  readonly unchangedCount: number;
+  /** The number of invalid lines that were skipped. */
+  readonly badCount: number;
+}
+
+const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
+
+/** Keys that are under way at the same time. */
+const KEY_COUNT_MAX = 256;
+
+/** A longer line, in characters or bytes, is written alone, so that memory stays bounded. */
+const SHARED_LENGTH_MAX = 64 * 1024;
+
+/** Attempts for one key after the first. The deadline usually ends them earlier. */
+const RETRY_COUNT = 100;
+
+export async function importLines(
+  environment: ImportEnvironment,
+  lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
+  options: ImportOptions,
+): Promise<ImportResult> {
+  const importer = new Importer(environment, options);
+  if (!isIterable(lines))
+    throw invalidOption('lines', lines, 'an array or another iterable of lines');
+  try {
+    for await (const line of lines) {
+      await importer.add(line);
+      if (importer.hasFailed) break;
+    }
+  } finally {
+    await importer.end();
+  }
+  return importer.result();
+}
+
+/** The parts of the cluster that an import uses. */
+interface ImportEnvironment extends BucketEnvironment {
+  readonly client: BucketEnvironment['client'] & Pick<Client, 'put'>;
+  readonly items: Pick<ItemAccess, 'change' | 'set'>;
+}
+
+/** A line that is to be written. */
+interface ImportedWrite extends Pick<LineRecord, 'kind' | 'lastWriterWins' | 'values'> {
+  readonly line: number;
+  readonly location: ItemLocation;
+  readonly replication: Replication;
+}
+
+class Importer {
+  private readonly environment: ImportEnvironment;
+  private readonly onBadLine: ImportOptions['onBadLine'];
+  private readonly timeoutMs: number;
+  private readonly signal: AbortSignal | null;
+  private readonly slots = new Slots(KEY_COUNT_MAX);
+  private readonly underWay = new Set<RecordKey>();
+  private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0 };
+  private lineCount = 0;
+  private failure: { readonly error: unknown; readonly line: number } | null = null;
+
+  constructor(environment: ImportEnvironment, options: ImportOptions) {
+    const given = readOptions('import option', options, importOptionNames);
+    const { onBadLine, signal, timeoutMs = environment.requestTimeoutMs } = given;
+    if (onBadLine !== undefined) checkFunction('onBadLine', onBadLine);
+    this.environment = environment;
+    this.onBadLine = onBadLine;
+    this.timeoutMs = checkTimeout('timeoutMs', timeoutMs);
+    this.signal = checkSignal(signal);
+  }
+
+  get hasFailed(): boolean {
+    return this.failure !== null;
+  }
+
+  /** Resolves when the next line may be added. */
+  async add(text: string | Uint8Array): Promise<void> {
+    this.lineCount++;
+    checkAborted('import()', this.signal);
+    if (isBlank(text)) return;
+    const write = this.read(text);
+    if (write === null) return;
+    const { recordKey: key } = write.location;
+    const isShared = text.length <= SHARED_LENGTH_MAX && !this.underWay.has(key);
+    if (!isShared) await this.slots.allFree();
+    await this.slots.take();
+    this.underWay.add(key);
+    const end = this.write(write).finally(() => {
+      this.underWay.delete(key);
+      this.slots.giveBack();
+    });
+    if (!isShared) await end;
+  }
+
+  /** Resolves when no line is under way. */
+  end(): Promise<void> {
+    return this.slots.allFree();
+  }
+
+  /** @throws what is wrong with the first line that was not stored */
+  result(): ImportResult {
+    if (this.failure !== null) throw this.failure.error;
+    return { ...this.counts };
+  }
+
+  /** @returns `null` if the line cannot be used */
+  private read(text: string | Uint8Array): ImportedWrite | null {
+    const line = this.lineCount;
+    try {
+      return { line, ...readWrite(text, this.environment) };
+    } catch (error) {
+      if (this.onBadLine === undefined) {
+        this.fail(line, error);
+      } else {
+        this.counts.badCount++;
+        this.onBadLine(withLine(error as RingletError, line), line);
+      }
+      return null;
+    }
+  }
+
+  private async write(write: ImportedWrite): Promise<void> {
+    const { timeoutMs, signal } = this;
+    const settings = { retries: RETRY_COUNT, idempotent: true, timeoutMs, signal };
+    try {
+      const isNew = await retry(this.environment, settings, (timeoutMs) =>
+        this.replace(write, { ...write, timeoutMs, signal, required: NOTHING }),
+      );
+      if (isNew) this.counts.writtenCount++;
+      else this.counts.unchangedCount++;
+    } catch (error) {
+      this.fail(write.line, error);
+    }
+  }
+
+  /** @returns `false` if the key already holds the same */
+  private async replace(
+    { kind, location, lastWriterWins, values }: ImportedWrite,
+    settings: RequestSettings,
+  ): Promise<boolean> {
+    const { client, time } = this.environment;
+    if (kind === 'map') return this.replaceItem(location, values[0]!, settings);
+    const { partition, recordKey } = location;
+    const endMs = time.nowMs + settings.timeoutMs;
+    const read: Promise<SoundCopies> = client.get(partition, recordKey, 'quorum', settings);
+    const { record, preferred } = await read.catch((error) =>
+      readSoundCopies(error, this.environment, location, settings, endMs),
+    );
+    const found = record === null ? [] : valuesOf(decodeVersionSet(record));
+    if (areSame(found, values)) return false;
+    // All writes have the context of the same read, so none of them replaces another.
+    const context = vectorOf(record);
+    for (const { bytes: value, expiresMs } of values) {
+      const write = { value, expiresMs, context, preferred, lastWriterWins };
+      await client.put(partition, recordKey, write, settings);
+    }
+    return true;
+  }
+
+  private async replaceItem(
+    location: ItemLocation,
+    { bytes: value, expiresMs }: LineValue,
+    settings: RequestSettings,
+  ): Promise<boolean> {
+    const { items, time } = this.environment;
+    const wanted = { value, ttlMs: NO_EXPIRY, expiresMs };
+    let isNew = true;
+    const decide = ([item]: readonly Item[]) => {
+      isNew = !hasSameValue(item!, itemAt({ value, expiresMs, ticket: 0 }, time.wallMs));
+      return [isNew ? wanted : null];
+    };
+    try {
+      await items.change('import', [location], decide, settings);
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
+      // Nobody can read the item. This replaces whatever is there.
+      await items.set('import', location, wanted, settings);
+    }
+    return isNew;
+  }
+
+  private fail(line: number, error: unknown): void {
+    if (this.failure !== null && this.failure.line < line) return;
+    this.failure = { line, error: isRingletError(error) ? withLine(error, line) : error };
+  }
+}
+
+/** The settings by which a cluster accepts or refuses a line. */
+type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
+
+/**
+ * Reads a line, and finds out before anything is written whether the cluster would refuse it.
+ *
+ * @throws {RingletError} RINGLET_LINE_INVALID
+ */
+function readWrite(text: string | Uint8Array, taker: LineLimits): Omit<ImportedWrite, 'line'> {
+  try {
+    return checkRecord(parseRecord(text), taker);
+  } catch (cause) {
+    throw isRingletError(cause, 'RINGLET_LINE_INVALID') ? cause : lineError(cause);
+  }
+}
+
+function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite, 'line'> {
+  const { kind, n, lastWriterWins, values } = record;
+  const { limits, replication, ring } = taker;
+  const location = locationOf(record, taker);
+  checkBoolean('lastWriterWins', lastWriterWins);
+  const countMax = lastWriterWins ? 1 : limits.siblingCountMax;
+  if (values.length > countMax) {
+    throw new Error(`The key has ${values.length} siblings, but the limit is ${countMax}`);
+  }
+  for (const { bytes } of values) {
+    if (bytes.length <= limits.valueBytesMax) continue;
+    throw new Error(
+      `The value is ${bytes.length} bytes, but the limit (valueBytesMax) is ${limits.valueBytesMax}`,
+    );
+  }
+  const written = { kind, location, lastWriterWins, values };
+  if (kind === 'map' && n !== null) {
+    throw new Error(
+      "A map item cannot have `n`, because maps use the cluster's replication factor",
+    );
+  }
+  const whole = majorityOf({ ...replication, n: n ?? replication.n }, ring);
+  if (kind === 'map') return { ...written, replication: whole };
+  if (n === null) return { ...written, replication };
+  const { r, w } = whole;
+  return { ...written, replication: resolveReplication({ n, r, w }, replication) };
+}
+
+function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {
+  if (kind === 'map') return new MapFormat(name, taker).locate(key);
+  return new BucketFormat(name, taker).locate(key as Key);
+}
+
+/**
+ * Checks a line without a cluster, as an import into one with default limits would.
+ *
+ * @param line The number of the line, counted from 1.
+ * @returns `null` if the line can be used
+ */
+export function problemOfLine(text: string | Uint8Array, line: number): RingletError | null {
+  const replication = defaultReplication(1);
+  try {
+    readWrite(text, { limits: defaultLimits, replication, ring: singleRing() });
+    return null;
+  } catch (error) {
+    return withLine(error as RingletError, line);
+  }
+}
+
+/** The smallest ring. It has a partition for every key. */
+function singleRing(): Ring {
+  const members = createMembers([{ id: 'a', weight: 1, rack: null }]);
+  return createRing({
+    partitionCount: 2,
+    replicationFactor: 1,
+    hashSeed: createHashSeed(0),
+    members,
+  });
+}
+
+function withLine(error: RingletError, line: number): RingletError {
+  const { code, definite, cause } = error;
+  const problem = `Line ${line}: ${problemOf(error)}`;
+  return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
+}
+
+/** Compares siblings without regard to their order. */
+function areSame(found: readonly LineValue[], wanted: readonly LineValue[]): boolean {
+  const left = [...found];
+  for (const { bytes, expiresMs } of wanted) {
+    const index = left.findIndex(
+      (other) => other.expiresMs === expiresMs && equalBytes(other.bytes, bytes),
+    );
+    if (index < 0) return false;
+    left.splice(index, 1);
+  }
+  return left.length === 0;
+}
+
+/** True for a line that an import skips. */
+export function isBlank(line: string | Uint8Array): boolean {
+  if (typeof line === 'string') return !/\S/.test(line);
+  if (!isBytes(line)) return false;
+  // A file may have its byte order mark on a line of its own.
+  const start = BYTE_ORDER_MARK.every((byte, index) => line[index] === byte) ? 3 : 0;
+  return line.subarray(start).every((byte) => byte <= 0x20);
+}
+
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
+
+/** False for a single text or byte array: it can be iterated, but it is no list of lines. */
+function isIterable(lines: unknown): boolean {
+  if (typeof lines !== 'object' || lines === null || ArrayBuffer.isView(lines)) return false;
+  return Symbol.asyncIterator in lines || Symbol.iterator in lines;
+}

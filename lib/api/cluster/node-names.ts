@@ -1,0 +1,68 @@
+/**
+ * Nodes by id and by address. Nodes that have gone keep their names here, because events and
+ * counters still mention them.
+ */
+import type { ActorAddress } from '../../core/base/address.ts';
+import { show } from '../../core/base/check.ts';
+import { suggestion } from '../../core/base/suggestion.ts';
+import { type ErrorCode, RingletError } from '../../core/errors.ts';
+import type { HostNode } from '../../core/runtime/host.ts';
+
+/** Translates between node ids and their numeric addresses. For internal use. */
+export class NodeNames {
+  private readonly present: () => readonly HostNode[];
+  /** Names by address, also of nodes that have gone. */
+  private readonly known = new Map<ActorAddress, string>();
+
+  constructor(present: () => readonly HostNode[]) {
+    this.present = present;
+  }
+
+  /** The ids of the current nodes. */
+  get ids(): readonly string[] {
+    return this.present().map(({ id }) => id);
+  }
+
+  /** One more than the highest address of a current node. */
+  get addressCount(): number {
+    return Math.max(...this.present().map(({ address }) => address)) + 1;
+  }
+
+  /**
+   * Returns the address of the node with this id.
+   *
+   * @throws {RingletError} `code` if the node does not exist.
+   */
+  addressOf(id: string, code: ErrorCode): ActorAddress {
+    const node = this.present().find((candidate) => candidate.id === id);
+    if (node !== undefined) return node.address;
+    throw unknownNodeError(code, id, this.ids);
+  }
+
+  /** Returns the id of the node that has this address, or that had it last. */
+  idOf(address: ActorAddress): string {
+    let id = this.known.get(address);
+    if (id === undefined || this.present().some((node) => node.address === address)) {
+      for (const node of this.present()) this.known.set(node.address, node.id);
+      id = this.known.get(address);
+    }
+    return id ?? `#${address}`;
+  }
+}
+
+/** A longer list would make the error message hard to read. */
+const IDS_LISTED_MAX = 6;
+
+/** The error for an id that is not one of `ids`. */
+export function unknownNodeError(
+  code: ErrorCode,
+  id: string,
+  ids: readonly string[],
+): RingletError {
+  const listed =
+    ids.length > IDS_LISTED_MAX
+      ? 'an id from `cluster.nodeIds`'
+      : `one of these ids: ${ids.join(', ')}`;
+  const advice = suggestion(id, ids) || `Use ${listed}.`;
+  return new RingletError(code, `The cluster has no node ${show(id)}`, { advice });
+}

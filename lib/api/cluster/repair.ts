@@ -1,0 +1,295 @@
+/**
+ * Implements `cluster.repair`, which runs anti-entropy (Dynamo §4.7) now instead of in the background.
+ *
+ * A node's report that a partition is in sync is not enough. Corruption that is found later in the repair
+ * makes a node discard its whole store, including the partitions that were already compared.
+ *
+ * Invariants:
+ * 1. Only one partition is compared at a time, so the load of a repair does not grow with the ring.
+ * 2. A repair is complete only if each partition has passed the check of `cluster.verify` since the last
+ *    time that a node stopped or a hint was pending.
+ */
+import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import {
+  checkFunction,
+  checkSignal,
+  checkWhole,
+  conflictingOptions,
+  readOptions,
+} from '../../core/base/check.ts';
+import { type ItemKey, type Key, publicNames } from '../../core/base/key.ts';
+import type { StepTiming } from '../../core/base/time.ts';
+import { type ClusterConfig, checkTimeout } from '../../core/config/config.ts';
+import { checkAborted } from '../../core/errors.ts';
+import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
+import type { Client, ClientRepair } from '../client/client.ts';
+import { isTransient } from '../client/retry.ts';
+import { countHints, findDifferences, type VerifyScope } from './verification.ts';
+
+/** Options for `cluster.repair`. */
+export interface RepairOptions {
+  /**
+   * Repairs only the bucket with this name.
+   * @default all buckets and maps
+   */
+  readonly bucket?: string | undefined;
+  /** Repairs only the map with this name. Cannot be combined with `bucket`. */
+  readonly map?: string | undefined;
+  /**
+   * Repairs only the partition with this number, starting at 0.
+   * @default all partitions, one at a time
+   */
+  readonly partition?: number | undefined;
+  /**
+   * The timeout for each partition, and for the delivery of pending hints, in milliseconds.
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the repair. Repairs that were already made are kept. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called after each partition. If the callback throws, the repair fails with that error. */
+  readonly onProgress?: ((progress: RepairProgress) => void) | undefined;
+}
+
+/** Counts how many records a repair has compared and copied. */
+export interface RepairCounts {
+  /**
+   * The number of keys that the repair compared one by one. It first compares hashes of whole key
+   * ranges, and looks at individual keys only in ranges whose hashes differ.
+   */
+  readonly comparedCount: number;
+  /**
+   * The number of records that the nodes that ran the repair sent to other replicas, where they
+   * were missing or different.
+   */
+  readonly sentCount: number;
+  /**
+   * The number of records that the nodes that ran the repair fetched from other replicas, because
+   * their own were missing or different.
+   */
+  readonly receivedCount: number;
+}
+
+/** The progress of `cluster.repair`. The counts are totals over all partitions so far. */
+export interface RepairProgress extends RepairCounts {
+  /** The number of the partition that was just compared. */
+  readonly partition: number;
+  /** The number of partitions processed so far. */
+  readonly doneCount: number;
+  /** The total number of partitions that the repair will process. */
+  readonly totalCount: number;
+}
+
+/** Identifies a bucket key whose value is lost because no intact replica was found. */
+export interface DamagedKey {
+  /** The name of the bucket. */
+  readonly bucket: string;
+  /** The key, as the application wrote it. */
+  readonly key: Key;
+}
+
+/** Identifies a map item whose value is lost because no intact replica was found. */
+export interface DamagedItem {
+  /** The name of the map. */
+  readonly map: string;
+  /** The item's key, as the application wrote it. */
+  readonly key: ItemKey;
+}
+
+/** The result of `cluster.repair`. */
+export interface RepairResult extends RepairCounts {
+  /**
+   * The bucket keys that could not be repaired, because one replica is corrupt and no replica that
+   * was asked is intact. Overwrite or delete these keys. At most 1,000 are listed per partition.
+   */
+  readonly damagedKeys: readonly DamagedKey[];
+  /**
+   * The map items that could not be repaired, because one replica is corrupt and no replica that
+   * was asked is intact. Overwrite or delete these items.
+   */
+  readonly damagedItems: readonly DamagedItem[];
+  /**
+   * The number of internal transaction records that are corrupt and could not be repaired. Some
+   * changes of those transactions may be missing.
+   */
+  readonly damagedTransactionCount: number;
+  /**
+   * True if the repair has confirmed that `cluster.verify()` would find no problem with the repaired
+   * keys: all nodes are up, all replicas are intact and identical, and no hint is pending. Keys that
+   * are being written concurrently are ignored. If it is false and nothing is listed as damaged,
+   * repeat the repair when all nodes are up and no membership change is in progress.
+   */
+  readonly isComplete: boolean;
+}
+
+interface RepairEnvironment {
+  readonly client: Pick<Client, 'repair' | 'outageCount'>;
+  readonly time: StepTiming;
+  readonly verifyScope: VerifyScope;
+  readonly config: Pick<ClusterConfig, 'partitions' | 'replication' | 'requestTimeoutMs'>;
+}
+
+/** How often all partitions are checked again because a node stopped or hints were delivered. */
+const RECHECK_COUNT_MAX = 2;
+/** The polling interval while hints are being delivered. */
+const HINT_POLL_MS = 100;
+
+const repairOptionNames = {
+  bucket: true,
+  map: true,
+  partition: true,
+  timeoutMs: true,
+  signal: true,
+  onProgress: true,
+} as const;
+
+export async function repairPartitions(
+  environment: RepairEnvironment,
+  options: RepairOptions,
+): Promise<RepairResult> {
+  const { config } = environment;
+  const given = readOptions('repair option', options, repairOptionNames);
+  const { timeoutMs = config.requestTimeoutMs, signal, onProgress } = given;
+  const request = {
+    replicationFactor: config.replication.n,
+    prefix: prefixOf(given),
+    isThorough: true,
+    timeoutMs: checkTimeout('timeoutMs', timeoutMs),
+    signal: checkSignal(signal),
+  };
+  if (onProgress !== undefined) checkFunction('onProgress', onProgress);
+  const partitions = partitionsOf(given.partition, config.partitions);
+  return new Repair(environment, request, partitions).run(onProgress);
+}
+
+class Repair {
+  private readonly environment: RepairEnvironment;
+  private readonly request: Omit<ClientRepair, 'partition'>;
+  private readonly partitions: readonly PartitionId[];
+  private readonly counts = { comparedCount: 0, sentCount: 0, receivedCount: 0 };
+  private readonly damaged = new Set<RecordKey>();
+
+  constructor(
+    environment: RepairEnvironment,
+    request: Repair['request'],
+    partitions: readonly PartitionId[],
+  ) {
+    this.environment = environment;
+    this.request = request;
+    this.partitions = partitions;
+  }
+
+  async run(onProgress: RepairOptions['onProgress']): Promise<RepairResult> {
+    const { counts, partitions } = this;
+    const { outageCount } = this.environment.client;
+    const hadHints = (await this.countHints()) !== 0;
+    let isComplete = true;
+    for (const [index, partition] of partitions.entries()) {
+      const isDone = (await this.repair(partition)) && (await this.check(partition));
+      isComplete &&= isDone;
+      onProgress?.({ ...counts, partition, doneCount: index + 1, totalCount: partitions.length });
+    }
+    isComplete &&= await this.confirm(outageCount, hadHints);
+    return { ...counts, ...namesOf([...this.damaged]), isComplete };
+  }
+
+  /** Runs anti-entropy on a partition. @returns `true` if its nodes report that they are in sync */
+  private async repair(partition: PartitionId): Promise<boolean> {
+    const { client } = this.environment;
+    const result = await client.repair({ ...this.request, partition }).catch(passOver);
+    if (result === null) return false;
+    this.counts.comparedCount += result.comparedCount;
+    this.counts.sentCount += result.sentCount;
+    this.counts.receivedCount += result.receivedCount;
+    for (const key of result.damagedKeys) this.damaged.add(key);
+    return result.status === 'done';
+  }
+
+  /**
+   * Reads the stored replicas of a partition, and repairs it again if they differ. A write in flight also
+   * causes a difference, so only a difference that is exactly the same after that repair counts.
+   */
+  private async check(partition: PartitionId): Promise<boolean> {
+    const before = await this.findDifferences(partition);
+    if (before === null) return false;
+    if (before.size === 0) return true;
+    await this.repair(partition);
+    const after = await this.findDifferences(partition);
+    if (after === null || this.damaged.size > 0) return false;
+    return [...after].every(([key, replicas]) => before.get(key) !== replicas);
+  }
+
+  /**
+   * Checks all partitions again if a node may have lost its data, or received a hint, since their check.
+   *
+   * @param firstOutageCount The client's count of node outages before the first check.
+   * @param hadHints Hints were pending before the first check.
+   */
+  private async confirm(firstOutageCount: number, hadHints: boolean): Promise<boolean> {
+    const { client } = this.environment;
+    let outageCount = firstOutageCount;
+    for (let recheckCount = 0; ; recheckCount++) {
+      const hintCount = await this.countHints();
+      const mayHaveDelivered = hintCount !== 0 || (hadHints && recheckCount === 0);
+      if (!mayHaveDelivered && client.outageCount === outageCount) return true;
+      if (recheckCount === RECHECK_COUNT_MAX || !(await this.awaitHints())) return false;
+      outageCount = client.outageCount;
+      for (const partition of this.partitions) if (!(await this.check(partition))) return false;
+    }
+  }
+
+  /** @returns `false` if a node is down, or hints are still pending after the timeout */
+  private async awaitHints(): Promise<boolean> {
+    const { time } = this.environment;
+    const endMs = time.nowMs + this.request.timeoutMs;
+    for (;;) {
+      const hintCount = await this.countHints();
+      if (hintCount === 0) return true;
+      if (hintCount === null || time.nowMs >= endMs) return false;
+      await time.sleep(HINT_POLL_MS);
+    }
+  }
+
+  private countHints(): Promise<number | null> {
+    const { environment, request, partitions } = this;
+    checkAborted('repair()', request.signal);
+    const only = partitions.length === 1 ? partitions[0] : undefined;
+    return countHints(environment.verifyScope, only, request.prefix).catch(passOver);
+  }
+
+  private findDifferences(partition: PartitionId): ReturnType<typeof findDifferences> {
+    const { environment, request } = this;
+    checkAborted('repair()', request.signal);
+    return findDifferences(environment.verifyScope, partition, request.prefix).catch(passOver);
+  }
+}
+
+/** The beginning of all record keys that are repaired. */
+function prefixOf({ bucket, map }: RepairOptions): string {
+  if (map === undefined) return bucket === undefined ? '' : bucketKeyPrefix(bucket);
+  if (bucket === undefined) return mapKeyPrefix(map);
+  throw conflictingOptions('bucket', 'map');
+}
+
+function namesOf(damaged: readonly RecordKey[]) {
+  const damagedKeys: DamagedKey[] = [];
+  const damagedItems: DamagedItem[] = [];
+  let damagedTransactionCount = 0;
+  for (const names of damaged.map(publicNames)) {
+    if (names.kind === 'bucket') damagedKeys.push({ bucket: names.name, key: names.key });
+    else if (names.kind === 'map') damagedItems.push({ map: names.name, key: names.key });
+    else damagedTransactionCount++;
+  }
+  return { damagedKeys, damagedItems, damagedTransactionCount };
+}
+
+/** If nodes that it needs cannot be reached now, a repair goes on with the next partition. */
+function passOver(error: unknown): null {
+  if (isTransient(error, true)) return null;
+  throw error;
+}
+
+function partitionsOf(partition: unknown, count: number): readonly PartitionId[] {
+  if (partition === undefined) return Array.from({ length: count }, (_, id) => id as PartitionId);
+  return [checkWhole('partition', partition, 0, count - 1) as PartitionId];
+}

@@ -1,0 +1,414 @@
+/**
+ * `cluster.plan()`: collects changes of the ring, such as nodes that join or leave (Dynamo §4.9: an
+ * administrator's explicit request).
+ *
+ * `plan.preview()` shows what they would do (`ring-preview.ts`), `plan.commit()` asks for them
+ * (`ring-commit.ts`), and what that returns follows them (`ring-transition.ts`,
+ * `ring-progress.ts`). `cluster.ring()` shows the ring as it is (`ring-status.ts`).
+ *
+ * Invariant: all changes of a plan are asked for in one message, and come into force together.
+ */
+import type { ActorAddress } from '../../../core/base/address.ts';
+import { readOptions, show } from '../../../core/base/check.ts';
+import { inspect } from '../../../core/base/console.ts';
+import {
+  type ClusterConfig,
+  checkRack,
+  checkWeight,
+  type NodeConfig,
+  type NodeOptions,
+  resolveNode,
+} from '../../../core/config/config.ts';
+import { isRingletError, RingletError } from '../../../core/errors.ts';
+import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
+import type { Ring, RingMember } from '../../../core/ring/ring.ts';
+import {
+  addressIn,
+  applyChanges,
+  changeMembers,
+  changeProblem,
+  type RingChange,
+  ringToCome,
+} from '../../../core/ring/ring-change.ts';
+import type { Client } from '../../client/client.ts';
+import { unknownNodeError } from '../node-names.ts';
+import {
+  askMembers,
+  type CommitQueue,
+  type PlanHost,
+  type PlannedChange,
+  prepareNodes,
+} from './ring-commit.ts';
+import { previewOf, type RingPreview } from './ring-preview.ts';
+import { nodeNames } from './ring-status.ts';
+import { RingTransition } from './ring-transition.ts';
+
+/** The cluster components that a {@link RingPlan} needs. For internal use. */
+export interface RingPlanScope {
+  /** Shared by all plans of the cluster. */
+  readonly queue: CommitQueue;
+  readonly host: PlanHost;
+  readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs'>;
+  readonly client: Pick<Client, 'changeRing'>;
+  /** Statistics of all threads. */
+  readonly stats: () => Promise<readonly { readonly nodes: readonly unknown[] }[]>;
+}
+
+/** Options for a node that joins the cluster. They are the same as `NodeOptions`, without `id`. */
+export type JoinOptions = Omit<NodeOptions, 'id'>;
+
+/**
+ * Makes a request from the members that there will be after the steps before it, or returns why
+ * that is impossible.
+ *
+ * @param free Addresses for nodes that join.
+ * @param disks See `RingHost.disksWith`.
+ */
+type Step = (
+  members: readonly RingMember[],
+  free: ActorAddress[],
+  disks: ReadonlyMap<string, string> | null,
+) => PlannedChange | string;
+
+/** The requests of a plan, and the ring with and without them. */
+interface ResolvedPlan {
+  readonly requests: readonly PlannedChange[];
+  readonly problems: readonly string[];
+  readonly before: Ring;
+  readonly after: Ring;
+}
+
+/**
+ * A set of membership changes, such as adding or removing nodes, that are applied together. Create
+ * one with `cluster.plan()`. Nothing changes until you call {@link commit}.
+ *
+ * @example
+ * const change = await cluster.plan().join('f').leave('b').commit();
+ * await change.done;
+ */
+export class RingPlan {
+  private readonly scope: RingPlanScope;
+  private readonly steps: Step[] = [];
+  private readonly joining: NodeConfig[] = [];
+  private isCommitted = false;
+
+  /** For internal use. Get a plan from `cluster.plan()`. */
+  constructor(scope: RingPlanScope) {
+    this.scope = scope;
+  }
+
+  /**
+   * Adds a node to the cluster. The node starts with an empty store and receives its share of the
+   * partitions.
+   *
+   * If an earlier commit started the node but failed before any member learned of it, you can add
+   * the same node again.
+   *
+   * @throws {RingletError} RINGLET_NODE_ID if the id is invalid or already in use,
+   * RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+   * @example cluster.plan().join('f', { weight: 2 });
+   */
+  join(id: string, options: JoinOptions = {}): this {
+    const given = readOptions('join option', options, { weight: true, rack: true, folder: true });
+    const node = resolveNode({ ...given, id });
+    const isJoining = this.joining.some((other) => other.id === id);
+    if (this.ids.includes(id) && (isJoining || !this.isUnknownToMembers(id))) {
+      throw new RingletError(
+        'RINGLET_NODE_ID',
+        `join(): the node id ${show(id)} is already in use`,
+        { advice: 'Choose a different id for the new node.' },
+      );
+    }
+    if (node.folder !== undefined && this.scope.host.disksWith === undefined) {
+      throw new RingletError(
+        'RINGLET_OPTION_INVALID',
+        'join(): `folder` cannot be used here, because simulated nodes have no files',
+        { advice: 'Omit `folder`.' },
+      );
+    }
+    this.joining.push(node);
+    return this.add((members, free, disks) => {
+      const known = this.scope.host.nodes.find((other) => other.id === id);
+      if (known !== undefined && !this.isUnknownToMembers(id)) {
+        const isMember = members.some((member) => member.id === id);
+        return isMember ? `node ${id} is already a member` : `node ${id} has not finished leaving`;
+      }
+      const address = known?.address ?? free.shift()!;
+      const rack = disks?.get(id) ?? node.rack;
+      return { type: 'join', member: { id, weight: node.weight, rack, address } };
+    });
+  }
+
+  /**
+   * True for a node that runs but is no member, if no member is known to have been asked to let it
+   * in.
+   */
+  private isUnknownToMembers(id: string): boolean {
+    const { nodes, membership } = this.scope.host;
+    const address = nodes.find((node) => node.id === id)?.address;
+    const { ring, changes, history } = membership;
+    return (
+      address !== undefined &&
+      !ring.members.some((member) => member.address === address) &&
+      ![...changes, ...history].some(({ request }) => addressIn(request) === address)
+    );
+  }
+
+  /**
+   * Decommissions a node gracefully. The node hands all of its data to the other nodes, and then
+   * its files are deleted.
+   *
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN
+   * @example cluster.plan().leave('b');
+   */
+  leave(id: string): this {
+    return this.addFor(id, ({ address }) => ({ type: 'leave', address }));
+  }
+
+  /**
+   * Replaces a node with a new one, by combining {@link leave} and {@link join}. Unless `options`
+   * override them, the new node inherits the weight and rack of the old one, and therefore its
+   * disk.
+   *
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN, and the same errors as {@link join}.
+   * @example cluster.plan().replace('b', 'f');
+   */
+  replace(old: string, id: string, options: JoinOptions = {}): this {
+    this.checkKnown(old);
+    const member = this.scope.host.membership.ring.members.find((known) => known.id === old);
+    const { weight = 1, rack = null } = member ?? {};
+    const inherited = { ...(weight > 0 && { weight }), ...(!options?.folder && { rack }) };
+    return this.join(id, { ...inherited, ...options }).leave(old);
+  }
+
+  /**
+   * Removes a node permanently, without copying any data from it. The other nodes rebuild its
+   * replicas from their own. Its files are renamed, not deleted. If the node still works,
+   * {@link leave} is safer.
+   *
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN
+   * @example cluster.plan().remove('b');
+   */
+  remove(id: string): this {
+    return this.addFor(id, ({ address }) => ({ type: 'remove', address }));
+  }
+
+  /**
+   * Changes a node's weight, which determines its share of the partitions.
+   *
+   * @param weight The new weight. See `weight` in `NodeOptions`.
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_OPTION_INVALID
+   */
+  setWeight(id: string, weight: number): this {
+    checkWeight(weight);
+    return this.addFor(id, ({ address, rack }) => ({ type: 'adjust', address, weight, rack }));
+  }
+
+  /**
+   * Moves a node to another rack. This is not allowed in a cluster with several data directories,
+   * where a node's rack is its disk.
+   *
+   * @param rack The new rack. See `rack` in `NodeOptions`.
+   * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_OPTION_INVALID
+   */
+  setRack(id: string, rack: string | null): this {
+    checkRack(rack);
+    if (this.scope.host.disksWith?.(this.joining)) {
+      const problem =
+        "setRack(): the cluster has several data directories, so a node's rack is its disk and cannot be changed";
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+        advice: 'To move a node to another disk, use replace() with the `folder` option.',
+      });
+    }
+    return this.addFor(id, ({ address, weight }) => ({ type: 'adjust', address, weight, rack }));
+  }
+
+  private get ids(): string[] {
+    return [...this.scope.host.nodes, ...this.joining].map(({ id }) => id);
+  }
+
+  private checkKnown(id: string): void {
+    if (!this.ids.includes(id)) throw unknownNodeError('RINGLET_NODE_UNKNOWN', id, this.ids);
+  }
+
+  private addFor(id: string, create: (member: RingMember) => PlannedChange): this {
+    this.checkKnown(id);
+    return this.add((members) => {
+      const member = members.find((candidate) => candidate.id === id);
+      return member === undefined ? `node ${id} is not a member` : create(member);
+    });
+  }
+
+  private add(step: Step): this {
+    this.steps.push(step);
+    return this;
+  }
+
+  [inspect](): string {
+    const { steps, isCommitted } = this;
+    const count = `${steps.length} ${steps.length === 1 ? 'change' : 'changes'}`;
+    return `RingPlan(${count}${isCommitted ? ', committed' : ''})`;
+  }
+
+  /**
+   * Returns what the plan would do if it were committed now, without changing anything.
+   *
+   * @throws {RingletError} RINGLET_RING_CHANGE if the cluster cannot have more nodes,
+   * RINGLET_CLOSED
+   * @example const { moves, problems } = await plan.preview();
+   */
+  async preview(): Promise<RingPreview> {
+    return this.previewOf(this.resolve());
+  }
+
+  private async previewOf({
+    requests,
+    problems,
+    before,
+    after,
+  }: ResolvedPlan): Promise<RingPreview> {
+    const { host, config, stats } = this.scope;
+    const known = nodeNames(host);
+    const joined = new Map(after.members.map(({ address, id }) => [address, id]));
+    const removed = requests.flatMap((request) =>
+      request.type === 'remove' ? [request.address] : [],
+    );
+    const { ring: settled, changes } = host.membership;
+    const isGone = ({ address }: RingMember) =>
+      !host.nodes.some((node) => node.address === address) ||
+      changes.some(({ request }) => request.type === 'remove' && request.address === address);
+    const gone = settled.members.filter(isGone).map(({ address }) => address);
+    const awaited = before.members.filter(
+      ({ address }) => !host.isUp(address) && !removed.includes(address),
+    );
+    return previewOf({
+      before,
+      after,
+      settled,
+      removed,
+      gone,
+      problems,
+      replication: config.replication,
+      nameOf: (address) => joined.get(address) ?? known(address),
+      waitsFor: awaited.map(({ id }) => id),
+      sizes: new Map((await stats()).flatMap(({ nodes }) => nodes.flatMap(sizeOf))),
+    });
+  }
+
+  /** Applies the steps one after the other, to the ring that the changes under way lead to. */
+  private resolve(): ResolvedPlan {
+    const { host } = this.scope;
+    const { ring, changes } = host.membership;
+    const before = ringToCome(ring, changes);
+    const free = host.freeAddresses(this.joining.length);
+    const disks = host.disksWith?.(this.joining) ?? null;
+    const steps = [...movesToDisks(before.members, disks), ...this.steps];
+    const requests: PlannedChange[] = [];
+    const problems: string[] = [];
+    if (steps.length > CHANGE_COUNT_MAX) {
+      problems.push(`the plan has ${steps.length} changes, but the limit is ${CHANGE_COUNT_MAX}`);
+    }
+    let { members } = before;
+    for (const step of steps) {
+      const request = step(members, free, disks);
+      if (typeof request === 'string') {
+        problems.push(request);
+        continue;
+      }
+      const address = request.type === 'join' ? request.member.address : request.address;
+      const id =
+        request.type === 'join'
+          ? request.member.id
+          : (members.find((member) => member.address === address)?.id ?? `#${address}`);
+      const problem = changeProblem(members, request);
+      if (problem !== null) problems.push(`node ${id} ${problem}`);
+      else members = changeMembers(members, request);
+      requests.push(request);
+    }
+    const applied = requests.map(
+      (request, index): RingChange => ({
+        id: index + 1,
+        issuer: 0 as ActorAddress,
+        issuedMs: index,
+        request,
+      }),
+    );
+    return { requests, problems, before, after: applyChanges(before, applied) };
+  }
+
+  /**
+   * Commits the plan and starts rebalancing. Once this resolves, the changes are durable and will
+   * be completed even if the process crashes. The `done` promise of the result resolves when they
+   * have taken effect and all data has moved.
+   *
+   * The cluster keeps serving requests during the change. Plans that are committed concurrently are
+   * applied one after another.
+   *
+   * @throws {RingletError} RINGLET_RING_CHANGE if {@link preview} reports problems or the plan was
+   * already committed, and any error from starting a new node.
+   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_UNAVAILABLE or RINGLET_CLOSED if nothing was
+   * changed. You can extend the plan and commit it again.
+   * @throws {RingletError} RINGLET_TIMEOUT or RINGLET_NODE_STOPPED if the outcome is unknown. Check
+   * `cluster.ring()`. If the changes were not accepted, a new plan can add the same nodes.
+   * @example await (await plan.commit()).done;
+   */
+  commit(): Promise<RingTransition> {
+    return this.scope.queue.run(() => this.commitNow());
+  }
+
+  private async commitNow(): Promise<RingTransition> {
+    if (this.isCommitted) {
+      throw refused('the plan has already been committed', 'Start a new plan with cluster.plan().');
+    }
+    const resolved = this.resolve();
+    const { problems, moves } = await this.previewOf(resolved);
+    if (problems.length > 0) {
+      const advice = 'Change the plan, and check it with preview() before you commit it.';
+      throw refused(`the plan is invalid: ${problems.join('; ')}`, advice);
+    }
+    const { host, client, config } = this.scope;
+    const undo = await prepareNodes(host, resolved.requests, this.joining);
+    const transition = new RingTransition({ host, client, config, moves, ...resolved });
+    this.isCommitted = true;
+    try {
+      await askMembers(host, transition, resolved.requests);
+    } catch (error) {
+      if (isRingletError(error) && error.definite) {
+        this.isCommitted = false;
+        if (!host.isClosed) await undo();
+      }
+      throw error;
+    }
+    return transition;
+  }
+}
+
+/**
+ * When a cluster gets a second folder, the nodes of the first one get its disk as their rack. In a backup
+ * they still have the disks of the original.
+ */
+function movesToDisks(
+  members: readonly RingMember[],
+  disks: ReadonlyMap<string, string> | null,
+): Step[] {
+  return members.flatMap(({ id, address, weight, rack: present }): Step[] => {
+    const rack = disks?.get(id) ?? present;
+    if (weight === 0 || rack === present) return [];
+    return [() => ({ type: 'adjust', address, weight, rack })];
+  });
+}
+
+function refused(problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_RING_CHANGE', `commit(): ${problem}`, { advice });
+}
+
+/** The records that a node holds, by its statistics; an empty list if these are of another kind. */
+function sizeOf(node: unknown): [ActorAddress, { count: number; bytes: number }][] {
+  const { address, counters } = node as {
+    address?: ActorAddress;
+    counters?: { recordCount?: number; recordBytes?: number };
+  };
+  if (address === undefined || counters === undefined) return [];
+  const { recordCount: count = 0, recordBytes: bytes = 0 } = counters;
+  return [[address, { count, bytes }]];
+}

@@ -1,0 +1,211 @@
+/**
+ * `plan.preview()`: what a change of the ring would do. Tells which copies move, how evenly
+ * partitions are spread afterwards, and why a plan is impossible. These are pure functions of two
+ * rings and of what the nodes hold.
+ */
+import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
+import type { Replication } from '../../../core/config/config.ts';
+import { PreferenceLists, type Ring, ringBalance } from '../../../core/ring/ring.ts';
+
+/** Describes one replica of a partition that moves to another node. */
+export interface RingMove {
+  /** The partition's number, starting at 0. */
+  readonly partition: number;
+  /** The id of the node that gives up the replica, or `null` if the partition gains a replica. */
+  readonly from: string | null;
+  /** The id of the node that receives the replica. */
+  readonly to: string;
+}
+
+/**
+ * A pair of values that shows how a planned membership change would affect one measurement, such as
+ * the number of partitions on a node.
+ */
+export interface BeforeAfter {
+  /**
+   * The measurement for the cluster as it will be if the plan is not committed, once any membership
+   * changes already in progress have finished.
+   */
+  readonly before: number;
+  /** The measurement for the cluster as it will be after the plan has been applied. */
+  readonly after: number;
+}
+
+/** The result of `plan.preview()`: what a plan would change, and whether it can be committed. */
+export interface RingPreview {
+  /** The number of partitions that each node replicates, before and after the plan. */
+  readonly members: readonly ({
+    readonly id: string;
+  } & BeforeAfter)[];
+  /** The partition replicas that would move. */
+  readonly moves: readonly RingMove[];
+  /**
+   * The theoretical minimum number of partition replicas that must move to reach the planned
+   * distribution. Compare it with the length of `moves` to see how efficient the plan is.
+   */
+  readonly moveCountMin: number;
+  /** The estimated number of records that would move, based on what the nodes store now. */
+  readonly recordCount: number;
+  /** The estimated size of the records that would move, in bytes. */
+  readonly recordBytes: number;
+  /**
+   * How evenly partitions are spread: the highest ratio of a node's partitions to its fair share by
+   * weight. 1 is perfectly balanced.
+   */
+  readonly balance: BeforeAfter;
+  /**
+   * The fraction of partitions whose replicas are spread over as many racks as possible, from 0 to
+   * 1.
+   */
+  readonly rackSpread: BeforeAfter;
+  /**
+   * The ids of members that are down. The change cannot take effect until they are up again or have
+   * been removed.
+   */
+  readonly waitsFor: readonly string[];
+  /** The reasons why the plan cannot be committed. Empty if it can be. */
+  readonly problems: readonly string[];
+}
+
+interface PreviewScope {
+  readonly before: Ring;
+  readonly after: Ring;
+  readonly replication: Replication;
+  readonly nameOf: (address: ActorAddress) => string;
+  /** Nodes that the plan removes. */
+  readonly removed: readonly ActorAddress[];
+  /**
+   * The ring in force. Its owners hold every acknowledged write, while those of {@link before} may
+   * still be getting theirs.
+   */
+  readonly settled: Ring;
+  /** Nodes that were removed earlier and are still owners by the ring in force. */
+  readonly gone: readonly ActorAddress[];
+  readonly waitsFor: readonly string[];
+  /** Records and bytes that each node holds. */
+  readonly sizes: ReadonlyMap<ActorAddress, { readonly count: number; readonly bytes: number }>;
+  /** Problems that were found when the changes were applied one after the other. */
+  readonly problems: readonly string[];
+}
+
+export function previewOf(scope: PreviewScope): RingPreview {
+  const { before, after, nameOf, sizes, replication } = scope;
+  const { n } = replication;
+  const [old, next] = [copiesOf(before, n), copiesOf(after, n)];
+  const moves = movesOf(old, next);
+  let [recordCount, recordBytes] = [0, 0];
+  for (const { partition, from } of moves) {
+    const source = from ?? old.lists[partition]![0]!;
+    const size = sizes.get(source) ?? { count: 0, bytes: 0 };
+    recordCount += size.count / old.countOf(source);
+    recordBytes += size.bytes / old.countOf(source);
+  }
+  const nodes = [...new Set([...before.members, ...after.members].map((m) => m.address))];
+  const members = nodes.map((node) => ({
+    id: nameOf(node),
+    before: old.countOf(node),
+    after: next.countOf(node),
+  }));
+  return {
+    members,
+    moves: moves.map((move) => describeMove(move, nameOf)),
+    moveCountMin: members.reduce((sum, m) => sum + Math.max(0, m.after - m.before), 0),
+    recordCount: Math.ceil(recordCount),
+    recordBytes: Math.ceil(recordBytes),
+    balance: { before: ringBalance(before).maxToMean, after: ringBalance(after).maxToMean },
+    rackSpread: { before: spreadOf(before, old.lists), after: spreadOf(after, next.lists) },
+    waitsFor: scope.waitsFor,
+    problems: [...scope.problems, ...shortages(scope), ...losses(scope)],
+  };
+}
+
+/** The copies that move between two rings. */
+export function movesBetween(
+  before: Ring,
+  after: Ring,
+  { n }: Replication,
+  nameOf: (address: ActorAddress) => string,
+): RingMove[] {
+  const moves = movesOf(copiesOf(before, n), copiesOf(after, n));
+  return moves.map((move) => describeMove(move, nameOf));
+}
+
+interface Move {
+  readonly partition: number;
+  readonly from: ActorAddress | null;
+  readonly to: ActorAddress;
+}
+
+function movesOf(old: Copies, next: Copies): Move[] {
+  return next.lists.flatMap((owners, partition) => {
+    const past = old.lists[partition]!;
+    const lost = past.filter((node) => !owners.includes(node));
+    const gained = owners.filter((node) => !past.includes(node));
+    return gained.map((to) => ({ partition, from: lost.shift() ?? null, to }));
+  });
+}
+
+function describeMove(
+  { partition, from, to }: Move,
+  nameOf: (address: ActorAddress) => string,
+): RingMove {
+  return { partition, from: from === null ? null : nameOf(from), to: nameOf(to) };
+}
+
+type Lists = readonly (readonly ActorAddress[])[];
+
+interface Copies {
+  readonly lists: Lists;
+  readonly countOf: (node: ActorAddress) => number;
+}
+
+function copiesOf(ring: Ring, n: number): Copies {
+  const preferences = new PreferenceLists(ring);
+  const lists = Array.from({ length: ring.partitionCount }, (_, partition) =>
+    preferences.of(partition as PartitionId, n),
+  );
+  const counts = new Map<ActorAddress, number>();
+  for (const node of lists.flat()) counts.set(node, (counts.get(node) ?? 0) + 1);
+  return { lists, countOf: (node) => counts.get(node) ?? 0 };
+}
+
+function spreadOf({ members }: Ring, lists: Lists): number {
+  const racks = new Map(members.map(({ address, rack }) => [address, rack ?? address]));
+  const rackCount = new Set(members.filter((m) => m.weight > 0).map((m) => racks.get(m.address)))
+    .size;
+  const isSpread = (list: readonly ActorAddress[]) =>
+    new Set(list.map((node) => racks.get(node))).size === Math.min(list.length, rackCount);
+  return lists.filter(isSpread).length / lists.length;
+}
+
+function shortages({ before, after, replication: { n, r, w } }: PreviewScope): string[] {
+  const [old, count] = [before, after].map(
+    ({ members }) => members.filter(({ weight }) => weight > 0).length,
+  ) as [number, number];
+  if (count >= old) return [];
+  const left = count === 1 ? 'only 1 node would remain' : `only ${count} nodes would remain`;
+  const needs = Object.entries({ N: n, R: r, W: w }).filter(([, needed]) => needed > count);
+  return needs.map(([name, needed]) => `${left}, which is too few for ${name}=${needed}`);
+}
+
+/**
+ * Refuses to remove the last copies of a partition. A removed node cannot give its copies to
+ * others, and a node that is yet to become an owner may not have them.
+ */
+function losses({ settled, gone, removed, nameOf, replication }: PreviewScope): string[] {
+  if (removed.length === 0) return [];
+  const lost = [...gone, ...removed];
+  const { lists } = copiesOf(settled, replication.n);
+  const isLost = (list: readonly ActorAddress[]) =>
+    list.every((node) => lost.includes(node)) && list.some((node) => removed.includes(node));
+  const count = lists.filter(isLost).length;
+  if (count === 0) return [];
+  const [who, earlier] = [lost, gone].map((nodes) => nodes.map(nameOf).join(', '));
+  const advice =
+    gone.length === 0
+      ? 'use leave() instead of remove() for at least one of them'
+      : `wait until the other nodes have rebuilt the replicas of ${earlier}`;
+  return [
+    `${count} partitions would be lost, because all of their replicas are on ${who} (${advice})`,
+  ];
+}

@@ -1,0 +1,341 @@
+/**
+ * `cluster.transition()`, and what `plan.commit()` returns: follows a change of the ring that is
+ * under way, holds it up or takes it back.
+ *
+ * The change does not depend on this object: the members carry it out by themselves, also after a
+ * restart.
+ */
+import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
+import { inspect } from '../../../core/base/console.ts';
+import type { ClusterConfig } from '../../../core/config/config.ts';
+import { RingletError } from '../../../core/errors.ts';
+import type { ProposedChange } from '../../../core/protocol/messages.ts';
+import type { MembershipState } from '../../../core/ring/membership.ts';
+import type { Ring } from '../../../core/ring/ring.ts';
+import {
+  addressIn,
+  type ChangeRequest,
+  membersAfter,
+  ringToCome,
+} from '../../../core/ring/ring-change.ts';
+import type { RingHost } from '../../../core/runtime/host.ts';
+import type { TransferAction } from '../../../core/runtime/transfer.ts';
+import type { Client } from '../../client/client.ts';
+import { movesBetween, type RingMove } from './ring-preview.ts';
+import {
+  awaitedMembers,
+  countMoved,
+  describeTransfer,
+  lackingCounts,
+  type RingProgress,
+  type RingTransfer,
+  stageOf,
+} from './ring-progress.ts';
+import { nodeNames } from './ring-status.ts';
+
+/** The cluster components that a {@link RingTransition} needs. For internal use. */
+interface RingTransitionScope {
+  readonly host: RingHost;
+  readonly client: Pick<Client, 'changeRing'>;
+  readonly config: Pick<ClusterConfig, 'requestTimeoutMs'>;
+  readonly moves: readonly RingMove[];
+  /** The ring before the change. */
+  readonly before: Ring;
+}
+
+/**
+ * A membership change in progress, which you can monitor, pause or cancel. `plan.commit()` and
+ * `cluster.transition()` return one.
+ *
+ * @example
+ * const change = await cluster.plan().join('f').commit();
+ * console.log((await change.progress()).stage); // copying
+ * await change.done;
+ */
+export class RingTransition {
+  /**
+   * Resolves when the change has taken effect, all data has moved and leaving nodes are gone. It
+   * stays pending while a member is down.
+   *
+   * It rejects with RINGLET_INTERRUPTED if the cluster is closed first; the change resumes when the
+   * cluster is reopened. It rejects with RINGLET_RING_CHANGE if {@link cancel} came too late to
+   * keep a node from leaving.
+   */
+  readonly done: Promise<void>;
+  private readonly scope: RingTransitionScope;
+  private changes: readonly ProposedChange[] = [];
+  private isCancelled = false;
+  private isOver = false;
+  private movedBefore = 0;
+  private readonly outcome = Promise.withResolvers<void>();
+  private stopFollowing: () => void = () => {};
+
+  /** For internal use. Get an instance from `plan.commit()` or `cluster.transition()`. */
+  constructor(scope: RingTransitionScope) {
+    this.scope = scope;
+    this.done = this.outcome.promise;
+    // An application that does not wait for `done` must not get an unhandled rejection.
+    this.done.catch(() => {});
+  }
+
+  /**
+   * Returns a transition for all changes in progress, or `null` if there are none. For internal
+   * use; call `cluster.transition()` instead.
+   *
+   * @param last The previous result. It is returned again if the set of changes is the same.
+   */
+  static underWay(
+    scope: Pick<RingTransitionScope, 'host' | 'client'> & {
+      readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
+    },
+    last: RingTransition | null,
+  ): RingTransition | null {
+    const { host, config } = scope;
+    const { ring: before, changes: pending } = host.membership;
+    const changes = changesUnderWay(host.membership);
+    if (changes.length === 0) return null;
+    if (last?.isOf(changes) === true) return last;
+    const after = ringToCome(before, pending);
+    const moves = movesBetween(before, after, config.replication, nodeNames(host));
+    const transition = new RingTransition({ ...scope, moves, before });
+    transition.changes = changes;
+    transition.follow();
+    return transition;
+  }
+
+  private isOf(changes: readonly ProposedChange[]): boolean {
+    const ids = new Set(this.changes.map(({ id }) => id));
+    return ids.size === changes.length && changes.every(({ id }) => ids.has(id));
+  }
+
+  /**
+   * Sends the requested membership changes to one of the cluster's nodes. For internal use; call
+   * `plan.commit()` instead.
+   */
+  async ask(changes: readonly ProposedChange[]): Promise<void> {
+    const { host, client, config } = this.scope;
+    const isFirst = this.changes.length === 0;
+    if (isFirst) this.movedBefore = countMoved(await host.ringReports());
+    const settings = { timeoutMs: config.requestTimeoutMs, signal: null };
+    const state = await client.changeRing(changes, settings);
+    this.changes = [...this.changes, ...changes];
+    host.learnRing(state);
+    if (isFirst) this.follow();
+  }
+
+  private follow(): void {
+    this.stopFollowing = this.scope.host.onRingNews(() => this.settleIfOver());
+    this.settleIfOver();
+  }
+
+  private settleIfOver(): void {
+    const { host } = this.scope;
+    if (host.isClosed) {
+      const problem = 'The cluster was closed before the membership change finished';
+      const advice =
+        'Open the cluster again to resume the change, and follow it with cluster.transition().';
+      this.outcome.reject(new RingletError('RINGLET_INTERRUPTED', problem, { advice }));
+    } else if (this.isDone) {
+      this.isOver = true;
+      const problem = this.lateProblem();
+      if (problem === null) this.outcome.resolve();
+      else this.outcome.reject(problem);
+    } else return;
+    this.stopFollowing();
+  }
+
+  private get isDone(): boolean {
+    const { host } = this.scope;
+    return this.isInForce && host.isRingAtRest && !host.nodes.some((node) => this.isLeaving(node));
+  }
+
+  private get isInForce(): boolean {
+    const past = new Set(this.scope.host.membership.history.map(({ id }) => id));
+    return this.changes.every(({ id }) => past.has(id));
+  }
+
+  /**
+   * True if the last request for this node lets it go, or if it left although a later request asked
+   * it to stay.
+   */
+  private isLeaving({ address }: { readonly address: ActorAddress }): boolean {
+    const types = this.changes.flatMap(({ request }) =>
+      'address' in request && request.address === address ? [request.type] : [],
+    );
+    const last = types.at(-1);
+    return last === 'leave' || last === 'remove' || (last !== undefined && this.hasLeft(address));
+  }
+
+  /** True if the node is no member once all known changes are in force. */
+  private hasLeft(address: ActorAddress): boolean {
+    const { ring, changes } = this.scope.host.membership;
+    return !membersAfter(ring.members, changes).some((member) => member.address === address);
+  }
+
+  /** After {@link cancel}, a node that was to stay may already have asked to leave. */
+  private lateProblem(): RingletError | null {
+    if (!this.isCancelled) return null;
+    const adjusted = new Set(
+      this.changes.flatMap(({ request }) => (request.type === 'adjust' ? [request.address] : [])),
+    );
+    const late = this.scope.before.members.find(
+      ({ address, weight }) => weight > 0 && adjusted.has(address) && this.hasLeft(address),
+    );
+    return late === undefined ? null : refused(`node ${late.id} has already left`, JOIN_AGAIN);
+  }
+
+  /**
+   * Returns the current progress of the change, as reported by the nodes.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   * @example const { stage, waitingFor } = await change.progress();
+   */
+  async progress(): Promise<RingProgress> {
+    const { host } = this.scope;
+    const nameOf = nodeNames(host);
+    const reports = await host.ringReports();
+    return {
+      stage: this.isDone ? 'done' : stageOf(reports, this.isInForce),
+      isPaused: host.areTransfersPaused,
+      waitingFor: awaitedMembers(reports).map(nameOf),
+      lacking: lackingCounts(reports, nameOf),
+      movedCount: Math.max(0, countMoved(reports) - this.movedBefore),
+    };
+  }
+
+  /**
+   * Returns every partition replica that this change moves, with the state of its transfer.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   * @example
+   * const transfers = await change.transfers();
+   * const copying = transfers.filter(({ state }) => state === 'copying');
+   */
+  async transfers(): Promise<RingTransfer[]> {
+    const { host, moves } = this.scope;
+    const nameOf = nodeNames(host);
+    const reports = new Map(
+      (await host.ringReports()).map((report) => [nameOf(report.address), report]),
+    );
+    const addresses = new Map(host.nodes.map(({ address, id }) => [id, address]));
+    const { isInForce } = this;
+    return moves.map((move) => {
+      const control = async (action: TransferAction) => {
+        const address = addresses.get(move.to);
+        const partition = move.partition as PartitionId;
+        return address !== undefined && host.controlTransfer(address, partition, action);
+      };
+      return {
+        ...describeTransfer(move, isInForce, reports, nameOf),
+        pause: () => control('pause'),
+        resume: () => control('resume'),
+        cancel: () => control('cancel'),
+      };
+    });
+  }
+
+  /**
+   * Pauses rebalancing, so that no node starts to copy or delete a partition. The pause also
+   * applies to later changes, and lasts until you call {@link resume} or reopen the cluster.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   */
+  pause(): Promise<void> {
+    return this.scope.host.pauseTransfers(true);
+  }
+
+  /**
+   * Resumes rebalancing after {@link pause}.
+   *
+   * @throws {RingletError} RINGLET_CLOSED
+   */
+  resume(): Promise<void> {
+    return this.scope.host.pauseTransfers(false);
+  }
+
+  /**
+   * Rolls the change back: joining nodes leave, leaving nodes stay, and weights and racks are
+   * restored. It also ends a {@link pause}. `done` then waits for the rollback to finish.
+   *
+   * Nothing is rolled back if a node is known to have left already. A node that has handed over all
+   * of its data may still leave before it learns of the cancellation. In that case the rest of the
+   * change is rolled back but `done` rejects, and so does this call if the departure is known by
+   * then.
+   *
+   * @throws {RingletError} RINGLET_RING_CHANGE if a node was removed or has already left, or if the
+   * change was already canceled or has finished. Also the same errors as `plan.commit()`.
+   */
+  async cancel(): Promise<void> {
+    if (this.isCancelled) {
+      throw refused(
+        'the change has already been canceled',
+        'Await `done` to wait for the rollback.',
+      );
+    }
+    if (this.isOver) {
+      throw refused('the change has already finished', 'Commit a new plan to reverse it.');
+    }
+    const { host } = this.scope;
+    const requests = this.changes.toReversed().map(({ request }) => this.reverse(request));
+    this.isCancelled = true;
+    try {
+      await this.ask(requests.map((request) => ({ id: host.createChangeId(), request })));
+    } catch (error) {
+      this.isCancelled = false;
+      throw error;
+    }
+    // A change that is held up would never be taken back.
+    if (!host.isClosed) await this.resume();
+    const problem = this.lateProblem();
+    if (problem !== null) throw problem;
+  }
+
+  [inspect](): string {
+    const nameOf = nodeNames(this.scope.host);
+    const changes = this.changes.map(({ request }) => {
+      const address = addressIn(request);
+      return address === null ? request.type : `${request.type} ${nameOf(address)}`;
+    });
+    return `RingTransition(${changes.join(', ')}; ${this.isOver ? 'done' : 'in progress'})`;
+  }
+
+  private reverse(request: ChangeRequest): ChangeRequest {
+    const { host, before } = this.scope;
+    if (request.type === 'join') return { type: 'leave', address: request.member.address };
+    if (request.type === 'exchange') return request;
+    const { address } = request;
+    const name = nodeNames(host)(address);
+    if (request.type === 'remove')
+      throw refused(`node ${name} was removed permanently`, JOIN_AGAIN);
+    const member = before.members.find((known) => known.address === address);
+    const isGivenUp = member?.weight === 0 && request.type !== 'adjust';
+    if (member === undefined || isGivenUp || this.hasLeft(address)) {
+      throw refused(`node ${name} has already left`, JOIN_AGAIN);
+    }
+    const { weight, rack } = member;
+    if (weight === 0) return { type: 'leave', address };
+    return { type: 'adjust', address, weight, rack };
+  }
+}
+
+const JOIN_AGAIN = 'To replace it, add a node with cluster.plan().join().';
+
+function refused(problem: string, advice: string): RingletError {
+  return new RingletError('RINGLET_RING_CHANGE', `cancel(): ${problem}`, { advice });
+}
+
+/**
+ * Changes that are not in force, whoever asked for them, and those of nodes that are leaving and
+ * have not gone.
+ */
+function changesUnderWay({ ring, changes, history }: MembershipState): ProposedChange[] {
+  const leaving = ring.members.flatMap(({ address, weight }) => {
+    if (weight > 0) return [];
+    return history.findLast(({ request }) => isLeave(request, address)) ?? [];
+  });
+  return [...leaving, ...changes];
+}
+
+function isLeave(request: ChangeRequest, address: ActorAddress): boolean {
+  return request.type === 'leave' && request.address === address;
+}

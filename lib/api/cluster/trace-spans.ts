@@ -1,0 +1,239 @@
+/** Builds the spans of a trace from what links and a client observed. */
+import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import type { Verdict, VerdictEvent } from '../../core/network/observers.ts';
+import { MessageKind } from '../../core/protocol/messages.ts';
+import { traceIdOfRequest } from '../../core/protocol/trace-ids.ts';
+import type { TracedMessage } from '../../core/protocol/traced-message.ts';
+import type { TraceSpan, TraceSpanType } from './trace.ts';
+
+type TracedOperation = 'get' | 'put' | 'scan';
+
+/** An event of a request that its client observed. */
+type ClientObservation =
+  | {
+      readonly type: 'sent';
+      readonly timeMs: number;
+      readonly requestId: RequestId;
+      readonly operation: TracedOperation;
+      readonly target: ActorAddress;
+      readonly about: string;
+    }
+  | {
+      readonly type: 'ended';
+      readonly timeMs: number;
+      readonly requestId: RequestId;
+      readonly status: string;
+      readonly hasFailed: boolean;
+    }
+  | {
+      readonly type: 'refused';
+      readonly timeMs: number;
+      readonly operation: TracedOperation;
+      readonly status: string;
+    };
+
+/** An event that a client or a link observed. */
+export type Observation = ClientObservation | (VerdictEvent & { readonly type?: never });
+
+type ObservationOf<Type> = Extract<ClientObservation, { readonly type: Type }>;
+
+/** A span that may still change. */
+interface SpanDraft {
+  readonly type: TraceSpanType;
+  readonly traceId: number;
+  readonly parent: SpanDraft | null;
+  readonly source: ActorAddress | null;
+  readonly target: ActorAddress | null;
+  readonly hintFor: ActorAddress | null;
+  readonly about: string;
+  readonly startMs: number;
+  endMs: number | null;
+  status: string;
+  hasFailed: boolean;
+  /** An answer or a handoff may still follow. */
+  isOpen: boolean;
+}
+
+/** Answers that are no refusals. */
+const goodAnswers: readonly string[] = ['stored', 'found', 'missing', 'read'];
+
+const NO_ANSWER = 'no answer';
+
+/** The defaults of a span. */
+const noDetails: Pick<SpanDraft, 'parent' | 'source' | 'target' | 'hintFor' | 'about' | 'endMs'> = {
+  parent: null,
+  source: null,
+  target: null,
+  hintFor: null,
+  about: '',
+  endMs: null,
+};
+
+/**
+ * Builds spans from observations in any order.
+ *
+ * @returns `isOpen` is true if more may come of them.
+ */
+export function createSpans(
+  observations: readonly Observation[],
+  nameOf: (node: ActorAddress) => string,
+): { spans: TraceSpan[]; isOpen: boolean } {
+  const drafts = new SpanBuilder();
+  for (const observation of observations.toSorted((a, b) => a.timeMs - b.timeMs))
+    drafts.add(observation);
+  const all = drafts.all.toSorted((a, b) => a.startMs - b.startMs);
+  const ids = new Map(all.map((draft, id) => [draft, id]));
+  const spans = all.map((draft, id) => ({
+    id,
+    parent: draft.parent === null ? null : ids.get(draft.parent)!,
+    type: draft.type,
+    from: draft.source === null ? null : nameOf(draft.source),
+    to: draft.target === null ? null : nameOf(draft.target),
+    about: draft.hintFor === null ? draft.about : nameOf(draft.hintFor),
+    startMs: draft.startMs,
+    endMs: draft.endMs,
+    status: draft.status,
+    hasFailed: draft.hasFailed,
+  }));
+  return { spans, isOpen: all.some(({ isOpen }) => isOpen) };
+}
+
+class SpanBuilder {
+  readonly all: SpanDraft[] = [];
+  /** The first span of each request, by its trace id. */
+  private readonly requests = new Map<number, SpanDraft>();
+  /** Questions between nodes, by sender, receiver and request id. */
+  private readonly asked = new Map<string, SpanDraft>();
+
+  add(observation: Observation): void {
+    if (observation.type === 'sent') this.addRequest(observation);
+    else if (observation.type === 'ended') this.endRequest(observation);
+    else if (observation.type === 'refused') this.addRefused(observation);
+    else if (observation.traced !== undefined && observation.verdict.type !== 'duplicate') {
+      const { traced } = observation;
+      if (traced.status === null) this.addQuestion(observation, traced);
+      else this.addAnswer(observation, traced.requestId, traced.status);
+    }
+  }
+
+  private addRequest({ requestId, operation, target, about, timeMs }: ObservationOf<'sent'>): void {
+    const traceId = traceIdOfRequest(requestId);
+    const parent = this.requests.get(traceId) ?? null;
+    const isFirst = parent === null;
+    const draft = this.push({
+      type: operation,
+      traceId,
+      parent,
+      target,
+      about,
+      startMs: timeMs,
+      status: isFirst ? NO_ANSWER : 'asked as well',
+      hasFailed: isFirst,
+      isOpen: isFirst,
+    });
+    if (isFirst) this.requests.set(traceId, draft);
+  }
+
+  private endRequest({ requestId, timeMs, status, hasFailed }: ObservationOf<'ended'>): void {
+    const draft = this.requests.get(traceIdOfRequest(requestId));
+    if (draft === undefined) return;
+    Object.assign(draft, { endMs: timeMs, status, hasFailed, isOpen: false });
+  }
+
+  private addRefused({ operation, timeMs, status }: ObservationOf<'refused'>): void {
+    this.push({
+      type: operation,
+      traceId: -1,
+      startMs: timeMs,
+      status,
+      hasFailed: true,
+      isOpen: false,
+    });
+  }
+
+  private addQuestion(event: VerdictEvent, traced: TracedMessage): void {
+    const { source, target, timeMs, verdict } = event;
+    const { traceId, requestId, hintFor } = traced;
+    const name = `${source} ${target} ${requestId}`;
+    const problem = describeVerdict(verdict);
+    // Read repair sends records under negative ids and wants no answer. A request that was
+    // sent on is answered to the application, not to the node that sent it on.
+    const isSilent = requestId < 0 || event.kind === MessageKind.RoutedRequest;
+    const status = problem ?? (isSilent ? 'sent' : NO_ANSWER);
+    const known = this.asked.get(name);
+    if (known !== undefined) {
+      // The message was sent again, or a link released it.
+      if (known.endMs === null) known.status = status;
+      return;
+    }
+    const { type, parent } = this.parentOf(event, traced);
+    const asked = this.push({
+      type,
+      traceId,
+      parent,
+      source,
+      target,
+      hintFor,
+      startMs: timeMs,
+      status,
+      hasFailed: !isSilent || problem !== null,
+      isOpen: !isSilent,
+    });
+    this.asked.set(name, asked);
+  }
+
+  /** Finds out what a message between nodes is for, and which span caused it. */
+  private parentOf(
+    { source, target, kind }: VerdictEvent,
+    { traceId, requestId, hintFor, isHandoff }: TracedMessage,
+  ): Pick<SpanDraft, 'type' | 'parent'> {
+    const own = this.all.filter((draft) => draft.traceId === traceId);
+    const coordinator = own.findLast(
+      (draft) => (draft.source === null || draft.type === 'forward') && draft.target === source,
+    );
+    const parent = coordinator ?? this.requests.get(traceId) ?? null;
+    if (kind === MessageKind.RoutedRequest) return { type: 'forward', parent };
+    if (kind !== MessageKind.ReplicaPut) return { type: 'read', parent };
+    if (requestId < 0) return { type: 'repair', parent };
+    if (isHandoff) {
+      // A coordinator that is no owner has kept the hint itself.
+      const hint = own.find((draft) => draft.target === source && draft.hintFor === target);
+      return { type: 'handoff', parent: hint ?? parent };
+    }
+    return { type: hintFor === null ? 'copy' : 'hint', parent };
+  }
+
+  private addAnswer(
+    { source, target, timeMs, verdict }: VerdictEvent,
+    requestId: RequestId,
+    status: string,
+  ): void {
+    const draft = this.asked.get(`${target} ${source} ${requestId}`);
+    if (draft === undefined || draft.endMs !== null) return;
+    const problem = describeVerdict(verdict);
+    if (problem !== null) {
+      draft.status = `${status}, answer ${problem}`;
+      return;
+    }
+    draft.endMs = timeMs + (verdict.type === 'delay' ? verdict.delayMs : 0);
+    draft.status = status;
+    draft.hasFailed = !goodAnswers.includes(status);
+    // A hint stays open until it was handed over.
+    draft.isOpen = draft.type === 'hint' && status === 'stored';
+    if (draft.type === 'handoff' && draft.parent !== null && status === 'stored') {
+      draft.parent.isOpen = false;
+    }
+  }
+
+  private push(draft: Partial<typeof noDetails> & Omit<SpanDraft, keyof typeof noDetails>) {
+    const made: SpanDraft = { ...noDetails, ...draft };
+    this.all.push(made);
+    return made;
+  }
+}
+
+/** Names the fault that keeps a message from arriving; `null` if there is none. */
+function describeVerdict(verdict: Verdict): string | null {
+  if (verdict.type === 'drop') return `dropped: ${verdict.reason}`;
+  return verdict.type === 'hold' ? 'held' : null;
+}

@@ -1,0 +1,238 @@
+/**
+ * `cluster.trace`: records the messages of traced requests. While nothing is traced this costs
+ * nothing: a client gives its requests a trace id only when it is asked to, and links report only
+ * messages that have one.
+ */
+import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import { checkFunction, checkNumber, checkSignal, readOptions } from '../../core/base/check.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import { RingletError } from '../../core/errors.ts';
+import type { VerdictEvent } from '../../core/network/observers.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
+import {
+  isTraceable,
+  type Message,
+  MessageKind,
+  tracedRequest,
+} from '../../core/protocol/messages.ts';
+import { traceIdOfRequest } from '../../core/protocol/trace-ids.ts';
+import type { ClusterHost } from '../../core/runtime/host.ts';
+import type { Client, ClientTracer, EndListener } from '../client/client.ts';
+import type { ClientOperation, Reply } from '../client/client-link.ts';
+import { Trace, type TraceSpan } from './trace.ts';
+import { createSpans, type Observation } from './trace-spans.ts';
+
+/** Options for `cluster.trace`. */
+export interface TraceOptions {
+  /**
+   * How long to keep recording after the function returns, in milliseconds from 0 to 3600000. This
+   * captures replica writes, read repairs and hints that are still in flight. The trace ends
+   * earlier once nothing is in flight.
+   *
+   * @default 1000
+   */
+  readonly waitMs?: number | undefined;
+  /**
+   * Called with the spans recorded so far when the function returns, and again whenever they
+   * change. If the callback throws, the trace fails with that error.
+   */
+  readonly onProgress?: ((spans: readonly TraceSpan[]) => void) | undefined;
+  /** Stops waiting for messages in flight. The trace contains what was recorded until then. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const optionNames = { waitMs: true, onProgress: true, signal: true } as const;
+
+/**
+ * Tells to which trace the running code belongs, also after an `await`. An `AsyncLocalStorage` is
+ * one.
+ */
+export interface TraceScope {
+  run<T>(recorder: TraceRecorder, work: () => T): T;
+  getStore(): TraceRecorder | undefined;
+  /** Ends all use of the scope: no code belongs to a trace any more. */
+  disable(): void;
+}
+
+export interface TracingOptions {
+  readonly client: Pick<Client, 'trace'>;
+  readonly host: Pick<ClusterHost<unknown>, 'observeNetwork'>;
+  readonly time: HostTime;
+  readonly scope: TraceScope;
+  readonly nameOf: (node: ActorAddress) => string;
+}
+
+/** How long, and for whom, a trace waits for late spans. */
+interface LateWait {
+  readonly waitMs: number;
+  readonly onProgress: TraceOptions['onProgress'];
+  readonly signal: AbortSignal | null;
+}
+
+const WAIT_MS = 1000;
+const WAIT_MS_MAX = 3_600_000;
+/** Pause before looking again whether anything is under way. */
+const POLL_MS = 40;
+/** Limits the memory of a trace. A span takes two or three observations. */
+const OBSERVATION_COUNT_MAX = 3000;
+
+/** Collects the observations of one trace. */
+export class TraceRecorder {
+  readonly observations: Observation[] = [];
+  omittedCount = 0;
+
+  get isFull(): boolean {
+    return this.observations.length >= OBSERVATION_COUNT_MAX;
+  }
+
+  add(observation: Observation): void {
+    if (this.isFull) this.omittedCount++;
+    else this.observations.push(observation);
+  }
+}
+
+interface RecordedRequest {
+  readonly requestId: RequestId;
+  readonly recorder: TraceRecorder;
+  isSent: boolean;
+}
+
+/** Traces requests of one client. */
+export class Tracing implements ClientTracer {
+  private readonly options: TracingOptions;
+  private readonly recorders = new Set<TraceRecorder>();
+  /** By their trace ids. */
+  private readonly requests = new Map<number, RecordedRequest>();
+  /** Ends the observation of the links; `null` while nothing is traced. */
+  private observation: Promise<() => Promise<void>> | null = null;
+  private isClosed = false;
+
+  constructor(options: TracingOptions) {
+    this.options = options;
+  }
+
+  /** See `cluster.trace`. */
+  async trace<T>(work: () => T | Promise<T>, options: TraceOptions): Promise<Trace<T>> {
+    const given = readOptions('trace option', options, optionNames);
+    const { waitMs = WAIT_MS, onProgress } = given;
+    checkNumber('waitMs', waitMs, 0, WAIT_MS_MAX);
+    const signal = checkSignal(given.signal);
+    if (onProgress !== undefined) checkFunction('onProgress', onProgress);
+    checkFunction('trace', work);
+    const recorder = new TraceRecorder();
+    try {
+      await this.begin(recorder);
+      const { client, scope } = this.options;
+      client.trace(this);
+      const [outcome] = await Promise.allSettled([scope.run(recorder, async () => work())]);
+      const spans = await this.waitForLateSpans(recorder, { waitMs, onProgress, signal });
+      return new Trace(outcome, spans, recorder.omittedCount);
+    } finally {
+      await this.end(recorder);
+    }
+  }
+
+  /** Ends all waits for late spans, which would keep the process running. */
+  close(): void {
+    this.isClosed = true;
+  }
+
+  private async begin(recorder: TraceRecorder): Promise<void> {
+    const { host } = this.options;
+    this.recorders.add(recorder);
+    const filter = { sources: null, targets: null, kinds: null, isTraced: true };
+    this.observation ??= host.observeNetwork(filter, (event) => this.onVerdict(event));
+    await this.observation;
+  }
+
+  private async end(recorder: TraceRecorder): Promise<void> {
+    this.recorders.delete(recorder);
+    for (const [traceId, request] of this.requests) {
+      if (request.recorder === recorder) this.requests.delete(traceId);
+    }
+    if (this.recorders.size > 0) return;
+    const { client, scope } = this.options;
+    const { observation } = this;
+    this.observation = null;
+    client.trace(null);
+    scope.disable();
+    // If the cluster was closed meanwhile, there is nothing to end.
+    await observation?.then((end) => end()).catch(() => {});
+  }
+
+  /** Waits until no span is open and nothing was observed for a moment, but at most `waitMs`. */
+  private async waitForLateSpans(
+    recorder: TraceRecorder,
+    { waitMs, onProgress, signal }: LateWait,
+  ): Promise<TraceSpan[]> {
+    const { time, nameOf } = this.options;
+    const endMs = time.nowMs + waitMs;
+    for (;;) {
+      const { length } = recorder.observations;
+      const { spans, isOpen } = createSpans(recorder.observations, nameOf);
+      onProgress?.(spans);
+      do {
+        if (time.nowMs >= endMs || signal?.aborted || this.isClosed) return spans;
+        await time.sleep(Math.min(POLL_MS, endMs - time.nowMs));
+        if (recorder.observations.length === length && !isOpen) return spans;
+      } while (recorder.observations.length === length);
+    }
+  }
+
+  onAsked(requestId: RequestId, operation: ClientOperation): void {
+    if (operation === 'repair' || operation === 'change') return;
+    const recorder = this.options.scope.getStore();
+    if (recorder === undefined || !this.recorders.has(recorder)) return;
+    this.requests.set(traceIdOfRequest(requestId), { requestId, recorder, isSent: false });
+  }
+
+  onSend(target: ActorAddress, message: Message): Message {
+    if (!isTraceable(message)) return message;
+    const { requestId } = message;
+    const request = this.requestOf(requestId);
+    if (request === undefined) return message;
+    const { recorder } = request;
+    if (recorder.isFull) {
+      recorder.omittedCount++;
+      return message;
+    }
+    const traceId = traceIdOfRequest(requestId);
+    request.isSent = true;
+    const isScan = message.kind === MessageKind.ClientScan;
+    const about = isScan ? `partition ${message.wanted.partition}` : describeKey(message.key);
+    const operation = isScan ? 'scan' : message.kind === MessageKind.ClientGet ? 'get' : 'put';
+    const { nowMs: timeMs } = this.options.time;
+    recorder.add({ type: 'sent', timeMs, requestId, operation, target, about });
+    return tracedRequest({ traceId, request: message });
+  }
+
+  readonly onEnded: EndListener = (operation, _latencyMs, hasFailed, requestId, end) => {
+    const { time, scope } = this.options;
+    const { nowMs: timeMs } = time;
+    const status = describeEnd(end);
+    const request = this.requestOf(requestId);
+    if (request?.isSent === true) {
+      request.recorder.add({ type: 'ended', timeMs, requestId, status, hasFailed });
+    } else if (request !== undefined && operation !== 'repair' && operation !== 'change') {
+      request.recorder.add({ type: 'refused', timeMs, operation, status });
+    } else if (requestId === 0 && operation !== 'repair' && operation !== 'change') {
+      scope.getStore()?.add({ type: 'refused', timeMs, operation, status });
+    }
+  };
+
+  private requestOf(requestId: RequestId): RecordedRequest | undefined {
+    const request = this.requests.get(traceIdOfRequest(requestId));
+    return request?.requestId === requestId ? request : undefined;
+  }
+
+  private onVerdict(event: VerdictEvent): void {
+    if (event.traced !== undefined) this.requests.get(event.traced.traceId)?.recorder.add(event);
+  }
+}
+
+function describeEnd(end: Reply | RingletError | null): string {
+  if (end === null) return 'read directly';
+  if (end instanceof RingletError) return end.code;
+  if (!('status' in end)) return 'done';
+  return 'needed' in end ? `${end.status}, ${end.received} of ${end.needed}` : end.status;
+}

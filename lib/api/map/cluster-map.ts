@@ -1,0 +1,752 @@
+/**
+ * `cluster.map`: items that are changed in one step. A reader finds the last change, and of two
+ * changes at the same time the second finds the first. There are no siblings.
+ *
+ * An item can be read and changed while more than half of its owners are up. A bucket stays
+ * writable beyond that.
+ */
+
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkWhole,
+  conflictingOptions,
+  invalidOption,
+  noOptions,
+  readOptions,
+} from '../../core/base/check.ts';
+import type { Codec } from '../../core/base/codec.ts';
+import { inspect } from '../../core/base/console.ts';
+import { json } from '../../core/base/json.ts';
+import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
+import { checkEach, withIndex } from '../../core/base/lists.ts';
+import { inParallel, partsOf } from '../../core/base/parallel.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { checkTtl } from '../../core/config/config.ts';
+import {
+  indefinite,
+  isRingletError,
+  RingletError,
+  renameGet,
+  withCaller,
+} from '../../core/errors.ts';
+import { nothingReturned, refusePromise } from '../bucket/entry.ts';
+import { type Listing, type Page, readPage } from '../bucket/page.ts';
+import { ValueFormat } from '../bucket/value-format.ts';
+import type { RequestSettings } from '../client/client.ts';
+import {
+  checkExpiry,
+  type Expiry,
+  type ExpiryOptions,
+  splitExpiry,
+  type ValueWithExpiry,
+} from './expiry.ts';
+import type { Indexer } from './index/item-indexes.ts';
+import { checkIndexes, type WantedIndex } from './index/map-index.ts';
+import { MapIndexes } from './index/map-indexes.ts';
+import { hasFields, indexerOf } from './index/value-indexer.ts';
+import type { Item } from './item.ts';
+import type { ItemAccess } from './item-access.ts';
+import { type NewValue, REMOVAL } from './item-keeper.ts';
+import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
+import type { ItemLocation } from './item-requests.ts';
+import type { PlannedWrite } from './many-writes.ts';
+import type { MapParts, StoreEnvironment } from './map-environment.ts';
+import { MapFormat } from './map-format.ts';
+import { MapReads } from './map-reads.ts';
+import {
+  type ChangeOptions,
+  type ClearOptions,
+  changeOptionNames,
+  clearOptionNames,
+  type EntryUpdateOptions,
+  type GroupOptions,
+  type IndexQuery,
+  type ItemEntry,
+  type ItemListOptions,
+  type ItemOptions,
+  type ItemUpdateOptions,
+  type ListedItem,
+  listPageOptionNames,
+  type MapOptions,
+  type MapPageOptions,
+  mapOptionNames,
+  queryOptionNames,
+  queryPageOptionNames,
+  type ReadOptions,
+  type RemoveOptions,
+  removeOptionNames,
+  type StoreOptions,
+  storeOptionNames,
+  updateOptionNames,
+  type WatchOptions,
+  watchOptionNames,
+} from './options.ts';
+import type { StoredChange } from './watch/change-feed.ts';
+import type { ItemRange } from './watch/change-source.ts';
+import { type ItemChange, type ItemChanges, readChanges } from './watch/changes.ts';
+
+/** An item of a map in a transaction: how it is found, read and written. */
+export interface Part<T> {
+  /** The cluster that has the item, as the map reaches it. */
+  readonly items: ItemAccess;
+  readonly location: ItemLocation;
+  settingsOf(options: ItemOptions): RequestSettings;
+  /** Resolves when the map has the indexes that it was opened with; `null` if it has them. */
+  complete(settings: RequestSettings): Promise<void> | null;
+  entryOf(item: Item): ItemEntry<T>;
+  /** The value alone, which spares making the text of its version. */
+  decode(item: Item): T | undefined;
+  /** `undefined` deletes the item. */
+  encode(value: T | undefined, expiry: ExpiryOptions): NewValue;
+}
+
+/** Items that {@link ClusterMap.clear} deletes at the same time. */
+const CLEARED_COUNT = 64;
+
+/** These read private members, for transactions and `instruments.ts`. */
+export let partOf: <T>(map: ClusterMap<T>, key: ItemKey) => Part<T>;
+export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
+
+/**
+ * A collection of items whose single-key reads and writes are atomic and linearizable. Open one
+ * with `cluster.map(name, options)`.
+ *
+ * An item is available as long as a majority of its replica nodes is up.
+ *
+ * @example
+ * const users = cluster.map<User>('users');
+ * await users.set('ann', { name: 'Ann' });
+ */
+export class ClusterMap<T> {
+  /** The map's name. */
+  readonly name: string;
+  private readonly environment: MapParts;
+  private readonly format: MapFormat;
+  private readonly valueFormat: ValueFormat<T>;
+  /** When values expire that are written without an end of their own. */
+  private readonly expiry: Expiry;
+  private readonly indexer: Indexer;
+  private readonly wantedIndexes: readonly WantedIndex[];
+  private ownIndexes: MapIndexes | null = null;
+  private readonly reads: MapReads;
+
+  static {
+    environmentOfMap = (map) => map.environment;
+    partOf = (map, key) => ({
+      items: map.environment.items,
+      location: map.format.locate(key),
+      settingsOf: (options) => map.reads.settingsOf(options),
+      complete: (settings) =>
+        map.ownIndexes?.isMissing ? map.ownIndexes.complete(settings) : null,
+      entryOf: (item) => map.entryOf(key, item),
+      decode: ({ value }) => (value === null ? undefined : map.valueFormat.decode(value, key)),
+      encode: (value, expiry) => (value === undefined ? map.removal : map.newValue(value, expiry)),
+    });
+  }
+
+  /** For internal use. Applications open a map with `cluster.map(name, options)`. */
+  constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
+    const given = readOptions('map option', options, mapOptionNames);
+    const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
+    this.name = name;
+    this.environment = environment;
+    this.format = new MapFormat(name, environment);
+    this.reads = new MapReads(environment, this.format);
+    this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
+    this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
+    this.indexer = indexerOf(codec, environment.limits.keyBytesMax);
+    this.wantedIndexes = checkIndexes(indexes, codec.name);
+    if (this.wantedIndexes.length === 0) return;
+    if (!hasFields(codec as Codec<never>)) {
+      const problem = `map(): cannot create indexes, because values of the \`${codec.name}\` codec have no fields`;
+      throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+        advice: 'Use a codec for objects, such as json(), or omit `indexes`.',
+      });
+    }
+    // The first write notices if that fails.
+    this.indexes.complete(this.reads.settingsOf(noOptions)).catch(() => {});
+  }
+
+  /**
+   * Returns the value of a key, or `undefined` if the key does not exist.
+   *
+   * @throws {RingletError} The same errors as `bucket.get()`, such as RINGLET_UNAVAILABLE or
+   * RINGLET_TIMEOUT. All are definite.
+   * @example const ann = await users.get('ann');
+   */
+  async get(key: ItemKey, options: ReadOptions = noOptions): Promise<T | undefined> {
+    return this.decode(key, await this.reads.read('get option', key, options));
+  }
+
+  /**
+   * Returns the values of several keys in the same order, with `undefined` for missing keys. The
+   * keys are read independently, so use `cluster.transaction()` if you need a consistent snapshot.
+   *
+   * @param keys Up to 100,000 keys.
+   * @throws {RingletError} The same errors as {@link get}. The message gives the index of the key
+   * that failed.
+   * @example const [ann, bob] = await users.getMany(['ann', 'bob']);
+   */
+  async getMany(
+    keys: readonly ItemKey[],
+    options: ReadOptions = noOptions,
+  ): Promise<(T | undefined)[]> {
+    const locations = checkEach('keys', keys, (key) => this.format.locate(key));
+    try {
+      const items = await this.reads.readMany(locations, options);
+      return checkEach('keys', items, (item, index) => this.decode(keys[index]!, item));
+    } catch (error) {
+      throw renameGet(error, 'getMany');
+    }
+  }
+
+  /**
+   * Returns whether a key exists, without decoding its value.
+   *
+   * @throws {RingletError} The same errors as {@link get}.
+   * @example if (await users.has('ann')) console.log('taken');
+   */
+  async has(key: ItemKey, options: ReadOptions = noOptions): Promise<boolean> {
+    try {
+      const { value } = await this.reads.read('has option', key, options);
+      return value !== null;
+    } catch (error) {
+      throw renameGet(error, 'has');
+    }
+  }
+
+  /**
+   * Returns an item's value, version and expiry time. Pass the version as `ifVersion` to `set()` or
+   * `delete()` for a compare-and-set, which fails if the item has changed since.
+   *
+   * @throws {RingletError} The same errors as {@link get}.
+   * @example
+   * const { value, version } = await users.entry('ann');
+   * await users.set('ann', { ...value, name: 'Ann' }, { ifVersion: version });
+   */
+  async entry(key: ItemKey, options: ReadOptions = noOptions): Promise<ItemEntry<T>> {
+    try {
+      return this.entryOf(key, await this.reads.read('entry option', key, options));
+    } catch (error) {
+      throw renameGet(error, 'entry');
+    }
+  }
+
+  /**
+   * Writes a value, replacing any existing one. With `ifVersion`, it is a compare-and-set.
+   *
+   * @returns The item's new version.
+   * @throws {RingletError} The same errors as `bucket.put()`, such as RINGLET_UNAVAILABLE or
+   * RINGLET_TIMEOUT, and RINGLET_CONTEXT_STALE if `ifVersion` does not match.
+   * @example await users.set('ann', { name: 'Ann' });
+   */
+  async set(key: ItemKey, value: T, options: StoreOptions = noOptions): Promise<string> {
+    const given = readOptions('set option', options, storeOptionNames);
+    const next = this.newValue(value, given);
+    const { items } = this.environment;
+    const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
+    const { ifVersion } = given;
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
+    const decide = ([item]: readonly Item[]) => {
+      checkVersion(ifVersion, item!);
+      return [next];
+    };
+    const [ticket] = await items.change('set', [location], decide, settings);
+    return versionOf(ticket!);
+  }
+
+  /**
+   * Writes many items, using about half the CPU time of separate {@link set} calls. It is not
+   * atomic: after an error, some items may have been written. If a key appears more than once, its
+   * last entry wins.
+   *
+   * @param entries An iterable of `[key, value]` pairs, such as an array, a `Map` or a generator.
+   * It is consumed lazily, with backpressure.
+   * @throws {RingletError} The same errors as {@link set}. The message gives the index of the entry
+   * that failed. The error is definite only if no entry can have been written.
+   * @example await users.setMany([['ann', { name: 'Ann' }], ['bob', { name: 'Bob' }]]);
+   */
+  async setMany(
+    entries: Iterable<readonly [ItemKey, T]>,
+    options: ChangeOptions = noOptions,
+  ): Promise<void> {
+    const given = readOptions('setMany option', options, changeOptionNames);
+    const settings = this.reads.settingsOf(given);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    await this.environment.items.setMany(this.plannedWrites(entries, given), settings);
+  }
+
+  private *plannedWrites(
+    entries: Iterable<readonly [ItemKey, T]>,
+    expiry: ExpiryOptions,
+  ): Generator<PlannedWrite, void, void> {
+    let index = 0;
+    try {
+      for (const entry of entries) {
+        // A text has parts too: 'ab' would be the key `a` with the value `b`.
+        if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
+        const [key, value] = entry as readonly [ItemKey, T];
+        yield { location: this.format.locate(key), next: this.newValue(value, expiry) };
+        index++;
+      }
+    } catch (error) {
+      // The entries before it are written, or will be.
+      throw withIndex(index > 0 ? indefinite(error) : error, 'entries', index);
+    }
+  }
+
+  /**
+   * Atomically writes a value only if the key does not exist. If several callers add the same key
+   * concurrently, only one succeeds.
+   *
+   * @returns `true` if the item was added, or `false` if the key exists and was left unchanged.
+   * @throws {RingletError} The same errors as {@link set}.
+   * @example if (!(await users.add('ann', { name: 'Ann' }))) throw new Error('taken');
+   */
+  async add(key: ItemKey, value: T, options: ChangeOptions = noOptions): Promise<boolean> {
+    const given = readOptions('add option', options, changeOptionNames);
+    const next = this.newValue(value, given);
+    let isAdded = false;
+    const decide = ([item]: readonly Item[]) => {
+      isAdded = item!.value === null;
+      return [isAdded ? next : null];
+    };
+    const settings = this.reads.settingsOf(given);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    await this.environment.items.change('add', [this.format.locate(key)], decide, settings);
+    return isAdded;
+  }
+
+  /**
+   * Atomically updates a value with a callback that also receives the item's version and expiry
+   * time, as {@link entry} returns them. This overload needs `withEntry: true`.
+   */
+  update(
+    key: ItemKey,
+    change: (value: T | undefined, entry: ItemEntry<T>) => T | ValueWithExpiry<T>,
+    options: EntryUpdateOptions,
+  ): Promise<T>;
+  /**
+   * Atomically reads a value, passes it to a callback, and writes the result. No other write to the
+   * item can happen in between.
+   *
+   * @param change A synchronous callback that receives the current value, or `undefined` if the key
+   * does not exist, and returns the new value. Wrap the result in `withExpiry()` to set its expiry.
+   * With `withEntry`, the callback also receives the result of {@link entry}. If it throws, nothing
+   * is written and `update()` rethrows the error. It may be retried, so keep it free of side
+   * effects.
+   * @returns The new value.
+   * @throws {RingletError} The same errors as {@link set}.
+   * @example await counters.update('visits', (count = 0) => count + 1);
+   */
+  update(
+    key: ItemKey,
+    change: (value: T | undefined) => T | ValueWithExpiry<T>,
+    options?: ItemUpdateOptions,
+  ): Promise<T>;
+  async update(
+    key: ItemKey,
+    change: (value: T | undefined, ...entry: ItemEntry<T>[]) => T | ValueWithExpiry<T>,
+    options: ItemUpdateOptions | EntryUpdateOptions = noOptions,
+  ): Promise<T> {
+    const given = readOptions('update option', options, updateOptionNames);
+    const { withEntry = false } = given;
+    checkBoolean('withEntry', withEntry);
+    checkFunction('change', change);
+    let changed!: T;
+    const decide = ([item]: readonly Item[]) => {
+      const entry = withEntry ? this.entryOf(key, item!) : null;
+      // Without the option a second parameter keeps its default.
+      const answer = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
+      const decided = refusePromise('update', answer);
+      const { value, expiry } = splitExpiry(decided, given);
+      if (value === undefined) throw nothingReturned();
+      changed = value;
+      return [this.newValue(value, expiry)];
+    };
+    const settings = this.reads.settingsOf(given);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
+    return changed;
+  }
+
+  /**
+   * Atomically deletes an item. If several callers delete the same key concurrently, only one gets
+   * `true`.
+   *
+   * @returns `true` if the item was deleted, or `false` if it did not exist.
+   * @throws {RingletError} The same errors as {@link set}.
+   * @example await users.delete('ann');
+   */
+  async delete(key: ItemKey, options: RemoveOptions = noOptions): Promise<boolean> {
+    const given = readOptions('delete option', options, removeOptionNames);
+    return this.remove(this.format.locate(key), this.reads.settingsOf(given), given.ifVersion);
+  }
+
+  private async remove(
+    location: ItemLocation,
+    settings: RequestSettings,
+    ifVersion?: string,
+  ): Promise<boolean> {
+    let isDeleted = false;
+    const decide = ([item]: readonly Item[]) => {
+      if (ifVersion !== undefined) checkVersion(ifVersion, item!);
+      isDeleted = item!.value !== null;
+      return [isDeleted ? this.removal : null];
+    };
+    const { items } = this.environment;
+    try {
+      await items.change('delete', [location], decide, settings);
+      return isDeleted;
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;
+      // Nobody can read the item, but it can go.
+      await items.set('delete', location, this.removal, settings);
+      return true;
+    }
+  }
+
+  /**
+   * Scans one group in key order, and yields `[[group, key], value]` pairs. It queries only the
+   * nodes that store this group.
+   *
+   * A scan is not a snapshot: an item that is written or deleted concurrently may or may not
+   * appear.
+   *
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   * @example
+   * for await (const [[, order], value] of orders.entries({ group: 'ann' })) {
+   *   console.log(order, value);
+   * }
+   */
+  entries(options: GroupOptions): AsyncGenerator<[GroupedKey, T], void, void>;
+  /**
+   * Scans the map in key order, or a secondary index in its order, and yields `[key, value]` pairs.
+   * A scan without `group` queries all nodes. To paginate, use {@link page}.
+   *
+   * A scan is not a snapshot: an item that is written or deleted concurrently may or may not
+   * appear.
+   *
+   * @throws {RingletError} The iterator throws the same errors as {@link get}.
+   */
+  entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[ItemKey, T], void, void>;
+  async *entries(
+    options: ItemListOptions | IndexQuery = noOptions,
+  ): AsyncGenerator<[ItemKey, T], void, void> {
+    for await (const { key, value } of this.items(options)) yield [key, value];
+  }
+
+  /**
+   * Scans the map like {@link entries}, and yields each item's key, value, version and expiry time.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example
+   * for await (const { key, expiresMs } of sessions.items()) {
+   *   console.log(key, expiresMs === null ? 'stays' : new Date(expiresMs));
+   * }
+   */
+  async *items(
+    options: ItemListOptions | IndexQuery = noOptions,
+  ): AsyncGenerator<ListedItem<T>, void, void> {
+    for await (const { key, item } of this.listed(options)) {
+      if (item.value !== null) yield this.listedItem(key, item, item.value);
+    }
+  }
+
+  /**
+   * Returns one page of a scan or an index query, and a cursor for the next page. It accepts the
+   * options of {@link entries}, and its items are those of {@link items}.
+   *
+   * An item that exists throughout appears on exactly one page, whatever is written meanwhile. In an
+   * index query, an item whose indexed values change counts as deleted and added again.
+   *
+   * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
+   * @example
+   * const first = await orders.page({ index: 'byStatus', equals: 'open', limit: 20 });
+   * const second = await orders.page({ index: 'byStatus', equals: 'open', cursor: first.cursor });
+   */
+  async page(options: MapPageOptions = noOptions): Promise<Page<ListedItem<T>>> {
+    try {
+      const page = await this.recordPage(options);
+      const items = page.items.map(({ key, item }) => this.listedItem(key, item, item.value!));
+      return { items, cursor: page.cursor };
+    } catch (error) {
+      throw withCaller(error);
+    }
+  }
+
+  private async recordPage(options: MapPageOptions): Promise<Page<ListedRecord>> {
+    if (isQuery(options)) {
+      const { cursor, limit, ...query } = readOptions('page option', options, queryPageOptionNames);
+      return readPage(await this.queryListing(query), { cursor, limit });
+    }
+    const { cursor, limit, ...scan } = readOptions('page option', options, listPageOptionNames);
+    return readPage(this.reads.listing(scan), { cursor, limit });
+  }
+
+  private listedItem(recordKey: RecordKey, item: Item, value: Uint8Array): ListedItem<T> {
+    const key = this.format.keyOf(recordKey);
+    return {
+      key,
+      value: this.valueFormat.decode(value, key),
+      version: versionOf(item.ticket),
+      expiresMs: item.expiresMs === NO_EXPIRY ? null : item.expiresMs,
+    };
+  }
+
+  /**
+   * Scans one group like {@link entries}, and yields only the `[group, key]` keys.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example for await (const [, id] of orders.keys({ group: 'ann' })) console.log(id);
+   */
+  keys(options: GroupOptions): AsyncGenerator<GroupedKey, void, void>;
+  /**
+   * Scans the map like {@link entries}, and yields only the keys. Nodes do not send the values,
+   * unless you pass `index` or `copy`.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example for await (const key of users.keys({ prefix: 'a' })) console.log(key);
+   */
+  keys(options?: ItemListOptions | IndexQuery): AsyncGenerator<ItemKey, void, void>;
+  async *keys(
+    options: ItemListOptions | IndexQuery = noOptions,
+  ): AsyncGenerator<ItemKey, void, void> {
+    if (isQuery(options) || options.copy !== undefined) {
+      // Values tell how old a copy is, and whether an index is right.
+      for await (const [key] of this.entries(options)) yield key;
+      return;
+    }
+    for await (const { key, isSure } of this.reads.scan(options, listKeys)) {
+      const itemKey = this.format.keyOf(key);
+      if (isSure || (await this.has(itemKey))) yield itemKey;
+    }
+  }
+
+  /**
+   * Scans the map like {@link entries}, and yields only the values.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
+   */
+  async *values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
+    for await (const [, value] of this.entries(options)) yield value;
+  }
+
+  /**
+   * Counts the items in the map, or in a group, key range or index query. It scans the matching
+   * items, so its cost grows with their number.
+   *
+   * @throws {RingletError} The same errors as {@link entries}.
+   * @example const waiting = await jobs.count({ group: 'open' });
+   */
+  async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
+    if (!isQuery(options)) readOptions('count option', options, clearOptionNames);
+    let count = 0;
+    for await (const _ of this.keys(options)) count++;
+    return count;
+  }
+
+  /**
+   * Returns the names of all the map's secondary indexes, including those declared by other code or
+   * processes.
+   *
+   * @throws {RingletError} The same errors as {@link get}.
+   * @example const hasIndex = (await jobs.indexNames()).includes('state');
+   */
+  async indexNames(
+    options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
+  ): Promise<string[]> {
+    const given = readOptions('indexNames option', options, { timeoutMs: true, signal: true });
+    return this.indexes.names(this.reads.settingsOf(given));
+  }
+
+  /**
+   * Removes a secondary index and its entries, regardless of which code or process declared it.
+   *
+   * @returns `true` if the index was removed, or `false` if the map has no index of this name.
+   * @throws {RingletError} The same errors as {@link clear}. After an error, call it again to
+   * finish the removal.
+   * @example await jobs.removeIndex('state');
+   */
+  async removeIndex(
+    name: string,
+    options: Pick<ItemOptions, 'timeoutMs' | 'signal'> = noOptions,
+  ): Promise<boolean> {
+    const given = readOptions('removeIndex option', options, { timeoutMs: true, signal: true });
+    return this.indexes.remove(name, this.reads.settingsOf(given));
+  }
+
+  /**
+   * Deletes all items in the map, or in a group or key range. It is not atomic: an item that is
+   * written concurrently may remain, and after an error some items may already be deleted.
+   *
+   * A write that was never acknowledged because its process was killed counts as concurrent. If it
+   * added a key and reached only a node that is down, the key can appear when that node returns.
+   *
+   * @param options The group or range to delete. An option that is present but `undefined` is
+   * rejected, so that an unset variable cannot clear the whole map.
+   * @returns The number of deleted items.
+   * @throws {RingletError} The same errors as {@link entries} and {@link delete}.
+   * @example await orders.clear({ group: 'ann' });
+   */
+  async clear(options: ClearOptions = noOptions): Promise<number> {
+    const given = readOptions('clear option', options, clearOptionNames);
+    const { timeoutMs, signal, ...bounds } = given;
+    for (const [name, value] of Object.entries(bounds)) {
+      // Elsewhere it counts as left out. Here a variable that was not set would delete everything.
+      if (value !== undefined) continue;
+      throw new RingletError('RINGLET_OPTION_INVALID', `clear(): \`${name}\` is undefined`, {
+        advice: `Pass a value, or omit \`${name}\` to clear items without that restriction.`,
+      });
+    }
+    const settings = this.reads.settingsOf({ timeoutMs, signal });
+    let count = 0;
+    let begunCount = 0;
+    try {
+      for await (const found of partsOf(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
+        begunCount += found.length;
+        await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
+          if (await this.remove({ recordKey, partition }, settings)) count++;
+        });
+      }
+    } catch (error) {
+      throw count > 0 || begunCount > 1 ? indefinite(error) : error;
+    }
+    return count;
+  }
+
+  /**
+   * Subscribes to the map's changes from now on, and returns an async iterator of writes, deletes
+   * and expirations from all writers. The changes of each item arrive in order.
+   *
+   * To avoid missing a change, call `watch()` before you read the current items, or pass
+   * `initial: true`.
+   *
+   * @throws {RingletError} The iterator throws RINGLET_WATCH_BEHIND if the consumer is too slow.
+   * With `initial`, it can also throw the same errors as {@link entries}.
+   * @example
+   * for await (const { key, value, before } of jobs.watch({ group: 'open' })) {
+   *   console.log(key, before, value);
+   * }
+   */
+  watch(options: WatchOptions = noOptions): ItemChanges<T> {
+    const given = readOptions('watch option', options, watchOptionNames);
+    const { key, group, prefix, initial = false, latestOnly = false, signal } = given;
+    const isInitial = checkBoolean('initial', initial);
+    const isLatestOnly = checkBoolean('latestOnly', latestOnly);
+    const range =
+      key === undefined ? this.reads.rangeOf(group, { prefix }) : this.rangeOfKey(key, given);
+    const settings = this.reads.settingsOf({ signal });
+    const request = { ...range, isInitial, isLatestOnly };
+    const source = this.environment.items.watch(request, settings);
+    return readChanges(source, settings.signal, (change) => this.changeOf(change));
+  }
+
+  private changeOf({ recordKey, item, before, isInitial }: StoredChange): ItemChange<T> {
+    const key = this.format.keyOf(recordKey);
+    const old = before === null ? undefined : this.valueFormat.decode(before, key);
+    return { key, ...this.entryOf(key, item), before: old, isInitial };
+  }
+
+  private rangeOfKey(key: ItemKey, { group, prefix }: WatchOptions): ItemRange {
+    if (group !== undefined) throw conflictingOptions('group', 'key');
+    if (prefix !== undefined) throw conflictingOptions('prefix', 'key');
+    const { recordKey: from, partition } = this.format.locate(key);
+    return { from, to: keyAfter(from), partition };
+  }
+
+  /** Returns the summary that `console.log()` prints for the map. */
+  [inspect](): string {
+    return `ClusterMap(${this.name}, codec ${this.valueFormat.codec.name})`;
+  }
+
+  private listed(options: ItemListOptions | IndexQuery): AsyncIterable<ListedRecord> {
+    if (isQuery(options)) return this.queried(options);
+    return this.reads.scan(options, (reader, scan) => reader.list(scan));
+  }
+
+  private async *queried(options: IndexQuery): AsyncGenerator<ListedRecord, void, void> {
+    const given = readOptions('query option', options, queryOptionNames);
+    const { limit = Number.POSITIVE_INFINITY, ...query } = given;
+    if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+    try {
+      yield* (await this.queryListing(query)).list(null, limit);
+    } catch (error) {
+      throw withCaller(error);
+    }
+  }
+
+  private queryListing(options: Omit<IndexQuery, 'limit'>): Promise<Listing<ListedRecord>> {
+    const { timeoutMs, signal, copy, ...query } = options;
+    const settings = this.reads.settingsOf({ timeoutMs, signal });
+    const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
+    return this.indexes.listing(query, waitMs, this.reads.readerOf(copy, settings), settings);
+  }
+
+  private get indexes(): MapIndexes {
+    const { environment, format, indexer, wantedIndexes, reads } = this;
+    const codec = this.valueFormat.codec as Codec<never>;
+    this.ownIndexes ??= new MapIndexes(environment, format, codec, indexer, wantedIndexes, reads);
+    return this.ownIndexes;
+  }
+
+  /** Deletes an item, and its entries in indexes. */
+  private get removal(): NewValue {
+    return { ...REMOVAL, indexer: this.indexer };
+  }
+
+  private decode(key: ItemKey, { value }: Item): T | undefined {
+    return value === null ? undefined : this.valueFormat.decode(value, key);
+  }
+
+  private entryOf(key: ItemKey, item: Item): ItemEntry<T> {
+    const { value, ticket, expiresMs } = item;
+    // All keys that do not exist have the same version.
+    if (value === null) return { value: undefined, version: versionOf(0), expiresMs: undefined };
+    return {
+      value: this.valueFormat.decode(value, key),
+      version: versionOf(ticket),
+      expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs,
+    };
+  }
+
+  /** @throws {RingletError} what is wrong with the value or its end */
+  private newValue(value: T, given: ExpiryOptions): NewValue {
+    const { ttlMs, expiresMs } =
+      given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
+    return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer: this.indexer };
+  }
+}
+
+function listKeys(reader: ItemReader, scan: ItemScan) {
+  return reader.keys(scan);
+}
+
+/** True for a question to an index. A text in place of options counts as a list, whose check refuses it. */
+function isQuery(options: ItemListOptions | IndexQuery): options is IndexQuery {
+  return 'index' in Object(options);
+}
+
+/** A version is the ticket of a write, in letters and digits. */
+function versionOf(ticket: number): string {
+  return ticket.toString(36);
+}
+
+function checkVersion(version: string, { value, ticket }: Item): void {
+  if (version === versionOf(value === null ? 0 : ticket)) return;
+  if (typeof version !== 'string' || !/^[0-9a-z]{1,11}$/.test(version)) {
+    throw invalidOption('ifVersion', version, 'a version string from entry() or set()');
+  }
+  throw new RingletError(
+    'RINGLET_CONTEXT_STALE',
+    "The item's version no longer matches `ifVersion`",
+    {
+      advice:
+        'Read the item again with entry(), and retry with its current version if the change still applies.',
+    },
+  );
+}

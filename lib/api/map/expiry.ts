@@ -1,0 +1,100 @@
+/** When values of maps expire: after some time, or at a moment. */
+import { conflictingOptions, invalidOption, isNumber, readOptions } from '../../core/base/check.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { checkTtl } from '../../core/config/config.ts';
+
+/** The options that set when a map item expires. Pass at most one of them. */
+export interface ExpiryOptions {
+  /**
+   * The item's time to live (TTL) in milliseconds, from 1 ms to 20 years, or `Infinity` for no
+   * expiry.
+   *
+   * @default the map's `ttlMs`
+   */
+  readonly ttlMs?: number | undefined;
+  /**
+   * The item's expiry as Unix time in milliseconds, or `null` for no expiry. A time in the past is
+   * allowed, and makes the item expire immediately.
+   *
+   * @default the expiry that `ttlMs` gives
+   */
+  readonly expiresMs?: number | null | undefined;
+}
+
+export const expiryOptionNames = { ttlMs: true, expiresMs: true } as const;
+
+/** September 2001. A smaller number is most likely one of seconds, passed by mistake. */
+const EXPIRES_MS_MIN = 1e12;
+
+/** The last moment that a `Date` can have. */
+const EXPIRES_MS_MAX = 8.64e15;
+
+/** Whichever of the two comes first ends a value. */
+export interface Expiry {
+  /** Milliseconds from the write on. */
+  readonly ttlMs: number;
+  /** Whole milliseconds since 1970, or `NO_EXPIRY`. */
+  readonly expiresMs: number;
+}
+
+const LASTING: Expiry = Object.freeze({ ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY });
+
+/**
+ * @param usual Without an end of its own a value has this one.
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
+export function checkExpiry({ ttlMs, expiresMs }: ExpiryOptions, usual: Expiry): Expiry {
+  if (expiresMs === undefined) {
+    return ttlMs === undefined ? usual : { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
+  }
+  if (ttlMs !== undefined) throw conflictingOptions('ttlMs', 'expiresMs');
+  if (expiresMs === null) return LASTING;
+  if (isNumber(expiresMs, EXPIRES_MS_MIN, EXPIRES_MS_MAX)) {
+    return { ttlMs: NO_EXPIRY, expiresMs: Math.ceil(expiresMs) };
+  }
+  const expected = `null, or a Unix time in milliseconds (not seconds) from ${EXPIRES_MS_MIN} to ${EXPIRES_MS_MAX}`;
+  throw invalidOption('expiresMs', expiresMs, expected);
+}
+
+/** A value together with its expiry, as returned by {@link withExpiry}. */
+export class ValueWithExpiry<T> {
+  /** The value to write. */
+  readonly value: T;
+  /** The value's TTL or expiry time. */
+  readonly expiry: ExpiryOptions;
+
+  /** For internal use. Applications call {@link withExpiry}. */
+  constructor(value: T, expiry: ExpiryOptions) {
+    this.value = value;
+    this.expiry = expiry;
+  }
+}
+
+/**
+ * Attaches a TTL or an expiry time to a value that you return from the callback of `map.update()`
+ * or `cluster.transaction()`.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+ * @example
+ * await visits.update(
+ *   'ann',
+ *   (count = 0, { expiresMs }) => withExpiry(count + 1, { expiresMs }),
+ *   { withEntry: true },
+ * );
+ */
+export function withExpiry<T>(value: T, expiry: ExpiryOptions): ValueWithExpiry<T> {
+  const given = readOptions('expiry option', expiry, expiryOptionNames);
+  checkExpiry(given, LASTING);
+  return new ValueWithExpiry(value, given);
+}
+
+/** Separates a new value from its end. A value without an end of its own gets the usual one. */
+export function splitExpiry<T>(
+  decided: T | ValueWithExpiry<T>,
+  usual: ExpiryOptions,
+): ValueWithExpiry<T> {
+  if (!(decided instanceof ValueWithExpiry)) return new ValueWithExpiry(decided, usual);
+  const { ttlMs, expiresMs } = decided.expiry;
+  const hasOwn = ttlMs !== undefined || expiresMs !== undefined;
+  return hasOwn ? decided : new ValueWithExpiry(decided.value, usual);
+}

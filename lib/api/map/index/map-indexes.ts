@@ -1,0 +1,372 @@
+/** The indexes of a map that an application has opened: it declares them, fills them, lists by them, and removes them. */
+
+import {
+  indexPrefix,
+  type KeyOrder,
+  keyAfter,
+  mapPrefix,
+  type PartitionId,
+  type RecordKey,
+  recordKey,
+} from '../../../core/base/address.ts';
+import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
+import type { Codec } from '../../../core/base/codec.ts';
+import type { CursorScope } from '../../../core/base/cursor.ts';
+import { binaryKey } from '../../../core/base/key.ts';
+import { inParallel, partsOf } from '../../../core/base/parallel.ts';
+import { suggestion } from '../../../core/base/suggestion.ts';
+import { untilAborted } from '../../../core/base/until-aborted.ts';
+import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
+import { type Listing, rangeAfter } from '../../bucket/page.ts';
+import { keyAfterPrefix } from '../../bucket/scan.ts';
+import type { RequestSettings } from '../../client/client.ts';
+import type { Item } from '../item.ts';
+import type { ItemAccess } from '../item-access.ts';
+import { REMOVAL } from '../item-keeper.ts';
+import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
+import type { ItemLocation } from '../item-requests.ts';
+import type { MapParts } from '../map-environment.ts';
+import type { MapFormat } from '../map-format.ts';
+import type { MapReads } from '../map-reads.ts';
+import type { IndexQuery } from '../options.ts';
+import type { IndexAccess } from './index-access.ts';
+import type { Indexer } from './item-indexes.ts';
+import {
+  entryBytesMax,
+  entryPartition,
+  entryRange,
+  type MapIndex,
+  splitEntry,
+  type WantedIndex,
+} from './map-index.ts';
+import { checkReadable } from './value-indexer.ts';
+
+/** A map as its indexes see it. */
+interface ScannedMap {
+  /** As record keys have it. */
+  readonly name: string;
+  readonly indexer: Indexer;
+  /** The partition of a stored key. */
+  readonly partitionOf: (key: RecordKey) => PartitionId;
+  /** The partition of an entry of one of its indexes. */
+  readonly partitionOfEntry: (index: MapIndex, key: RecordKey) => PartitionId;
+}
+
+/** An item that a query found, and the key of the index entry that led to it. */
+export interface IndexedRecord extends ListedRecord {
+  readonly entryKey: RecordKey;
+}
+
+/** An entry of an index, and the item that it names. */
+interface Entry {
+  readonly place: ItemLocation;
+  readonly values: string;
+  readonly location: ItemLocation;
+}
+
+/** Items that are read or written at the same time. */
+const PARALLEL_COUNT = 64;
+
+/** Fills that are under way, by the names of the maps. All map objects of a cluster or client share them. */
+const fills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
+
+export class MapIndexes {
+  private readonly environment: MapParts;
+  private readonly map: ScannedMap;
+  private readonly mapName: string;
+  private readonly codec: Codec<never>;
+  private readonly wanted: readonly WantedIndex[];
+  private readonly reads: MapReads;
+  /** The first call that gives the map its indexes, unless it has failed. */
+  private defining: Promise<void> | null = null;
+
+  constructor(
+    environment: MapParts,
+    format: MapFormat,
+    codec: Codec<never>,
+    indexer: Indexer,
+    wanted: readonly WantedIndex[],
+    reads: MapReads,
+  ) {
+    this.reads = reads;
+    this.environment = environment;
+    this.codec = codec;
+    this.wanted = wanted;
+    this.isMissing = wanted.length > 0;
+    this.mapName = format.publicName;
+    this.map = {
+      name: format.name,
+      indexer,
+      partitionOf: (key) => format.partitionOf(key),
+      partitionOfEntry: (index, key) => entryPartition(environment.ring, format.name, index, key),
+    };
+  }
+
+  /** False once the map has the indexes that the application wants. */
+  isMissing: boolean;
+
+  /**
+   * Gives the map the indexes that the application wants, and begins to fill them.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID if it has others of the same names
+   */
+  complete(settings: RequestSettings): Promise<void> {
+    this.defining ??= this.define(settings).then(
+      (indexes) => {
+        this.isMissing = false;
+        // A question notices if that fails.
+        if (indexes.some(({ isWhole }) => !isWhole)) this.fill().catch(() => {});
+      },
+      (error: unknown) => {
+        this.defining = null;
+        throw error;
+      },
+    );
+    return this.defining;
+  }
+
+  /** Adds an index once only, since somebody may remove it later. */
+  private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
+    const wanted = this.isMissing ? this.wanted : [];
+    return this.environment.items.indexes.define(this.map.name, wanted, settings, asked);
+  }
+
+  private fill(): Promise<void> {
+    const { environment, map } = this;
+    const { indexes } = environment.items;
+    const others = fills.get(indexes) ?? new Map<string, Promise<void>>();
+    fills.set(indexes, others);
+    // No caller has to wait for it.
+    const settings = this.reads.settingsOf(noOptions);
+    const reader = this.reads.readerOf(undefined, settings);
+    const filling =
+      others.get(map.name) ??
+      fillIndexes(environment.items, map, reader, settings).finally(() => others.delete(map.name));
+    others.set(map.name, filling);
+    return filling;
+  }
+
+  /** @param waitMs After this the caller wants an error. */
+  private async awaitFill(waitMs: number, signal: AbortSignal | null): Promise<void> {
+    const late = async () => {
+      await this.environment.time.sleep(waitMs, true);
+      const problem =
+        'The query timed out, because the index is still being built for existing items';
+      const advice = 'Retry later, or omit `timeoutMs` to wait until the index is complete.';
+      throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+    };
+    const filling = this.fill();
+    const ending = waitMs === Number.POSITIVE_INFINITY ? filling : Promise.race([filling, late()]);
+    try {
+      await (signal === null ? ending : untilAborted(ending, signal));
+    } catch (error) {
+      checkAborted('Index query', signal);
+      throw error;
+    }
+  }
+
+  async names(settings: RequestSettings): Promise<string[]> {
+    return (await this.define(settings)).map(({ name }) => name);
+  }
+
+  /**
+   * Prepares a query, which lists items in the order of an index.
+   *
+   * @param waitMs How long to wait for the backfill of the index.
+   */
+  async listing(
+    query: Omit<IndexQuery, 'limit'>,
+    waitMs: number,
+    reader: ItemReader,
+    settings: RequestSettings,
+  ): Promise<Listing<IndexedRecord>> {
+    const { index: name, reverse = false, ...bounds } = query;
+    const { keyBytesMax } = this.environment.limits;
+    const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
+    const index = await this.whole(name, waitMs, settings);
+    const { start, ...range } = entryRange(this.map.name, index, bounds, keyBytesMax);
+    const scopeOf = () => this.scopeOf(index, start, order);
+    return {
+      // Only pagination reads the scope, so other queries do not compute it.
+      get scope() {
+        return scopeOf();
+      },
+      list: (after, limit) =>
+        this.scan(index, rangeAfter({ ...range, order, limit }, start, after), reader, settings),
+      positionOf: ({ entryKey }) => entryKey.slice(start.length),
+    };
+  }
+
+  private scopeOf(index: MapIndex, start: string, order: KeyOrder): CursorScope {
+    // The index's id is left out, so that a cursor survives a rebuild of the index or a migration.
+    const equal = start.slice(indexPrefix(this.map.name, index.id).length);
+    const definition = JSON.stringify([index.name, index.fields]);
+    return {
+      kind: 'map',
+      name: this.mapName,
+      selection: `index ${binaryKey(definition, Number.POSITIVE_INFINITY)}${equal}`,
+      order,
+      positionBytesMax: entryBytesMax(index, this.environment.limits.keyBytesMax),
+    };
+  }
+
+  private async *scan(
+    index: MapIndex,
+    scan: ItemScan,
+    reader: ItemReader,
+    settings: RequestSettings,
+  ): AsyncGenerator<IndexedRecord, void, void> {
+    const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
+    // The index may have been removed meanwhile, together with the entries that were still to come.
+    if (isAll) find(await this.define(settings, index.name), index.name, index.id);
+  }
+
+  /** Waits until an index has entries for all items. @throws {RingletError} RINGLET_OPTION_INVALID */
+  private async whole(name: string, waitMs: number, settings: RequestSettings): Promise<MapIndex> {
+    for (;;) {
+      const index = find(await this.define(settings, name), name);
+      checkReadable(this.codec, index);
+      if (index.isWhole) return index;
+      await this.awaitFill(waitMs, settings.signal);
+    }
+  }
+
+  /** @returns `false` if there was no such index */
+  async remove(name: string, settings: RequestSettings): Promise<boolean> {
+    const { items } = this.environment;
+    const { indexes } = items;
+    const reader = this.reads.readerOf(undefined, settings);
+    const dropped = await indexes.drop(this.map.name, name, settings);
+    try {
+      for (const index of dropped) {
+        await clearIndex(items, this.map.name, index, reader, settings);
+        await indexes.forget(this.map.name, index.id, settings);
+      }
+    } catch (error) {
+      // From now on no query can use it.
+      throw indefinite(error);
+    }
+    return dropped.length > 0;
+  }
+}
+
+/**
+ * @param id The number that it must still have.
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
+function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex {
+  const found = indexes.find((one) => one.name === name);
+  if (found !== undefined && (id ?? found.id) === found.id) return found;
+  const names = indexes.map((one) => one.name);
+  if (id !== undefined) {
+    const problem = `The index ${show(name)} was removed while the query was running`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Declare the index again, then repeat the query.',
+    });
+  }
+  const others = names.length === 0 ? '' : ` (its indexes are: ${names.join(', ')})`;
+  const problem = `The map has no index ${show(name)}${others}`;
+  const advice =
+    suggestion(name, names) || 'Declare it in the `indexes` option when you open the map.';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+}
+
+/**
+ * The items of a range of entries. An entry whose item has other values by now is left out, and removed.
+ *
+ * @param scan The entries. Its limit is that of the items.
+ * @returns `true` if there are no more than it has listed
+ */
+export async function* scanIndex(
+  { indexes }: ItemAccess,
+  map: ScannedMap,
+  index: MapIndex,
+  scan: ItemScan,
+  reader: ItemReader,
+  settings: RequestSettings,
+): AsyncGenerator<IndexedRecord, boolean, void> {
+  const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
+    const { values, itemKey } = splitEntry(map.name, index, entryKey);
+    const key = recordKey(mapPrefix(map.name), itemKey);
+    const location = { partition: map.partitionOf(key), recordKey: key };
+    return { place: { partition, recordKey: entryKey }, values, location };
+  };
+  const isRight = async ({ place, values, location }: Entry, item: Item): Promise<boolean> => {
+    const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
+    if (entries.includes(values)) return true;
+    // Perhaps the item is just being written. That is known once nobody writes it.
+    if (!reader.isOfCopies) indexes.check(location, place, map.indexer, settings).catch(() => {});
+    return false;
+  };
+  let { from, to, limit } = scan;
+  while (limit > 0) {
+    let [foundCount, entryCount] = [0, 0];
+    // Only the home partition is asked for the key `from` itself, and that key changes in each round.
+    const home = map.partitionOfEntry(index, from);
+    const found = reader.keys({ ...scan, from, to, limit, home });
+    for await (const part of partsOf(found, PARALLEL_COUNT)) {
+      const entries = part.map(entryOf);
+      const locations = entries.map(({ location }) => location);
+      const items = await reader.readMany(locations, null);
+      const areRight = await Promise.all(entries.map((entry, at) => isRight(entry, items[at]!)));
+      for (const [at, item] of items.entries()) {
+        if (!areRight[at]) continue;
+        yield { key: locations[at]!.recordKey, item, entryKey: part[at]!.key };
+        foundCount++;
+      }
+      entryCount += part.length;
+      const last = part.at(-1)!.key;
+      if (scan.order === 'ascending') from = keyAfter(last);
+      else to = last;
+    }
+    if (entryCount < limit) return true;
+    // Some were left out, so there may be more.
+    limit -= foundCount;
+  }
+  return false;
+}
+
+/** Makes the entries that items lack, until all indexes of the map are whole. */
+async function fillIndexes(
+  { indexes }: ItemAccess,
+  map: ScannedMap,
+  reader: ItemReader,
+  settings: RequestSettings,
+): Promise<void> {
+  for (;;) {
+    const fill = await indexes.beginFill(map.name, settings);
+    if (fill === null) return;
+    await eachRecord(reader, mapPrefix(map.name), (location) =>
+      indexes.fill(location, map.indexer, settings),
+    );
+    await indexes.endFill(map.name, fill, settings);
+  }
+}
+
+/** Deletes the entries of an index that was dropped. */
+function clearIndex(
+  items: ItemAccess,
+  map: string,
+  { id }: MapIndex,
+  reader: ItemReader,
+  settings: RequestSettings,
+): Promise<void> {
+  return eachRecord(reader, indexPrefix(map, id), async (location) => {
+    await items.set('removeIndex', location, REMOVAL, settings);
+  });
+}
+
+async function eachRecord(
+  reader: ItemReader,
+  prefix: string,
+  work: (location: ItemLocation) => Promise<void>,
+): Promise<void> {
+  const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
+  const limit = Number.POSITIVE_INFINITY;
+  const keys = reader.keys({ ...range, order: 'ascending', limit });
+  for await (const part of partsOf(keys, PARALLEL_COUNT)) {
+    await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
+      work({ partition, recordKey: key }),
+    );
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Values as binary strings that have their order. Values of different types follow each other as the table
+ * lists them.
+ *
+ * | value | bytes |
+ * | --- | --- |
+ * | `null` | 1 |
+ * | `false`, `true` | 2 and 3 |
+ * | number | 4, then its eight bytes: the first bit inverted, of negative numbers all |
+ * | bigint | 5, then the number of its bytes and these; of negative ones all inverted |
+ * | date | 6, then its milliseconds as a number |
+ * | text | 7, then its UTF-8 |
+ * | bytes | 8, then these |
+ */
+import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
+import { binaryKey } from '../../../core/base/key.ts';
+import { typeName } from '../../../core/errors.ts';
+
+/**
+ * A field value that a secondary index can store and query. Values of different types sort in the
+ * order of this union.
+ */
+export type IndexedValue = null | boolean | number | bigint | Date | string | Uint8Array;
+
+const view = new DataView(new ArrayBuffer(8));
+
+/** The first byte of bigints, by their length: below 0x80 for negative ones. */
+const BIGINT_ZERO = 0x80;
+const BIGINT_BYTES_MAX = 100;
+
+/** The greatest length of an encoded value that is neither a string nor bytes. */
+export const ORDERED_BYTES_MAX = BIGINT_BYTES_MAX + 2;
+
+/**
+ * @param bytesMax The longest text or bytes.
+ * @returns `null` if the value has no place in an order
+ */
+export function orderedValue(value: unknown, bytesMax: number): string | null {
+  if (value === null) return '\x01';
+  if (typeof value === 'boolean') return value ? '\x03' : '\x02';
+  if (typeof value === 'number') return Number.isNaN(value) ? null : `\x04${numberBytes(value)}`;
+  if (typeof value === 'bigint') return orderedBigint(value);
+  if (typeof value === 'string') return value === '' ? '\x07' : `\x07${binaryKey(value, bytesMax)}`;
+  if (isBytes(value)) return value.length === 0 ? '\x08' : `\x08${binaryKey(value, bytesMax)}`;
+  if (typeName(value) !== 'Date') return null;
+  const timeMs = (value as Date).getTime();
+  return Number.isNaN(timeMs) ? null : `\x06${numberBytes(timeMs)}`;
+}
+
+function numberBytes(value: number): string {
+  // -0 and 0 are the same.
+  view.setFloat64(0, value + 0);
+  const high = view.getUint32(0);
+  if (value < 0) {
+    view.setUint32(0, ~high);
+    view.setUint32(4, ~view.getUint32(4));
+  } else view.setUint32(0, high ^ 0x8000_0000);
+  return binaryStringOf(new Uint8Array(view.buffer));
+}
+
+function orderedBigint(value: bigint): string | null {
+  const isNegative = value < 0n;
+  const digits = (isNegative ? -value : value).toString(16);
+  const even = digits.length % 2 === 0 ? digits : `0${digits}`;
+  const count = even.length / 2;
+  if (count > BIGINT_BYTES_MAX) return null;
+  const bytes = Array.from({ length: count }, (_, index) => {
+    const byte = Number.parseInt(even.slice(2 * index, 2 * index + 2), 16);
+    return isNegative ? 255 - byte : byte;
+  });
+  const first = BIGINT_ZERO + (isNegative ? -count : count);
+  return `\x05${String.fromCharCode(first, ...bytes)}`;
+}

@@ -1,0 +1,55 @@
+/** Reads what indexes want of stored values. */
+
+import { show } from '../../../core/base/check.ts';
+import type { Codec } from '../../../core/base/codec.ts';
+import { bytes, string } from '../../../core/base/codecs.ts';
+import { json } from '../../../core/base/json.ts';
+import { RingletError } from '../../../core/errors.ts';
+import type { Indexer } from './item-indexes.ts';
+import { entriesOf, type MapIndex } from './map-index.ts';
+
+const usual = json<unknown>();
+
+/** Codecs whose values have no fields. A map that is opened with one of them may have other values all the same. */
+const plainCodecs: readonly object[] = [bytes, string];
+
+export function hasFields(codec: Codec<never>): boolean {
+  return !plainCodecs.includes(codec);
+}
+
+/**
+ * @param codec That of the map as it was opened: the prompt, the page and an import write bytes.
+ * @returns `null` if another codec has to read the values
+ */
+export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
+  return (value, indexes) => {
+    // All indexes of a map are for one codec.
+    const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
+    if (reader === null) return null;
+    let decoded: unknown;
+    try {
+      decoded = reader.decode(value);
+    } catch (cause) {
+      const problem = `Cannot index the value, because the codec ${show(reader.name)} that the map's indexes use cannot decode it`;
+      throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+        cause,
+        advice: 'Write the value in the format of that codec.',
+      });
+    }
+    return indexes.map((index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
+  };
+}
+
+/** @throws {RingletError} RINGLET_VALUE_UNREADABLE if the codec cannot read the values of an indexed map */
+export function checkReadable(codec: Codec<never>, index: MapIndex): void {
+  if (readerFor(codec as Codec<unknown>, index) !== null) return;
+  const problem = `The index ${show(index.name)} was created with the codec ${show(index.codec)}, but the map was opened with ${show(codec.name)}`;
+  throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
+    advice: 'Open the map with the codec that the index was created with.',
+  });
+}
+
+/** The codec of the map that has declared an index, if it is known here. */
+function readerFor(own: Codec<unknown>, { codec: wanted }: MapIndex): Codec<unknown> | null {
+  return [own, usual].find(({ name }) => name === wanted) ?? null;
+}

@@ -1,0 +1,59 @@
+/** An inner entry, which the package does not export: what the job queue and `ringlet move` need of maps, and no application does. */
+import { noOptions } from '../../core/base/check.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { ClusterMap, environmentOfMap, partOf } from './cluster-map.ts';
+import type { WantedIndex } from './index/map-index.ts';
+import type { KeeperTerm } from './item-access.ts';
+import type { MapParts, StoreEnvironment } from './map-environment.ts';
+import { MapFormat } from './map-format.ts';
+
+export { pageOptionNames, readPage } from '../bucket/page.ts';
+
+export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits' | 'stepCountMax' | 'queues'>;
+
+/** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
+export function surroundingsOf<T>(map: ClusterMap<T>): Surroundings {
+  return environmentOfMap(map);
+}
+
+/** The bytes that a map would store. @throws {RingletError} what is wrong with the key or the value */
+export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8Array {
+  return partOf(map, key).encode(value, noOptions).value!;
+}
+
+/** See `ItemAccess.tie`. */
+export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promise<KeeperTerm> {
+  const { items, location, settingsOf } = partOf(map, key);
+  return items.tie(location, isTied, settingsOf(noOptions));
+}
+
+/** Declares that a map belongs to a job queue. Call it before the map is written or gets indexes. */
+export function registerQueueMap<T>(map: ClusterMap<T>): void {
+  environmentOfMap(map).queues?.register(formatOf(map).name);
+}
+
+/** Returns the means to watch a JSON map of a job queue. See `QueueSupport.watch`. */
+export function queueWatcherOf<T>(map: ClusterMap<T>): Pick<ClusterMap<T>, 'watch'> {
+  const environment = environmentOfMap(map) as StoreEnvironment;
+  const { queues, items } = environment;
+  if (queues === undefined) return map;
+  const polled = { ...environment, items: { ...items, watch: queues.watch } };
+  return new ClusterMap<T>(map.name, noOptions, polled);
+}
+
+/** Gives each key, however long, a text of its own. The lists of all stores come in the order of these texts. */
+export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
+  const format = formatOf(map);
+  return (key) => format.locate(key).recordKey;
+}
+
+/** The indexes that are stored with a map, whoever has declared them. @throws {RingletError} as `map.indexNames` */
+export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly WantedIndex[]> {
+  const { items, settingsOf } = partOf(map, 'k');
+  return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
+}
+
+function formatOf<T>(map: ClusterMap<T>): MapFormat {
+  const { ring } = environmentOfMap(map);
+  return new MapFormat(map.name, { ring, limits: { keyBytesMax: Number.POSITIVE_INFINITY } });
+}

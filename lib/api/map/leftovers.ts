@@ -1,0 +1,164 @@
+/**
+ * Writes that a killed process has left: they reached some of their copies, and their callers got no
+ * answer. Such a write takes effect before the next process tells anybody of its item,
+ * or never.
+ *
+ * So an item is read from all its owners at first. The newest write that they have goes to more than
+ * half of them. If an owner cannot answer, nobody knows what it has. Then the item is written anew with
+ * a ticket of this process, which beats whatever that owner brings later.
+ *
+ * Meanwhile the owners of each partition are compared in the background, by the hash trees that they build
+ * when they start. Where they have become equal, reads are as quick as ever.
+ *
+ * Invariant: once a partition is free, no copy of it has a write that most copies lack, unless this
+ * process has made it.
+ */
+import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import type { StepTime } from '../../core/base/time.ts';
+import type { Replication } from '../../core/config/config.ts';
+import { isRingletError } from '../../core/errors.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import type { Client } from '../client/client.ts';
+import { isTransient } from '../client/retry.ts';
+import type { FoundItem } from './item.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import { run, runAside, type Steps, sleep, wait } from './steps.ts';
+
+interface LeftoversOptions {
+  readonly client: Pick<Client, 'startRepair'>;
+  readonly requests: ItemRequests;
+  readonly time: StepTime;
+  readonly ring: Ring;
+  readonly replication: Replication;
+  /** A ticket for a write that replaces one with this ticket. */
+  readonly takeTicket: (above: number, settings: TimedSettings) => number;
+  /** The settings of requests in the background. */
+  readonly settings: () => TimedSettings;
+}
+
+/** An owner that has not answered for this long is taken for one that cannot be reached. */
+const SILENT_MS = 500;
+/** For this time nobody waits for a silent owner again. */
+const SILENCE_MS = 5000;
+
+/** The pause before partitions that could not be compared are tried again. It doubles each time. */
+const PAUSE_MS_MIN = 100;
+const PAUSE_MS_MAX = 10_000;
+const COMPARISON_TIMEOUT_MS = 30_000;
+
+export class Leftovers {
+  private readonly options: LeftoversOptions;
+  /** The partitions that may have any. */
+  private readonly partitions = new Set<PartitionId>();
+  /** The greatest ticket of earlier processes. */
+  private lastTicket = 0;
+  private silentUntilMs = 0;
+  private isEnded = false;
+
+  constructor(options: LeftoversOptions) {
+    this.options = options;
+  }
+
+  /** Call this if an earlier process may have left writes, before any item is read. */
+  begin(lastTicket: number): void {
+    this.lastTicket = lastTicket;
+    const { partitionCount } = this.options.ring;
+    for (let id = 0; id < partitionCount; id++) this.partitions.add(id as PartitionId);
+    runAside(this.compareAll());
+  }
+
+  get mayExist(): boolean {
+    return this.partitions.size > 0;
+  }
+
+  mayBeIn(partition: PartitionId): boolean {
+    return this.partitions.has(partition);
+  }
+
+  /** Ends the work in the background. */
+  end(): void {
+    this.isEnded = true;
+  }
+
+  /**
+   * Reads an item from all its owners. @returns `null` if one of them does not answer
+   */
+  *look(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
+    const { requests, time } = this.options;
+    const { nowMs } = time;
+    if (nowMs < this.silentUntilMs) return null;
+    const endMs = Math.min(nowMs + SILENT_MS, (nowMs + settings.endMs) / 2);
+    try {
+      // An excused owner has no acknowledged write that the others lack, but it may have a leftover.
+      const found = yield* requests.askAll(location, { ...settings, endMs, countsExcused: true });
+      // If no owner has a record of the item, none can turn up later.
+      return found.ticket === 0 ? { ...found, isAgreed: true } : found;
+    } catch (error) {
+      if (!isTransient(error, true) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT'))
+        throw error;
+      if (time.nowMs >= endMs) this.silentUntilMs = time.nowMs + SILENCE_MS;
+      return null;
+    }
+  }
+
+  /** Reads an item for the caller that has its key. The result stays true until the next change. */
+  *settle(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+    const { requests, takeTicket, time } = this.options;
+    const whole = yield* this.look(location, settings);
+    const found = whole ?? (yield* requests.ask(location, settings));
+    // Nothing that an owner may still bring is newer than a write of this process.
+    const isNewest = whole !== null || found.ticket > this.lastTicket;
+    if (isNewest && found.isAgreed) return found;
+    if (isNewest) return yield* requests.store(location, found, found.context, settings);
+    const { value, context } = found;
+    const ticket = takeTicket(found.ticket, settings);
+    const expiresMs = value === null ? Math.ceil(time.wallMs) : found.expiresMs;
+    return yield* requests.store(location, { value, expiresMs, ticket }, context, settings);
+  }
+
+  private *compareAll(): Steps<void> {
+    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+      for (const partition of [...this.partitions]) {
+        if (this.isEnded) return;
+        if (yield* this.compare(partition)) this.partitions.delete(partition);
+      }
+      if (this.partitions.size === 0) return;
+      yield* sleep(this.options.time, pauseMs, true);
+    }
+  }
+
+  /**
+   * @returns true if all owners of the partition have the same. A record that is damaged in all its
+   * copies does not count: it can bring no write back, and whoever reads it gets an error.
+   */
+  private *compare(partition: PartitionId): Steps<boolean> {
+    const { client, replication, requests, settings } = this.options;
+    const timeoutMs = COMPARISON_TIMEOUT_MS;
+    const request = {
+      partition,
+      replicationFactor: replication.n,
+      prefix: '',
+      isThorough: false,
+      timeoutMs,
+      signal: null,
+    };
+    const isDone = yield* wait<boolean>((onDone) =>
+      client.startRepair(
+        request,
+        ({ status }) => onDone(status === 'done' || status === 'damaged'),
+        () => onDone(false),
+      ),
+    );
+    if (isDone) return true;
+    // The node may not own the partition any more. It tells that to those who ask it for an item.
+    const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
+    yield* wait<void>((onDone) =>
+      run(
+        requests.ask(location, settings()),
+        () => onDone(),
+        () => onDone(),
+      ),
+    );
+    return false;
+  }
+}

@@ -1,0 +1,47 @@
+/** The parts of a store that its maps use. */
+import type { Prng } from '../../core/base/prng.ts';
+import type { HostTime } from '../../core/base/time.ts';
+import type { Limits, Replication } from '../../core/config/config.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import type { Client } from '../client/client.ts';
+import type { ItemAccess } from './item-access.ts';
+import type { ItemReads } from './item-reads.ts';
+
+/** The services of a store whose job queues poll, because its watches are a scarce resource. */
+export interface QueueSupport {
+  /** How often a queue looks for the changes of other processes, in milliseconds. */
+  readonly pollMs: number;
+  /** Declares that a map belongs to a queue, so that most of its items are soon deleted. */
+  register(name: string): void;
+  /**
+   * Opens a watch that reports the writes of this store immediately. It reports those of other
+   * stores only if it also lists the initial items, and then once per `pollMs`.
+   */
+  readonly watch: ItemAccess['watch'];
+}
+
+/** The parts that maps use of any store. */
+export interface MapParts {
+  /** Tells the partition of a key. */
+  readonly ring: Ring;
+  readonly items: ItemAccess;
+  readonly limits: Limits;
+  /** The items that one transaction should take. @default 256 */
+  readonly stepCountMax?: number;
+  readonly queues?: QueueSupport;
+  readonly random: Prng;
+  readonly time: HostTime;
+}
+
+/** The internal services that the maps of a cluster share. Applications do not use this type. */
+export interface MapEnvironment extends MapParts {
+  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly replication: Replication;
+  readonly requestTimeoutMs: number;
+}
+
+/**
+ * The internal services that the maps of a cluster or a table share. A table provides its own reads
+ * and scans.
+ */
+export type StoreEnvironment = MapEnvironment | (MapParts & { readonly reads: ItemReads });

@@ -1,0 +1,148 @@
+/**
+ * How a map stores its keys, and which partition each of them is in.
+ *
+ * A key may have two parts: a group and a key in it, such as `['ann', 'order 7']`. Only the group
+ * decides the partition. So the items of a group are on the same nodes, in the order of their keys.
+ *
+ * | key | stored as |
+ * | --- | --- |
+ * | `'ann'` | `ann` |
+ * | `['ann', 'order 7']` | `ann`, the bytes 0 and 1, `order 7` |
+ *
+ * A byte 0 in a key without a group, or in a group, is followed by the byte 255.
+ */
+import {
+  type PartitionId,
+  type RecordKey,
+  recordKey,
+  splitRecordKey,
+} from '../../core/base/address.ts';
+import { bytesOfBinaryString } from '../../core/base/bytes.ts';
+import { invalidOption, show } from '../../core/base/check.ts';
+import {
+  binaryKey,
+  GROUP_SEPARATOR,
+  type ItemKey,
+  type Key,
+  publicItemKey,
+} from '../../core/base/key.ts';
+import type { Limits } from '../../core/config/config.ts';
+import { RingletError } from '../../core/errors.ts';
+import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import { mapKeyPrefix } from '../bucket/format.ts';
+import type { ScanOptions } from '../bucket/scan.ts';
+import type { ItemLocation } from './item-requests.ts';
+import type { ItemListOptions } from './options.ts';
+
+interface FormatEnvironment {
+  readonly ring: Ring;
+  readonly limits: Pick<Limits, 'keyBytesMax'>;
+}
+
+/** Which keys of a map are listed. */
+export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy'>;
+
+export class MapFormat {
+  /** The name that the application gave the map. */
+  readonly publicName: string;
+  /** The name of the map in records. */
+  readonly name: string;
+  /** The beginning of all keys of this map in records. */
+  readonly prefix: string;
+  private readonly environment: FormatEnvironment;
+
+  /** @throws {RingletError} RINGLET_OPTION_INVALID */
+  constructor(name: string, environment: FormatEnvironment) {
+    this.prefix = mapKeyPrefix(name);
+    this.publicName = name;
+    this.name = this.prefix.slice(1);
+    this.environment = environment;
+  }
+
+  /** @throws {RingletError} what is wrong with the key */
+  locate(key: ItemKey): ItemLocation {
+    const { ring, limits } = this.environment;
+    if (!Array.isArray(key)) {
+      const full = recordKey(this.prefix, this.escaped(key as Key));
+      return { partition: partitionOf(ring, full), recordKey: full };
+    }
+    if (key.length !== 2) {
+      const problem = `Invalid key: got an array of length ${key.length}, expected a single key or a [group, key] pair`;
+      throw new RingletError('RINGLET_KEY_TYPE', problem);
+    }
+    const [group, own] = key as readonly [Key, Key];
+    const start = this.prefix + this.escaped(group);
+    const full = recordKey(start, GROUP_SEPARATOR + binaryKey(own, limits.keyBytesMax));
+    return { partition: partitionOf(ring, start), recordKey: full };
+  }
+
+  /**
+   * The beginning of all keys of a group, and its partition. Without a group, that of all keys of
+   * the map, which are in all partitions.
+   */
+  rangeOf(group: Key | undefined): { start: string; partition: PartitionId | null } {
+    if (group === undefined) return { start: this.prefix, partition: null };
+    const start = this.prefix + this.escaped(group);
+    return { start: start + GROUP_SEPARATOR, partition: partitionOf(this.environment.ring, start) };
+  }
+
+  /**
+   * Bounds of a listing of all keys, as they compare with stored keys.
+   *
+   * @throws {RingletError} what is wrong with a bound
+   */
+  boundsOf({ gt, gte, lt, lte, prefix, ...others }: Bounds): ScanOptions {
+    const stored = (bound: ItemKey | undefined) => {
+      if (bound === undefined || bound === '') return bound;
+      return bytesOfBinaryString(this.locate(bound).recordKey.slice(this.prefix.length));
+    };
+    return {
+      ...others,
+      gt: stored(gt),
+      gte: stored(gte),
+      lt: stored(lt),
+      lte: stored(lte),
+      prefix: prefix ? bytesOfBinaryString(this.escaped(prefix)) : prefix,
+    };
+  }
+
+  /**
+   * Bounds of a listing of a group. Each is a key in the group, or one as the listing returns it.
+   *
+   * @throws {RingletError} what is wrong with a bound
+   */
+  boundsIn(group: Key, { gt, gte, lt, lte, ...others }: Bounds): ScanOptions {
+    const own = (name: string, bound: ItemKey | undefined) => {
+      if (!Array.isArray(bound)) return bound as Key | undefined;
+      const { start } = this.rangeOf(group);
+      if (this.locate(bound as ItemKey).recordKey.startsWith(start)) return bound[1] as Key;
+      throw invalidOption(
+        name,
+        bound,
+        `a key in the group ${show(group)}, which is the group being listed`,
+      );
+    };
+    return {
+      ...others,
+      gt: own('gt', gt),
+      gte: own('gte', gte),
+      lt: own('lt', lt),
+      lte: own('lte', lte),
+    };
+  }
+
+  /** The partition of a stored key. */
+  partitionOf(key: RecordKey): PartitionId {
+    const end = key.indexOf(GROUP_SEPARATOR, this.prefix.length);
+    return partitionOf(this.environment.ring, end < 0 ? key : key.slice(0, end));
+  }
+
+  keyOf(recordKey: RecordKey): ItemKey {
+    return publicItemKey(splitRecordKey(recordKey).key);
+  }
+
+  private escaped(key: Key): string {
+    const binary = binaryKey(key, this.environment.limits.keyBytesMax);
+    return binary.includes('\0') ? binary.replaceAll('\0', '\0\xff') : binary;
+  }
+}

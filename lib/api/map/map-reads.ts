@@ -1,0 +1,237 @@
+/** Checks the options of a map's reads and lists, and passes these to its store. */
+
+import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../core/base/check.ts';
+import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
+import { requestEach } from '../../core/base/lists.ts';
+import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
+import { NOTHING } from '../../core/clock/version-vector.ts';
+import { checkTimeout } from '../../core/config/config.ts';
+import { withCaller } from '../../core/errors.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import { checkCoordinator } from '../bucket/options.ts';
+import { type Listing, rangeAfter } from '../bucket/page.ts';
+import { readScanOptions, type Scan, type ScannedRecord, scanRecords } from '../bucket/scan.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { findItem, type Item, itemAt } from './item.ts';
+import type { ItemReader, ItemReads, ItemScan, ListedRecord } from './item-reads.ts';
+import type { ItemLocation } from './item-requests.ts';
+import { scanItems } from './item-scan.ts';
+import type { MapEnvironment, MapParts, StoreEnvironment } from './map-environment.ts';
+import type { Bounds, MapFormat } from './map-format.ts';
+import {
+  type ItemListOptions,
+  type ItemOptions,
+  listOptionNames,
+  type ReadOptions,
+  readOptionNames,
+} from './options.ts';
+import { majorityOf } from './quorum.ts';
+import { type CopyChoice, checkCopy, SingleCopies } from './single-copies.ts';
+import type { ItemRange } from './watch/change-source.ts';
+
+export class MapReads {
+  private readonly environment: MapParts;
+  private readonly store: ItemReads;
+  private readonly format: MapFormat;
+
+  constructor(environment: StoreEnvironment, format: MapFormat) {
+    this.environment = environment;
+    this.store = 'reads' in environment ? environment.reads : new NodeReads(environment);
+    this.format = format;
+  }
+
+  settingsOf(given: ItemOptions): RequestSettings {
+    const { settings } = this.store;
+    if (given === noOptions) return settings;
+    const { timeoutMs = settings.timeoutMs, signal, coordinator } = given;
+    return {
+      replication: settings.replication,
+      timeoutMs: checkTimeout('timeoutMs', timeoutMs),
+      signal: checkSignal(signal),
+      required: settings.required,
+      coordinatorId: checkCoordinator(coordinator),
+    };
+  }
+
+  /**
+   * @param list Asks the reader for items, or for their keys.
+   */
+  async *scan<Found>(
+    options: ItemListOptions,
+    list: (reader: ItemReader, scan: ItemScan) => AsyncIterable<Found>,
+  ): AsyncGenerator<Found, void, void> {
+    const given = readOptions('scan option', options, listOptionNames);
+    const { group, timeoutMs, signal, copy, ...bounds } = given;
+    const settings = this.settingsOf({ timeoutMs, signal });
+    const scan = this.withHome(this.rangeOf(group, bounds));
+    try {
+      yield* list(this.readerOf(copy, settings), scan);
+    } catch (error) {
+      throw withCaller(error);
+    }
+  }
+
+  /** Prepares a scan for pagination. */
+  listing(options: Omit<ItemListOptions, 'limit'>): Listing<ListedRecord> {
+    const { group, timeoutMs, signal, copy, ...bounds } = options;
+    const reader = this.readerOf(copy, this.settingsOf({ timeoutMs, signal }));
+    const range = this.rangeOf(group, bounds);
+    const { prefix, publicName: name } = this.format;
+    const { start } = this.format.rangeOf(group);
+    const selection = `group ${start.slice(prefix.length)}`;
+    // A position can have an escaped group, the separator and a key.
+    const positionBytesMax = 3 * this.environment.limits.keyBytesMax + GROUP_SEPARATOR.length;
+    return {
+      scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },
+      list: (after, limit) => this.listItems(reader, rangeAfter({ ...range, limit }, start, after)),
+      positionOf: ({ key }) => key.slice(start.length),
+    };
+  }
+
+  /**
+   * Lists up to `limit` items that exist. A reader's limit also counts records whose item turns out
+   * to be deleted or expired, so a short result does not prove that the range has ended.
+   */
+  private async *listItems(
+    reader: ItemReader,
+    range: Scan & ItemRange,
+  ): AsyncGenerator<ListedRecord, void, void> {
+    let rest = range;
+    while (rest.limit > 0) {
+      let [recordCount, itemCount, last] = [0, 0, ''];
+      for await (const found of reader.list(this.withHome(rest))) {
+        recordCount++;
+        last = found.key;
+        if (found.item.value === null) continue;
+        itemCount++;
+        yield found;
+      }
+      if (recordCount < rest.limit) return;
+      rest = { ...rangeAfter(rest, '', last), limit: rest.limit - itemCount };
+    }
+  }
+
+  private withHome({ partition, ...scan }: Scan & ItemRange): ItemScan {
+    const home = partition ?? this.format.partitionOf(scan.from);
+    return { ...scan, home, isHomeOnly: partition !== null };
+  }
+
+  /** See {@link ItemReads.readerOf}. */
+  readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
+    return this.store.readerOf(copy === undefined ? copy : checkCopy(copy), settings);
+  }
+
+  /** The range of some items, and the only partition that has them; `null` if all have some. */
+  rangeOf(group: Key | undefined, bounds: Bounds): Scan & ItemRange {
+    const { start, partition } = this.format.rangeOf(group);
+    const { keyBytesMax } = this.environment.limits;
+    const { scan } =
+      group === undefined
+        ? // Stored keys may be longer than those of the application.
+          readScanOptions(start, this.format.boundsOf(bounds), Number.POSITIVE_INFINITY)
+        : readScanOptions(start, this.format.boundsIn(group, bounds), keyBytesMax);
+    return { ...scan, partition };
+  }
+
+  /** @param what See {@link readOptions}. */
+  read(what: string, key: ItemKey, options: ReadOptions): Promise<Item> {
+    const given = readOptions(what, options, readOptionNames);
+    const settings = this.settingsOf(given);
+    const location = this.format.locate(key);
+    if (given.copy === undefined) return this.environment.items.read(location, settings);
+    return this.readerFor(given, settings).read(location);
+  }
+
+  readMany(locations: readonly ItemLocation[], options: ReadOptions): Promise<Item[]> {
+    const given = readOptions('getMany option', options, readOptionNames);
+    return this.readerFor(given, this.settingsOf(given)).readMany(locations, 'keys');
+  }
+
+  private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {
+    if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
+    throw conflictingOptions('coordinator', 'copy');
+  }
+}
+
+/** Lists and reads of maps whose items are on nodes. */
+class NodeReads implements ItemReads {
+  private readonly environment: MapEnvironment;
+  /** Made when it is first needed: some programs open a map for each write. */
+  private copies: SingleCopies | null = null;
+  /** {@link settings}, as long as the ring stays. */
+  private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
+
+  constructor(environment: MapEnvironment) {
+    this.environment = environment;
+  }
+
+  get settings(): RequestSettings {
+    const { client, replication, requestTimeoutMs } = this.environment;
+    const { ring } = client;
+    if (this.known?.ring !== ring) {
+      const settings = {
+        replication: majorityOf(replication, ring),
+        timeoutMs: requestTimeoutMs,
+        signal: null,
+        required: NOTHING,
+        coordinatorId: undefined,
+      };
+      this.known = { ring, settings };
+    }
+    return this.known.settings;
+  }
+
+  readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
+    const { environment } = this;
+    if (copy === undefined) {
+      return this.readerFrom(
+        (scan) => scanItems(environment, scan, settings),
+        (location) => environment.items.read(location, settings),
+        false,
+      );
+    }
+    this.copies ??= new SingleCopies(
+      environment.client,
+      environment.replication,
+      environment.random,
+    );
+    const client = this.copies.choose(copy);
+    const read = async ({ partition, recordKey }: ItemLocation) => {
+      try {
+        const { record } = await client.get(partition, recordKey, 'quorum', settings);
+        return itemAt(findItem(record, false), environment.time.wallMs);
+      } catch (error) {
+        throw withCaller(error);
+      }
+    };
+    // Without its value nobody knows how old a copy is.
+    const records = (scan: Scan) =>
+      scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
+    return this.readerFrom(records, read, true);
+  }
+
+  private readerFrom(
+    records: (scan: Scan) => AsyncIterable<ScannedRecord>,
+    read: (location: ItemLocation) => Promise<Item>,
+    isOfCopies: boolean,
+  ): ItemReader {
+    const { time } = this.environment;
+    return {
+      async *list(scan) {
+        for await (const { key, record } of records({ ...scan, keysOnly: false })) {
+          yield { key, item: itemAt(findItem(record, true), time.wallMs) };
+        }
+      },
+      async *keys(scan) {
+        for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
+          // Without their values nobody knows which of several writes is the newest.
+          yield { key, partition, isSure: siblingCount(decodeVersionSet(record)) === 1 };
+        }
+      },
+      read,
+      readMany: (locations, name) =>
+        name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
+      isOfCopies,
+    };
+  }
+}

@@ -1,0 +1,90 @@
+/** Opens the items of a cluster, with promises, and errors that lead to the caller. */
+import type { HostTime } from '../../core/base/time.ts';
+import type { Limits } from '../../core/config/config.ts';
+import { rejected } from '../bucket/requests.ts';
+import type { Client } from '../client/client.ts';
+import { openIndexes } from './index/index-access.ts';
+import type { ItemAccess, OwnItems } from './item-access.ts';
+import { ItemKeeper, type KeeperEnvironment, REMOVAL } from './item-keeper.ts';
+import { type ItemWriter, writeMany } from './many-writes.ts';
+import { type Resume, run, runAside, type Steps } from './steps.ts';
+import { ItemWatches } from './watch/item-watches.ts';
+
+interface AccessEnvironment extends KeeperEnvironment {
+  readonly client: KeeperEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
+  readonly limits: KeeperEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
+  readonly time: HostTime;
+  /** Tells to which trace the running code belongs. */
+  readonly traceScope?: Scope<unknown>;
+}
+
+interface Scope<Store> {
+  getStore(): Store | undefined;
+  run<Result>(store: Store, work: () => Result): Result;
+}
+
+const ABANDON_TIMEOUT_MS = 5000;
+
+/** Writes of one `setMany` that are under way at the same time. */
+const MANY_COUNT_MAX = 1024;
+
+export function openItems(environment: AccessEnvironment): OwnItems {
+  const { client, time, ring, limits, traceScope } = environment;
+  const keeper = new ItemKeeper(environment);
+  const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
+    const { promise, resolve } = Promise.withResolvers<Result>();
+    run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
+    return promise;
+  };
+  const items: ItemAccess = {
+    read: (...request) => promised(keeper.read(...request)),
+    set: (...request) => promised(keeper.set(...request)),
+    setMany: (writes, settings, firstIndex = 0) => {
+      const resume = traceScope && resumeIn(traceScope);
+      const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
+        run(keeper.set('setMany', location, next, settings, false), onStored, onFailed, resume);
+      return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
+    },
+    change: (...request) => promised(keeper.change(...request)),
+    ready: (settings) => promised(keeper.ready(settings)),
+    indexes: openIndexes(keeper, promised),
+    watch: (...request) => watches.open(...request),
+    // A caller in this thread ends together with the keeper.
+    tie: async (_location, _isTied, settings) => {
+      await items.ready(settings);
+      return { term: keeper.earlierTicket, isBeside: true };
+    },
+  };
+  let keepsTied = false;
+  const watches = new ItemWatches({ client, ring, limits, time }, keeper, items);
+  return {
+    ...items,
+    unfinishedKeys: keeper.unfinished.counters,
+    get isSettled() {
+      return keeper.isSettled;
+    },
+    get watchCount() {
+      return watches.count;
+    },
+    abandon: (location) => {
+      if (keepsTied) return;
+      runAside(keeper.set('delete', location, REMOVAL, keeper.ownSettings(ABANDON_TIMEOUT_MS)));
+    },
+    keepTied: () => {
+      keepsTied = true;
+    },
+    close: () => {
+      watches.close();
+      return keeper.end() ? promised(keeper.noteClose()).catch(() => {}) : null;
+    },
+  };
+}
+
+/**
+ * All requests of a change belong to the trace of its caller, or to none. A change goes on when a
+ * message arrives, or when somebody else's change of the same key has ended.
+ */
+function resumeIn(scope: Scope<unknown>): Resume {
+  const store = scope.getStore();
+  return (work) => (scope.getStore() === store ? work() : scope.run(store, work));
+}

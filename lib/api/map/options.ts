@@ -1,0 +1,345 @@
+/** Options of maps and of requests to them. */
+
+import type { Codec } from '../../core/base/codec.ts';
+import type { ItemKey, Key } from '../../core/base/key.ts';
+import type { RequestOptions } from '../bucket/options.ts';
+import { type PageOptions, pageOptionNames } from '../bucket/page.ts';
+import type { ScanOptions } from '../bucket/scan.ts';
+import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
+import type { IndexOptions } from './index/map-index.ts';
+import type { IndexedValue } from './index/ordered-value.ts';
+import type { CopyChoice } from './single-copies.ts';
+
+/** The options of `cluster.map()`. */
+export interface MapOptions<T> {
+  /** The codec that serializes the map's values. @default json() */
+  readonly codec?: Codec<T> | undefined;
+  /**
+   * The default time to live (TTL) of items in milliseconds, counted from their last write. It
+   * ranges from 1 ms to 20 years, or is `Infinity` for no expiry.
+   *
+   * @default Infinity
+   */
+  readonly ttlMs?: number | undefined;
+  /**
+   * The map's secondary indexes, as an object that maps each index name to a field path or an array
+   * of field paths. Query an index with a scan such as
+   * `jobs.entries({ index: 'state', equals: 'open' })`.
+   *
+   * Index definitions are stored with the map, so every writer maintains them, even one that did
+   * not declare them. Use `removeIndex()` to remove one.
+   *
+   * @default the indexes that the map already has
+   */
+  readonly indexes?: IndexOptions | undefined;
+}
+
+/** The options that every single-item map request and every transaction accepts. */
+export interface ItemOptions {
+  /**
+   * The request's timeout in milliseconds, counted from the call. As an exception, the timer of a
+   * process's first map requests starts only when the application next yields to the event loop.
+   *
+   * @default the cluster's `requestTimeoutMs`
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * A signal that cancels the request with RINGLET_ABORTED. If a write has already been sent, it
+   * may still be applied.
+   *
+   * @default none
+   */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * The ID of the node to send this call's requests to. A majority of the item's replicas must
+   * still agree. See {@link RequestOptions.coordinator}.
+   *
+   * @default the item's least busy replica node
+   */
+  readonly coordinator?: string | undefined;
+}
+
+/** The options of `map.get()`, `map.getMany()`, `map.has()` and `map.entry()`. */
+export interface ReadOptions extends ItemOptions {
+  /**
+   * Makes the read eventually consistent: it returns the value of a single replica, which may be
+   * stale, and succeeds as long as one replica is reachable. `'any'` reads a random replica.
+   * `'oldest'` returns the most outdated replica, which is useful for testing how an application
+   * handles stale reads.
+   *
+   * @default a linearizable read from a majority of replicas
+   */
+  readonly copy?: CopyChoice | undefined;
+}
+
+/** The options of `map.delete()`. */
+export interface RemoveOptions extends ItemOptions {
+  /**
+   * The version that the item must still have, from `map.entry()` or `map.set()`. If the item has
+   * another version, the write fails with RINGLET_CONTEXT_STALE (compare-and-set).
+   *
+   * @default an unconditional write
+   */
+  readonly ifVersion?: string | undefined;
+}
+
+/** The options of `map.set()`. */
+export interface StoreOptions extends RemoveOptions, ExpiryOptions {}
+
+/** The options of `map.add()` and `map.setMany()`, which `map.update()` also accepts. */
+export type ChangeOptions = Omit<StoreOptions, 'ifVersion'>;
+
+/** The options of `map.update()`. */
+export interface ItemUpdateOptions extends ChangeOptions {
+  /**
+   * Whether the callback receives a second argument with the item's value, version and expiry time,
+   * as `map.entry()` returns them.
+   *
+   * @default false
+   */
+  readonly withEntry?: false | undefined;
+}
+
+/** The options of `map.update()` for a callback that also receives the item's entry. */
+export interface EntryUpdateOptions extends ChangeOptions {
+  /** Passes the item's value, version and expiry time to the callback as a second argument. */
+  readonly withEntry: true;
+}
+
+/** The options of `cluster.transaction()`. */
+export interface TransactionOptions extends ItemOptions {
+  /**
+   * Whether the callback receives a second argument with each item's value, version and expiry
+   * time, as `map.entry()` returns them.
+   *
+   * @default false
+   */
+  readonly withEntries?: false | undefined;
+}
+
+/** The options of `cluster.transaction()` for a callback that also receives the items' entries. */
+export interface EntryTransactionOptions extends ItemOptions {
+  /** Passes each item's value, version and expiry time to the callback as a second argument. */
+  readonly withEntries: true;
+}
+
+/**
+ * The options of a map scan. Keys are compared by their bytes, and string keys by their UTF-8
+ * encoding. The items of a group sort right after the single key that equals the group's name.
+ */
+export interface ListOptions
+  extends Omit<ReadOptions, 'coordinator'>,
+    Omit<ScanOptions, 'r' | 'timeoutMs' | 'signal'> {
+  /**
+   * Includes only the items in this group. `prefix` and the range bounds then apply to the keys
+   * within the group.
+   *
+   * @default the whole map
+   */
+  readonly group?: Key | undefined;
+}
+
+/**
+ * The options of a map scan, such as `map.entries()`. They extend {@link ListOptions} so that range
+ * bounds can also be `[group, key]` pairs.
+ */
+export interface ItemListOptions extends Omit<ListOptions, 'gt' | 'gte' | 'lt' | 'lte'> {
+  /** Includes only keys greater than this one. @default no bound */
+  readonly gt?: ItemKey | undefined;
+  /** Includes only keys greater than or equal to this one. @default no bound */
+  readonly gte?: ItemKey | undefined;
+  /** Includes only keys less than this one. @default no bound */
+  readonly lt?: ItemKey | undefined;
+  /** Includes only keys less than or equal to this one. @default no bound */
+  readonly lte?: ItemKey | undefined;
+}
+
+/**
+ * A query on a secondary index, as passed to `map.entries()` and the other scans. Results are
+ * sorted by the index's fields in order, and then by key.
+ */
+export interface IndexQuery extends Pick<ListOptions, 'copy' | 'limit' | 'reverse' | 'signal'> {
+  /**
+   * The name of the index. If the index is new, the query waits until it has been built for all
+   * existing items.
+   */
+  readonly index: string;
+  /**
+   * The value that the index's first field must have, or an array of values for its leading fields.
+   *
+   * @default all items in the index
+   */
+  readonly equals?: IndexedValue | readonly IndexedValue[];
+  /**
+   * Includes only items whose range field is greater than this value. The range field is the first
+   * indexed field that `equals` does not cover: with the index `['status', 'total']` and
+   * `equals: 'open'`, it is `total`.
+   *
+   * Each of the four bounds also accepts an array, which is compared with the range field and the
+   * fields after it in turn.
+   *
+   * @default no bound
+   */
+  readonly gt?: IndexedValue | readonly IndexedValue[] | undefined;
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is greater than
+   * or equal to this value.
+   *
+   * @default no bound
+   */
+  readonly gte?: IndexedValue | readonly IndexedValue[] | undefined;
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is less than
+   * this value.
+   *
+   * @default no bound
+   */
+  readonly lt?: IndexedValue | readonly IndexedValue[] | undefined;
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is less than or
+   * equal to this value.
+   *
+   * @default no bound
+   */
+  readonly lte?: IndexedValue | readonly IndexedValue[] | undefined;
+  /**
+   * Includes only items whose range field (the first field not covered by `equals`) is a string or
+   * byte array that starts with this prefix.
+   *
+   * @default no prefix
+   */
+  readonly prefix?: string | Uint8Array | undefined;
+  /**
+   * The timeout in milliseconds for each page of items, and for waiting until a new index is built.
+   *
+   * @default the cluster's `requestTimeoutMs` for each page, and no timeout for the index build
+   */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The options of `map.page()`: a scan or an index query, with a cursor and a page size. */
+export type MapPageOptions = (ItemListOptions | IndexQuery) & PageOptions;
+
+/** The options of a map scan that is restricted to one group. */
+export type GroupOptions = ItemListOptions & { readonly group: Key };
+
+/**
+ * The options of `map.clear()` and `map.count()`. They restrict the call to a range of keys, or to
+ * the items whose `[group, key]` keys have one group.
+ */
+export type ClearOptions = Omit<ItemListOptions, 'copy' | 'limit' | 'reverse'>;
+
+/** The options of `map.watch()`. */
+export interface WatchOptions {
+  /**
+   * Watches only the item with this key. It cannot be combined with `group` or `prefix`.
+   *
+   * @default all items
+   */
+  readonly key?: ItemKey | undefined;
+  /** Watches only the items in this group. @default all items */
+  readonly group?: Key | undefined;
+  /**
+   * Watches only keys that start with this prefix. With `group`, it applies to the keys within the
+   * group.
+   *
+   * @default all items
+   */
+  readonly prefix?: Key | undefined;
+  /**
+   * Whether to yield the existing items first, marked with `isInitial`. No change is missed between
+   * those items and later changes.
+   *
+   * @default false
+   */
+  readonly initial?: boolean | undefined;
+  /**
+   * Whether to coalesce the unread changes of each item, so that a slow consumer receives only the
+   * latest one.
+   *
+   * @default false
+   */
+  readonly latestOnly?: boolean | undefined;
+  /** A signal that stops the watch. The iterator then throws RINGLET_ABORTED. @default none */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** An item's value, version and expiry time, as returned by `map.entry()`. */
+export interface ItemEntry<T> {
+  /** The item's value, or `undefined` if the item does not exist. */
+  readonly value: T | undefined;
+  /**
+   * An opaque version string for `ifVersion`, which changes with every write. A missing item also
+   * has a version.
+   *
+   * After a process was killed, the version can change once without a write if a node is
+   * unresponsive. `watch()` does not report this, so read the item again when `ifVersion` fails.
+   */
+  readonly version: string;
+  /**
+   * The item's expiry as Unix time in milliseconds. It is `null` if the item never expires, and
+   * `undefined` if the item does not exist.
+   */
+  readonly expiresMs: number | null | undefined;
+}
+
+/** An item with its metadata, as yielded by `map.items()`. */
+export interface ListedItem<T> {
+  /** The item's key, or a `[group, key]` pair if it is in a group. */
+  readonly key: ItemKey;
+  /** The item's value. */
+  readonly value: T;
+  /** An opaque version string for `ifVersion`, which changes with every write. */
+  readonly version: string;
+  /** The item's expiry as Unix time in milliseconds, or `null` if it never expires. */
+  readonly expiresMs: number | null;
+}
+
+export const mapOptionNames = { codec: true, ttlMs: true, indexes: true } as const;
+export const queryOptionNames = {
+  index: true,
+  equals: true,
+  gt: true,
+  gte: true,
+  lt: true,
+  lte: true,
+  prefix: true,
+  limit: true,
+  reverse: true,
+  timeoutMs: true,
+  signal: true,
+  copy: true,
+} as const;
+export const itemOptionNames = { timeoutMs: true, signal: true, coordinator: true } as const;
+export const readOptionNames = { ...itemOptionNames, copy: true } as const;
+export const removeOptionNames = { ...itemOptionNames, ifVersion: true } as const;
+export const storeOptionNames = { ...removeOptionNames, ...expiryOptionNames } as const;
+export const changeOptionNames = { ...itemOptionNames, ...expiryOptionNames } as const;
+export const updateOptionNames = { ...changeOptionNames, withEntry: true } as const;
+export const transactionOptionNames = { ...itemOptionNames, withEntries: true } as const;
+export const watchOptionNames = {
+  key: true,
+  group: true,
+  prefix: true,
+  initial: true,
+  latestOnly: true,
+  signal: true,
+} as const;
+export const clearOptionNames = {
+  timeoutMs: true,
+  signal: true,
+  group: true,
+  gt: true,
+  gte: true,
+  lt: true,
+  lte: true,
+  prefix: true,
+} as const;
+export const listOptionNames = {
+  ...clearOptionNames,
+  copy: true,
+  limit: true,
+  reverse: true,
+} as const;
+export const listPageOptionNames = { ...listOptionNames, ...pageOptionNames } as const;
+export const queryPageOptionNames = { ...queryOptionNames, ...pageOptionNames } as const;

@@ -1,0 +1,240 @@
+/**
+ * Tracks spent intents: the intents of completed transactions that are still stored. A spent intent is
+ * kept for a short time, because the next transaction can overwrite it and so save the write that
+ * removes it.
+ *
+ * The next process replays every intent that it finds. A replay has no effect while the items have their
+ * records, but it would resurrect an item whose tombstone has been garbage-collected.
+ *
+ * Invariants:
+ * 1. An intent is tracked until a majority of its replicas has acknowledged a newer write to its record.
+ * 2. An item is not deleted or given an expiry time while a tracked intent has a value for it.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import { assert } from '../../core/base/assert.ts';
+import { callName } from '../../core/base/check.ts';
+import { KeyQueue } from '../../core/base/key-queue.ts';
+import type { StepTime } from '../../core/base/time.ts';
+import {
+  abortError,
+  adviceOf,
+  isRingletError,
+  problemOf,
+  RingletError,
+} from '../../core/errors.ts';
+import type { FreeRecord, IntentRecords } from './intent-records.ts';
+import { removalWith } from './item.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import { all, runAside, type Steps, wait } from './steps.ts';
+import type { Tickets } from './tickets.ts';
+import type { LocatedWrite } from './transaction.ts';
+
+interface SpentIntentsOptions {
+  readonly time: StepTime;
+  readonly requests: ItemRequests;
+  readonly tickets: Pick<Tickets, 'take'>;
+  readonly records: Pick<IntentRecords, 'giveBack'>;
+  /** The settings of background requests. */
+  readonly settings: () => TimedSettings;
+  /** Retries a failed removal in the background until it succeeds. */
+  readonly retry: (record: ItemLocation, remove: (settings: TimedSettings) => Steps<void>) => void;
+}
+
+export interface SpentIntent extends FreeRecord {
+  /** The keys of the items for which the intent has a value. */
+  readonly keys: readonly RecordKey[];
+  /**
+   * The ticket of its removal. It is less than the ticket of any later intent in the same record, so a
+   * removal cannot overwrite such an intent.
+   */
+  readonly removalTicket: number;
+  /** True after a failed write to the record. The context may then be outdated. */
+  isInDoubt: boolean;
+}
+
+/** An intent waits at most this long for the next transaction. */
+const WAIT_MS_MAX = 100;
+/** Further intents are removed immediately. */
+const COUNT_MAX = 256;
+
+export class SpentIntents {
+  private readonly options: SpentIntentsOptions;
+  private readonly byRecord = new Map<RecordKey, SpentIntent>();
+  private readonly byItem = new Map<RecordKey, Set<SpentIntent>>();
+  /** The intents that no write has tried to replace or remove yet, with the latest one last. */
+  private readonly waiting: SpentIntent[] = [];
+  /** Serializes the writes that replace or remove an intent. */
+  private readonly locks: KeyQueue;
+  private hasTimer = false;
+
+  constructor(options: SpentIntentsOptions) {
+    this.options = options;
+    this.locks = new KeyQueue({ time: options.time });
+  }
+
+  /** True if the item must not be deleted or given an expiry time before {@link removeOf}. */
+  hasValueOf(key: RecordKey): boolean {
+    return this.byItem.has(key);
+  }
+
+  /** Call this when all writes of a transaction are stored. */
+  add({ location, context }: FreeRecord, writes: readonly LocatedWrite[]): void {
+    const { time, tickets } = this.options;
+    const replaced = this.byRecord.get(location.recordKey);
+    if (replaced !== undefined) this.forget(replaced);
+    const keys: RecordKey[] = [];
+    const intent = { location, context, keys, removalTicket: tickets.take(0), isInDoubt: false };
+    this.byRecord.set(location.recordKey, intent);
+    for (const { location: item, write } of writes) {
+      if (write.value === null) continue;
+      keys.push(item.recordKey);
+      this.byItem.set(item.recordKey, (this.byItem.get(item.recordKey) ?? new Set()).add(intent));
+    }
+    if (this.waiting.length < COUNT_MAX) this.waiting.push(intent);
+    else this.removeInBackground(intent);
+    if (this.hasTimer) return;
+    this.hasTimer = true;
+    void time.sleep(WAIT_MS_MAX, true).then(() => {
+      this.hasTimer = false;
+      this.removeAll();
+    });
+  }
+
+  /**
+   * Chooses the intent that a transaction overwrites, and removes all others that have a value for one
+   * of these items. The caller must pass the result to {@link replace} without waiting in between.
+   *
+   * @param endingKeys The items that the transaction deletes or gives an expiry time.
+   * @throws {RingletError} definite
+   */
+  *take(endingKeys: readonly RecordKey[], settings: TimedSettings): Steps<SpentIntent | undefined> {
+    const named = this.intentsOf(endingKeys);
+    if (named.length === 1 && this.stopWaiting(named[0]!)) return named[0];
+    // No intent is held during this wait, so two transactions cannot wait for each other.
+    yield* this.removeFor(named, settings);
+    return this.waiting.pop();
+  }
+
+  /** @param store Stores the next intent in the record of this one. */
+  *replace(intent: SpentIntent, store: Steps<void>): Steps<void> {
+    const lock = lockOf(intent);
+    const isLocked = this.locks.takeFree(lock);
+    assert(isLocked, 'a waiting intent is not locked');
+    try {
+      yield* store;
+      this.forget(intent);
+    } catch (error) {
+      // A transaction with an unknown outcome keeps the record, and retries its write.
+      if (isRingletError(error) && !error.definite) intent.isInDoubt = true;
+      else this.removeInBackground(intent);
+      throw error;
+    } finally {
+      this.locks.free(lock);
+    }
+  }
+
+  /**
+   * Removes the intents that have a value for an item.
+   *
+   * @throws {RingletError} definite
+   */
+  removeOf(key: RecordKey, settings: TimedSettings): Steps<void> {
+    return this.removeFor(this.intentsOf([key]), settings);
+  }
+
+  removeAll(): void {
+    for (const intent of this.waiting.splice(0)) this.removeInBackground(intent);
+  }
+
+  private intentsOf(keys: readonly RecordKey[]): SpentIntent[] {
+    return [...new Set(keys.flatMap((key) => [...(this.byItem.get(key) ?? [])]))];
+  }
+
+  /** @returns `false` if the intent was not waiting */
+  private stopWaiting(intent: SpentIntent): boolean {
+    const index = this.waiting.lastIndexOf(intent);
+    if (index !== -1) this.waiting.splice(index, 1);
+    return index !== -1;
+  }
+
+  /** Removes intents within the deadline of a caller, whose own write has not been sent yet. */
+  private *removeFor(intents: readonly SpentIntent[], caller: TimedSettings): Steps<void> {
+    if (intents.length === 0) return;
+    const { timeoutMs, endMs, signal } = caller;
+    const settings = {
+      ...this.options.settings(),
+      caller: caller.caller,
+      timeoutMs,
+      endMs,
+      signal,
+    };
+    for (const intent of intents) this.stopWaiting(intent);
+    try {
+      yield* all(intents.map((intent) => this.remove(intent, settings)));
+    } catch (error) {
+      if (signal?.aborted === true) throw abortError(callName(caller.caller), signal, true);
+      if (!isRingletError(error)) throw error;
+      const problem = `${callName(caller.caller)}: nothing was written, because the record of an earlier transaction on the same item could not be removed first: ${problemOf(error)}`;
+      throw new RingletError(error.code, problem, {
+        definite: true,
+        cause: error,
+        advice: adviceOf(error),
+      });
+    }
+  }
+
+  private removeInBackground(intent: SpentIntent): void {
+    runAside(this.remove(intent, this.options.settings()));
+  }
+
+  private *remove(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+    const lock = lockOf(intent);
+    const caller = { operation: settings.caller, endMs: settings.endMs, signal: settings.signal };
+    yield* wait<void>((begin, refuse) => this.locks.take(lock, caller, begin, refuse));
+    try {
+      if (this.byRecord.get(intent.location.recordKey) !== intent) return;
+      yield* intent.isInDoubt
+        ? this.removeAgain(intent, settings)
+        : this.removeFirst(intent, settings);
+      this.forget(intent);
+    } finally {
+      this.locks.free(lock);
+    }
+  }
+
+  /** The first attempt needs no read. Only if it succeeds can another transaction use the record. */
+  private *removeFirst(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+    const { requests, records, time, retry } = this.options;
+    const { location, context, removalTicket } = intent;
+    try {
+      const write = removalWith(removalTicket, time.wallMs);
+      const removed = yield* requests.store(location, write, context, settings);
+      records.giveBack({ location, context: removed.context });
+    } catch (error) {
+      intent.isInDoubt = true;
+      retry(location, (settings) => this.remove(intent, settings));
+      throw error;
+    }
+  }
+
+  private removeAgain(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+    const { requests, time } = this.options;
+    const write = removalWith(intent.removalTicket, time.wallMs);
+    return requests.completeNewest(intent.location, write, intent.context, settings);
+  }
+
+  private forget(intent: SpentIntent): void {
+    const { recordKey } = intent.location;
+    if (this.byRecord.get(recordKey) !== intent) return;
+    this.byRecord.delete(recordKey);
+    for (const key of intent.keys) {
+      const intents = this.byItem.get(key)!;
+      intents.delete(intent);
+      if (intents.size === 0) this.byItem.delete(key);
+    }
+  }
+}
+
+function lockOf({ removalTicket }: SpentIntent): readonly string[] {
+  return [String(removalTicket)];
+}

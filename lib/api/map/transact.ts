@@ -1,0 +1,188 @@
+/** `cluster.transaction`: reads and changes several items in one step. */
+import { equalBytes } from '../../core/base/bytes.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  noOptions,
+  readOptions,
+  shorten,
+  show,
+} from '../../core/base/check.ts';
+import type { ItemKey } from '../../core/base/key.ts';
+import { checkEach, withIndex } from '../../core/base/lists.ts';
+import { RingletError } from '../../core/errors.ts';
+import { refusePromise } from '../bucket/entry.ts';
+import { ClusterMap, type Part, partOf } from './cluster-map.ts';
+import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
+import type { Item } from './item.ts';
+import type { ItemAccess } from './item-access.ts';
+import type { NewValue } from './item-keeper.ts';
+import {
+  type EntryTransactionOptions,
+  type ItemEntry,
+  type TransactionOptions,
+  transactionOptionNames,
+} from './options.ts';
+
+/** A `[map, key]` pair that identifies one item of a transaction. */
+// biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.
+export type ItemOf<T = any> = readonly [map: ClusterMap<T>, key: ItemKey];
+
+/** The values of a transaction's items, in the same order, with `undefined` for missing items. */
+export type ValuesOf<Items extends readonly ItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? T | undefined : never;
+};
+
+/** The entries of a transaction's items, in the same order, as `map.entry()` returns them. */
+export type EntriesOf<Items extends readonly ItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T> ? ItemEntry<T> : never;
+};
+
+/**
+ * A deeply read-only version of `T`. Transactions accept it because TypeScript infers array
+ * literals in their callbacks, such as the one in `{ lines: [] }`, as read-only.
+ */
+type Fixed<T> = { readonly [Name in keyof T]: Fixed<T[Name]> };
+
+/**
+ * The new values that a transaction's callback returns, one for each item in the same order.
+ * `undefined` deletes an item, and `withExpiry()` sets its expiry.
+ */
+export type ChangedValuesOf<Items extends readonly ItemOf[]> = {
+  -readonly [Index in keyof Items]: Items[Index] extends ItemOf<infer T>
+    ? T | Fixed<T> | undefined | ValueWithExpiry<T>
+    : never;
+};
+
+/**
+ * A transaction's callback, which receives the items' current values and returns their new values.
+ */
+export type ChangeItems<Items extends readonly ItemOf[]> = (
+  values: ValuesOf<Items>,
+) => ChangedValuesOf<Items>;
+
+/**
+ * The callback of a transaction with `withEntries: true`. It receives the items' current values and
+ * entries, and returns their new values.
+ */
+export type ChangeEntries<Items extends readonly ItemOf[]> = (
+  values: ValuesOf<Items>,
+  entries: EntriesOf<Items>,
+) => ChangedValuesOf<Items>;
+
+/** Items of one transaction. Each is a write, and the items of all others wait for them. */
+const ITEM_COUNT_MAX = 256;
+
+export async function transact<Items extends readonly ItemOf[]>(
+  access: ItemAccess,
+  items: Items,
+  change: ChangeEntries<Items> | undefined,
+  options: TransactionOptions | EntryTransactionOptions = noOptions,
+): Promise<ValuesOf<Items>> {
+  const given = readOptions('transaction option', options, transactionOptionNames);
+  const { withEntries = false } = given;
+  checkBoolean('withEntries', withEntries);
+  const parts = checkEach('items', items, readItem);
+  checkItems(parts);
+  const other = parts.findIndex((part) => part.items !== access);
+  if (other >= 0) {
+    const problem = `transaction(): the map of items[${other}] belongs to another cluster or client`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Open all maps of a transaction on the object that you call transaction() on.',
+    });
+  }
+  const settings = parts[0]!.settingsOf(given);
+  if (change !== undefined) checkFunction('change', change);
+  let values: unknown[] = [];
+  const decide = (found: readonly Item[]) => {
+    const entries = withEntries ? parts.map((part, index) => part.entryOf(found[index]!)) : null;
+    values =
+      entries?.map(({ value }) => value) ?? parts.map((part, index) => part.decode(found[index]!));
+    if (change === undefined) return found.map(() => null);
+    const decided = newValues(change as Change, values, entries);
+    return parts.map((part, index) => {
+      const { value, expiry } = splitExpiry(decided[index], noOptions);
+      values[index] = value;
+      const next = encodeAt(index, part, value, expiry);
+      return isSame(found[index]!, next, expiry) ? null : next;
+    });
+  };
+  const locations = parts.map(({ location }) => location);
+  const missing =
+    change === undefined ? [] : parts.flatMap((part) => part.complete(settings) ?? []);
+  if (missing.length > 0) await Promise.all(missing);
+  await access.change('transaction', locations, decide, settings);
+  return values as ValuesOf<Items>;
+}
+
+/** @throws {RingletError} what is wrong with the value, and whose it is */
+function encodeAt(
+  index: number,
+  part: Part<unknown>,
+  value: unknown,
+  expiry: ExpiryOptions,
+): NewValue {
+  try {
+    return part.encode(value, expiry);
+  } catch (error) {
+    throw withIndex(error, 'values', index);
+  }
+}
+
+/**
+ * Whether an item may stay as it is. Compares bytes, because `change` may have changed an object and
+ * returned the same one.
+ */
+function isSame(item: Item, next: NewValue, { ttlMs, expiresMs }: ExpiryOptions): boolean {
+  if (item.value === null || next.value === null) return item.value === next.value;
+  const keepsEnd = expiresMs === undefined || next.expiresMs === item.expiresMs;
+  return keepsEnd && ttlMs === undefined && equalBytes(item.value, next.value);
+}
+
+function readItem(item: unknown): Part<unknown> {
+  const isItem = Array.isArray(item) && item.length === 2 && item[0] instanceof ClusterMap;
+  if (isItem) return partOf(item[0], item[1]);
+  const got = Array.isArray(item) ? shorten(`[${item.map(show).join(', ')}]`) : show(item);
+  const problem = `Invalid transaction item: got ${got}, expected a [map, key] pair`;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem);
+}
+
+function checkItems(parts: readonly Part<unknown>[]): void {
+  const { length } = parts;
+  if (length === 0 || length > ITEM_COUNT_MAX) {
+    const problem = `transaction(): got ${length} items, expected 1 to ${ITEM_COUNT_MAX}`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: length === 0 ? 'Pass at least one item.' : 'Split it into smaller transactions.',
+    });
+  }
+  const keys = parts.map(({ location }) => location.recordKey);
+  if (new Set(keys).size === length) return;
+  const second = keys.findIndex((key, index) => keys.indexOf(key) < index);
+  const problem = `transaction(): items[${second}] is the same item as items[${keys.indexOf(keys[second]!)}]`;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'List each item only once.',
+  });
+}
+
+type Change = (values: unknown[], entries?: readonly ItemEntry<unknown>[]) => readonly unknown[];
+
+/**
+ * @param entries `null` if `change` gets the values alone.
+ * @throws {RingletError} RINGLET_VALUE_TYPE
+ */
+function newValues(
+  change: Change,
+  before: readonly unknown[],
+  entries: readonly ItemEntry<unknown>[] | null,
+): readonly unknown[] {
+  // A copy, so that a change of the list itself is noticed.
+  const decided = entries === null ? change([...before]) : change([...before], entries);
+  const values = refusePromise('transaction', decided);
+  if (Array.isArray(values) && values.length === before.length) return values;
+  const got = Array.isArray(values) ? `an array of length ${values.length}` : show(values);
+  const problem = `transaction(): the callback must return an array of length ${before.length}, but it returned ${got}`;
+  throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+    advice:
+      'Return one value for each item, in the same order. Return the current value to keep an item, or undefined to delete it.',
+  });
+}

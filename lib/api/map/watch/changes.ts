@@ -1,0 +1,87 @@
+/** The changes of a map as an application reads them: `map.watch`. */
+import type { ItemKey } from '../../../core/base/key.ts';
+import { checkAborted } from '../../../core/errors.ts';
+import type { ItemEntry } from '../options.ts';
+import type { StoredChange } from './change-feed.ts';
+import type { ChangeSource } from './change-source.ts';
+
+/**
+ * A change to a map item, as yielded by `map.watch()`. `value`, `version` and `expiresMs` describe
+ * the item after the change, so `value` is `undefined` if it was deleted or has expired.
+ */
+export interface ItemChange<T> extends ItemEntry<T> {
+  /** The key of the item that changed. */
+  readonly key: ItemKey;
+  /**
+   * The item's previous value. It is `undefined` if the item did not exist, or if the write started
+   * before `map.watch()` was called.
+   */
+  readonly before: T | undefined;
+  /**
+   * Whether this is an existing item that was yielded because of `initial: true`, and not a change.
+   */
+  readonly isInitial: boolean;
+}
+
+/**
+ * An async iterator of a map's changes, as returned by `map.watch()`. It ends when the cluster
+ * closes, when you exit the loop over it, or when you call `return()`.
+ */
+export interface ItemChanges<T> extends AsyncIteratorObject<ItemChange<T>, void, void> {
+  /** Stops watching and ends the iteration. */
+  return(): Promise<IteratorReturnResult<void>>;
+  /** Returns this iterator, so that it works with `for await`. */
+  [Symbol.asyncIterator](): ItemChanges<T>;
+}
+
+const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undefined });
+
+/**
+ * Reads changes in parts.
+ *
+ * @param signal Ends the stream with RINGLET_ABORTED.
+ * @param decode Called for each change when the application takes it.
+ */
+export function readChanges<T>(
+  source: ChangeSource,
+  signal: AbortSignal | null,
+  decode: (change: StoredChange) => ItemChange<T>,
+): ItemChanges<T> {
+  let part: readonly StoredChange[] | null = [];
+  let index = 0;
+  /** The next part. Several callers may wait for it. */
+  let taking: Promise<void> | null = null;
+  const take = async () => {
+    part = await source.take();
+    index = 0;
+    taking = null;
+  };
+  const close = () => source.close();
+  const end = async () => {
+    part = null;
+    signal?.removeEventListener('abort', close);
+    close();
+    return END;
+  };
+  if (signal?.aborted === true) close();
+  signal?.addEventListener('abort', close);
+  const changes: ItemChanges<T> = {
+    next: async () => {
+      while (part !== null && index === part.length) {
+        taking ??= take();
+        try {
+          await taking;
+          checkAborted('watch()', signal);
+        } catch (error) {
+          await end();
+          throw error;
+        }
+      }
+      return part === null ? END : { done: false, value: decode(part[index++]!) };
+    },
+    return: end,
+    [Symbol.asyncIterator]: () => changes,
+    [Symbol.asyncDispose]: async () => void (await end()),
+  };
+  return changes;
+}

@@ -1,0 +1,196 @@
+/**
+ * Placement: which node owns which of the ring's Q equal partitions (Dynamo §4.2, §4.3, §4.6, §6.2
+ * strategy 3).
+ *
+ * Invariants:
+ * 1. Every partition has an owner, and a node owns partitions in proportion to its weight, rounded
+ *    down or up.
+ * 2. Any N successive partitions, wrap-around included, belong to N distinct nodes and to N
+ *    distinct racks wherever their numbers allow it; where they do not, as few partitions as
+ *    possible come too soon after another one of their owner.
+ * 3. Hardly more partitions change hands than must: see `lib/core/ring/arrangement.ts`.
+ * 4. The result is a function of the arguments.
+ *
+ * First the racks are arranged on the ring, then the nodes of each rack on the rack's partitions. A
+ * node without a rack counts as a rack of its own.
+ */
+import { NODE_COUNT_MAX } from '../base/address.ts';
+import { assert } from '../base/assert.ts';
+import { arrange, NOBODY } from './arrangement.ts';
+import { divide, roundShares } from './quota.ts';
+import { countCrowded } from './spacing.ts';
+
+/** Partitions that a ring can have. */
+export const PARTITION_COUNT_MAX = 65_536;
+
+/** The largest weight of a node. */
+const WEIGHT_MAX = 1e9;
+
+interface PlacementOptions {
+  /** One for each node, from 0 to {@link WEIGHT_MAX}, not all 0. Nodes of weight 0 own nothing. */
+  readonly weights: readonly number[];
+  /**
+   * The name of each node's rack. A node with `null`, or without an entry, is a rack of its own.
+   */
+  readonly racks?: readonly (string | null)[];
+  /** Q, from 1 to {@link PARTITION_COUNT_MAX}. */
+  readonly partitionCount: number;
+  /**
+   * N, at least 1. If it exceeds the number of nodes, any row of as many partitions as there are
+   * nodes has each node once.
+   */
+  readonly replicationFactor: number;
+  /** The owners until now; absent for a new ring. */
+  readonly before?: Uint16Array;
+}
+
+/** Nodes that are to be kept apart from each other, because they may fail together. */
+interface Rack {
+  readonly nodes: readonly number[];
+  readonly weight: number;
+}
+
+/**
+ * Gives every partition an owner: the index of a node in `weights`.
+ *
+ * A node owns at most `floor(Q / N)` partitions, as invariant 2 demands, and so does a rack.
+ * Partitions that their weight would give them beyond that go to the others by weight. If some
+ * partitions are left over even then, all nodes own the same number, give or take one.
+ */
+export function placePartitions(options: PlacementOptions): Uint16Array {
+  checkOptions(options);
+  const { weights, partitionCount, replicationFactor } = options;
+  const racks = racksOf(options);
+  const nodeCount = weights.filter((weight) => weight > 0).length;
+  const nodeDistance = Math.min(replicationFactor, nodeCount, partitionCount);
+  const owners = placeInRacks(options, racks, nodeDistance);
+  if (racks.length === nodeCount) return owners;
+  // Nodes of one large rack may have to be neighbours, but no node may be its own neighbour.
+  const crowdedCount = crowdedCountMin(nodeCount, partitionCount, nodeDistance);
+  if (countCrowded(owners, nodeDistance) <= crowdedCount) return owners;
+  const { racks: _, ...rackless } = options;
+  return placeInRacks(rackless, racksOf(rackless), nodeDistance);
+}
+
+/**
+ * The least number of partitions that another one of their owner follows in fewer than `distance`
+ * steps.
+ */
+export function crowdedCountMin(
+  ownerCount: number,
+  partitionCount: number,
+  distance: number,
+): number {
+  return Math.max(0, partitionCount - ownerCount * Math.floor(partitionCount / distance));
+}
+
+function placeInRacks(
+  options: PlacementOptions,
+  racks: readonly Rack[],
+  nodeDistance: number,
+): Uint16Array {
+  const { weights, partitionCount, replicationFactor, before = null } = options;
+  const rackDistance = Math.min(replicationFactor, racks.length, partitionCount);
+  const quotas = quotasOf(options, racks, nodeDistance, rackDistance);
+
+  const rackOf = new Uint16Array(weights.length).fill(NOBODY);
+  for (const [rack, { nodes }] of racks.entries()) for (const node of nodes) rackOf[node] = rack;
+  const rackOwners = arrange(
+    {
+      partitionCount,
+      partitions: Array.from({ length: partitionCount }, (_, partition) => partition),
+      quotas: racks.map(({ nodes }) => nodes.reduce((sum, node) => sum + quotas[node]!, 0)),
+      distance: rackDistance,
+      seatDistance: rackDistance,
+    },
+    before?.map((node) => rackOf[node] ?? NOBODY) ?? null,
+  );
+  const owners = new Uint16Array(partitionCount);
+  const partitions = racks.map((): number[] => []);
+  for (const [partition, rack] of rackOwners.entries()) partitions[rack]!.push(partition);
+  for (const [rack, { nodes }] of racks.entries()) {
+    const seats = {
+      partitionCount,
+      partitions: partitions[rack]!,
+      quotas: nodes.map((node) => quotas[node]!),
+      distance: nodeDistance,
+      seatDistance: Math.ceil(nodeDistance / rackDistance),
+    };
+    if (seats.partitions.length === 0) continue;
+    const own = nodes.length === 1 ? null : arrange(seats, before && placesIn(nodes, before));
+    for (const partition of seats.partitions) owners[partition] = nodes[own?.[partition] ?? 0]!;
+  }
+  return owners;
+}
+
+function checkOptions({ weights, racks, ...options }: PlacementOptions): void {
+  const { partitionCount, replicationFactor, before } = options;
+  assert(Number.isInteger(partitionCount), 'number of partitions');
+  assert(partitionCount >= 1 && partitionCount <= PARTITION_COUNT_MAX, 'number of partitions');
+  assert(Number.isInteger(replicationFactor) && replicationFactor >= 1, 'replication factor');
+  assert(weights.length <= NODE_COUNT_MAX, 'number of nodes');
+  assert(racks === undefined || racks.length === weights.length, 'number of racks');
+  assert(before === undefined || before.length === partitionCount, 'number of owners');
+  assert(
+    weights.every((weight) => weight >= 0 && weight <= WEIGHT_MAX),
+    'weight',
+  );
+  assert(
+    weights.some((weight) => weight > 0),
+    'a ring has a node',
+  );
+}
+
+/** Racks with a node of positive weight, in the order of their first such nodes. */
+function racksOf({ weights, racks = [] }: PlacementOptions): Rack[] {
+  const groups = new Map<string | number, number[]>();
+  for (const [node, weight] of weights.entries()) {
+    if (weight === 0) continue;
+    const name = racks[node] ?? node;
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, [node]);
+    else group.push(node);
+  }
+  return [...groups.values()].map((nodes) => ({
+    nodes,
+    weight: nodes.reduce((sum, node) => sum + weights[node]!, 0),
+  }));
+}
+
+/** The number of partitions of each node. Their sum is `partitionCount`. */
+function quotasOf(
+  { weights, partitionCount, before }: PlacementOptions,
+  racks: readonly Rack[],
+  nodeDistance: number,
+  rackDistance: number,
+): number[] {
+  const counts = new Array<number>(weights.length).fill(0);
+  for (const owner of before ?? []) if (owner < counts.length) counts[owner]!++;
+  const nodeMax = Math.floor(partitionCount / nodeDistance);
+  const rackMax = Math.floor(partitionCount / rackDistance);
+  const rackClaims = racks.map(({ nodes, weight }) => {
+    const max = nodes.length * nodeMax;
+    return { weight, maxima: [Math.min(rackMax, max), max], size: nodes.length };
+  });
+  const rackShares = divide(partitionCount, rackClaims);
+  const rackCounts = racks.map(({ nodes }) => nodes.reduce((sum, node) => sum + counts[node]!, 0));
+  const rackWeights = racks.map(({ weight }) => weight);
+  const rackQuotas = roundShares(rackShares, partitionCount, rackCounts, rackWeights);
+
+  const quotas = new Array<number>(weights.length).fill(0);
+  for (const [rack, { nodes }] of racks.entries()) {
+    const nodeWeights = nodes.map((node) => weights[node]!);
+    const claims = nodeWeights.map((weight) => ({ weight, maxima: [nodeMax], size: 1 }));
+    const nodeCounts = nodes.map((node) => counts[node]!);
+    const shares = divide(rackShares[rack]!, claims);
+    const nodeQuotas = roundShares(shares, rackQuotas[rack]!, nodeCounts, nodeWeights);
+    for (const [index, node] of nodes.entries()) quotas[node] = nodeQuotas[index]!;
+  }
+  return quotas;
+}
+
+/** The owners as indexes in a list of nodes. */
+function placesIn(nodes: readonly number[], owners: Uint16Array): Uint16Array {
+  const places = new Map(nodes.map((node, place) => [node, place]));
+  return owners.map((node) => places.get(node) ?? NOBODY);
+}
