@@ -13,6 +13,13 @@ import type { Context } from '../lib/core/runtime/actor.ts';
 import type { PartitionStore } from '../lib/core/store/contract.ts';
 import { digestBytes } from '../lib/core/store/digest.ts';
 import type { StoreLoss } from '../lib/core/store/opening.ts';
+import { AntiEntropy } from './maintenance/anti-entropy.ts';
+import { BackgroundTasks } from './maintenance/background-tasks.ts';
+import { Collector } from './maintenance/collector.ts';
+import { HintedHandoff } from './maintenance/hinted-handoff.ts';
+import { Pace } from './maintenance/pace.ts';
+import { RejoinCheck } from './maintenance/rejoin-check.ts';
+import { Scrub } from './maintenance/scrub.ts';
 import { Admission } from './replica/admission.ts';
 import { CollectedRecords } from './replica/collected-records.ts';
 import { DeletedRuns } from './replica/deleted-runs.ts';
@@ -39,13 +46,6 @@ import { KnownRing } from './ring/known-ring.ts';
 import { PartitionFill } from './ring/partition-fill.ts';
 import { PartitionHandover } from './ring/partition-handover.ts';
 import { Transfers } from './ring/transfer.ts';
-import { AntiEntropy } from './upkeep/anti-entropy.ts';
-import { BackgroundTasks } from './upkeep/background-tasks.ts';
-import { Collector } from './upkeep/collector.ts';
-import { HintedHandoff } from './upkeep/hinted-handoff.ts';
-import { Pace } from './upkeep/pace.ts';
-import { RejoinCheck } from './upkeep/rejoin-check.ts';
-import { Scrub } from './upkeep/scrub.ts';
 
 interface NodePartsOptions {
   readonly address: ActorAddress;

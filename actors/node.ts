@@ -28,6 +28,10 @@ import { refusalOfRequest } from '../lib/core/protocol/refusals.ts';
 import { TRACE_ID_COUNT } from '../lib/core/protocol/trace-ids.ts';
 import type { Actor, Context } from '../lib/core/runtime/actor.ts';
 import type { NodeRingReport } from '../lib/core/runtime/host.ts';
+import type { AntiEntropyCounters } from './maintenance/anti-entropy.ts';
+import type { CollectorCounters } from './maintenance/collector.ts';
+import type { HandoffCounters } from './maintenance/hinted-handoff.ts';
+import type { ScrubCounters } from './maintenance/scrub.ts';
 import { addressesOf, NodeParts } from './node-parts.ts';
 import type { AdmissionStats } from './replica/admission.ts';
 import type { PeerStats } from './replica/failure-detector.ts';
@@ -37,10 +41,6 @@ import type { ReplicaCounters } from './replica/replica.ts';
 import type { CoordinatorCounters } from './request/coordinator.ts';
 import type { ReleaseCounters } from './ring/partition-handover.ts';
 import type { TransferCounters } from './ring/transfer.ts';
-import type { AntiEntropyCounters } from './upkeep/anti-entropy.ts';
-import type { CollectorCounters } from './upkeep/collector.ts';
-import type { HandoffCounters } from './upkeep/hinted-handoff.ts';
-import type { ScrubCounters } from './upkeep/scrub.ts';
 
 /** The health of a peer node as one node sees it, together with the peer's ID. */
 export interface NamedPeerStats extends PeerStats {

@@ -37,7 +37,7 @@ import { runOperations } from '../lib/core/base/runner.ts';
 import { isRingletError } from '../lib/core/errors.ts';
 import { divide } from '../lib/core/ring/quota.ts';
 import { openHost } from '../workers/host/open-host.ts';
-import type { NodeStats } from '../workers/link/thread-messages.ts';
+import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { timerClock } from './harness/phase.ts';
 import { untilAtRest } from './harness/rest.ts';

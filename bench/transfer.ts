@@ -11,7 +11,7 @@ import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import { whole } from '../lib/cli/terminal/options.ts';
 import { nodeAddress } from '../lib/core/base/address.ts';
 import { type OpenedThreads, openHost } from '../workers/host/open-host.ts';
-import type { NodeStats } from '../workers/link/thread-messages.ts';
+import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { readArguments } from './harness/command.ts';
 import { createDataset, valueAt } from './harness/dataset.ts';
 import { median } from './harness/measurement.ts';

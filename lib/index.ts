@@ -12,8 +12,8 @@ import '../workers/system/host-time.ts';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
 import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
-import type { LatencyReport, RequestLatencies } from '../workers/link/request-latencies.ts';
-import type { NodeStats, ThreadStats } from '../workers/link/thread-messages.ts';
+import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
+import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
 import { checkWhole, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
@@ -24,9 +24,13 @@ import type { DiskReport } from './core/runtime/host.ts';
 export type { NamedPeerStats, NodeCounters } from '../actors/node.ts';
 export type { AdmissionStats } from '../actors/replica/admission.ts';
 export type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
-export type { RemoteClient } from '../workers/link/remote-client.ts';
-export type { LatencyReport, LatencySummary } from '../workers/link/request-latencies.ts';
-export type { BackupProgress, NodeStats, ThreadStats } from '../workers/link/thread-messages.ts';
+export type { RemoteClient } from '../workers/transport/remote-client.ts';
+export type { LatencyReport, LatencySummary } from '../workers/transport/request-latencies.ts';
+export type {
+  BackupProgress,
+  NodeStats,
+  ThreadStats,
+} from '../workers/transport/thread-messages.ts';
 export type { BatchOperation, BatchOutcome } from './api/bucket/batch.ts';
 export { Bucket, type ListedKey, type ListedValue } from './api/bucket/bucket.ts';
 export { type BucketSource, Counters, type CountersOptions } from './api/bucket/counters.ts';
@@ -322,8 +326,8 @@ export class Cluster extends RunningCluster<NodeStats> {
  */
 export async function connect(
   port: MessagePort,
-): Promise<import('../workers/link/remote-client.ts').RemoteClient> {
+): Promise<import('../workers/transport/remote-client.ts').RemoteClient> {
   assertNodeVersion();
-  const { RemoteClient } = await import('../workers/link/remote-client.ts');
+  const { RemoteClient } = await import('../workers/transport/remote-client.ts');
   return RemoteClient.connect(port);
 }

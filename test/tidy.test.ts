@@ -194,7 +194,7 @@ test('every file is used', (t) => {
 
 test('fake timers of an application do not reach what it loads', (t) => {
   const loaded = parseSource(
-    'workers/link/loaded.ts',
+    'workers/transport/loaded.ts',
     "import { setTimeout } from '../system/host-time.ts';\nimport 'node:timers';\nsetTimeout(Date.now, 1);\nperformance.now();",
   );
   const entry = parseSource(
@@ -203,9 +203,9 @@ test('fake timers of an application do not reach what it loads', (t) => {
   );
   const source = 'lib/core/base/time.ts, workers/system/host-time.ts';
   t.deepEqual(checkTime([loaded], [entry]), [
-    `workers/link/loaded.ts:3: Date.now is not that of ${source}`,
-    `workers/link/loaded.ts:4: performance is not that of ${source}`,
-    `workers/link/loaded.ts:2: node:timers is not that of ${source}`,
+    `workers/transport/loaded.ts:3: Date.now is not that of ${source}`,
+    `workers/transport/loaded.ts:4: performance is not that of ${source}`,
+    `workers/transport/loaded.ts:2: node:timers is not that of ${source}`,
   ]);
   t.deepEqual(checkTime(sources, publicEntries), []);
 });

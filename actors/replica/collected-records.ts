@@ -5,7 +5,7 @@
  * would never end.
  *
  * Invariants:
- * 1. No node needs these records: see `actors/upkeep/collector.ts`. So this list may forget any of
+ * 1. No node needs these records: see `actors/maintenance/collector.ts`. So this list may forget any of
  *    them at any time.
  * 2. It forgets a record after {@link KEEP_MS}. An owner that still has its copy by then can
  *    collect it only if other owners take the copy too and confirm it.

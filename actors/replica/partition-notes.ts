@@ -10,7 +10,7 @@
  *   records or hints in them, and these may have been collected since.
  * - Which keys of a suspect partition were written after that.
  * - Whether the node is rejoining: it does not know yet which collections it has forgotten. See
- *   `actors/upkeep/rejoin-check.ts`.
+ *   `actors/maintenance/rejoin-check.ts`.
  *
  * Example: a store is put back to yesterday's copy. Its node marks all partitions behind and
  * suspect. A client then writes key `a`, which is noted as written since. Today's epoch of the

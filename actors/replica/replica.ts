@@ -16,7 +16,7 @@
  *    a record is damaged, because any dot may have been in it.
  * 4. A record that was read before the last collection of its partition is refused, because it may
  *    have been collected. Its sender reads it again, and what it still has then was not collected:
- *    see `actors/upkeep/collector.ts`.
+ *    see `actors/maintenance/collector.ts`.
  * 5. A store that has forgotten something may have agreed to a collection that it does not remember.
  *    When it hears of a later one, it gives up the records from before the loss, and gets them from
  *    the other owners. Records that were written since are kept: see {@link PartitionNotes}.

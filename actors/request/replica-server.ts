@@ -24,13 +24,13 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { type OwnLoad, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
+import type { HintedHandoff } from '../maintenance/hinted-handoff.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
-import type { HintedHandoff } from '../upkeep/hinted-handoff.ts';
 
 /**
  * After this many bytes of records the other answers go in a message of their own. A mailbox that is

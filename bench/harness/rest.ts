@@ -1,7 +1,7 @@
 /** Waiting until the nodes of a cluster have nothing left to do for each other. */
 import { setTimeout } from 'node:timers/promises';
 import type { RunningCluster } from '../../lib/api/cluster/cluster.ts';
-import type { NodeStats } from '../../workers/link/thread-messages.ts';
+import type { NodeStats } from '../../workers/transport/thread-messages.ts';
 
 /** Pause before the counters are read again. */
 const PAUSE_MS = 100;

@@ -11,7 +11,7 @@ import {
   type VersionSet,
 } from '../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../lib/core/clock/version-vector.ts';
-import { Oracle, type Write } from '../../lib/sim/judge/oracle.ts';
+import { Oracle, type Write } from '../../lib/sim/checkers/oracle.ts';
 import { measure } from './harness.ts';
 
 const OPERATION_COUNT = 20_000;

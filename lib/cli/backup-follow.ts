@@ -16,7 +16,7 @@ import {
   timedNames,
   timeOfName,
   UNFINISHED_FILE,
-} from '../../workers/instruments.ts';
+} from '../../workers/internal.ts';
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
 import { asSentence, codeOf, isRingletError, messageOf, problemOf, quote } from '../core/errors.ts';

@@ -6,7 +6,7 @@ import {
   deleteOldBackups,
   nextBackupPath,
   prepareDirectory,
-} from '../../workers/instruments.ts';
+} from '../../workers/internal.ts';
 import { follow } from './backup-follow.ts';
 import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';

@@ -7,7 +7,7 @@ import {
   type NodeReport,
   surveyDirectory,
   timedNames,
-} from '../../workers/instruments.ts';
+} from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
 import { InputError } from './terminal/exit.ts';
 import { plural } from './terminal/output.ts';

@@ -3,7 +3,7 @@
  * exported.
  */
 import fs from 'node:fs';
-import { isBlank, problemOfLine } from '../../workers/instruments.ts';
+import { isBlank, problemOfLine } from '../../workers/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import type { RingletError } from '../core/errors.ts';
 import { contentOf } from './tables/exported-items.ts';

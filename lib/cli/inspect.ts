@@ -10,7 +10,7 @@ import {
   pendingChanges,
   probeCluster,
   spaceNames,
-} from '../../workers/instruments.ts';
+} from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 import { ExitStatus, inputErrorOf } from './terminal/exit.ts';

@@ -15,7 +15,7 @@ import {
   type Losses,
   probeCluster,
   surveyDirectory,
-} from '../../workers/instruments.ts';
+} from '../../workers/internal.ts';
 import { asSentence, quote } from '../core/errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';

@@ -3,7 +3,7 @@
  * runs one in detail (`lib/cli/sim/replay.ts`). This file checks the options.
  */
 import { availableParallelism } from 'node:os';
-import { parseChanges, planOf } from '../sim/instruments.ts';
+import { parseChanges, planOf } from '../sim/internal.ts';
 import { type ExitStatus, InputError } from './terminal/exit.ts';
 import type { Terminal } from './terminal/with-cluster.ts';
 

@@ -5,7 +5,7 @@
  * transaction. So no worker in any process hears of the second one before the first.
  */
 
-import { encodeItem } from '../api/map/instruments.ts';
+import { encodeItem } from '../api/map/internal.ts';
 import { checkBoolean, checkNumber } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';

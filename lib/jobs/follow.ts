@@ -3,7 +3,7 @@
  * without `initial` receives only the changes of its own store, and must poll for the others.
  */
 
-import { queueWatcherOf, surroundingsOf } from '../api/map/instruments.ts';
+import { queueWatcherOf, surroundingsOf } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
 import { isClosed, isFatal, TROUBLE_MS } from './waiter.ts';

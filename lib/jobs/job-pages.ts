@@ -3,7 +3,7 @@
  * a job that moves between the queue's maps keeps its position.
  */
 
-import { pageOptionNames, readPage, surroundingsOf } from '../api/map/instruments.ts';
+import { pageOptionNames, readPage, surroundingsOf } from '../api/map/internal.ts';
 import { bytesOfBinaryString } from '../core/base/bytes.ts';
 import { checkOneOf, readOptions } from '../core/base/check.ts';
 import { binaryKey } from '../core/base/key.ts';

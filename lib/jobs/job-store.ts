@@ -13,7 +13,7 @@ import {
   registerQueueMap,
   type Surroundings,
   surroundingsOf,
-} from '../api/map/instruments.ts';
+} from '../api/map/internal.ts';
 import { backoffMs } from '../core/base/backoff.ts';
 import { invalidOption } from '../core/base/check.ts';
 import { isRingletError, problemOf } from '../core/errors.ts';

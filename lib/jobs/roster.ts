@@ -11,7 +11,7 @@
  * slept, a clock was set, or the nodes were away.
  */
 import { isAlive, ownProcessName } from '../../workers/system/processes.ts';
-import { tie } from '../api/map/instruments.ts';
+import { tie } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
 import { follow } from './follow.ts';

@@ -5,7 +5,7 @@
  * limit says so.
  */
 
-import { surroundingsOf } from '../api/map/instruments.ts';
+import { surroundingsOf } from '../api/map/internal.ts';
 import { shorten } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
 import { parseJob } from './find-queues.ts';

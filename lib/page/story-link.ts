@@ -2,7 +2,7 @@
 
 import { readVersion } from '../../workers/system/version.ts';
 import { PAGE_PORT } from '../serve/ports.ts';
-import { storyAddress } from '../sim/instruments.ts';
+import { storyAddress } from '../sim/internal.ts';
 import type { Plan } from '../simulator.ts';
 
 export function storyLink(plan: Plan): string {

@@ -22,10 +22,10 @@ import type { VersionVector } from '../core/clock/version-vector.ts';
 import type { Replication } from '../core/config/config.ts';
 import type { RingletError } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
+import { mergedCopies } from './checkers/convergence.ts';
+import { DotBinder } from './checkers/dots.ts';
+import { Oracle, type Write } from './checkers/oracle.ts';
 import type { FaultModel } from './faults/fault-model.ts';
-import { mergedCopies } from './judge/convergence.ts';
-import { DotBinder } from './judge/dots.ts';
-import { Oracle, type Write } from './judge/oracle.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
 /** A promise that was broken. */

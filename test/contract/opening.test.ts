@@ -15,9 +15,9 @@ import type { HighWaterMark, OpenReport } from '../../lib/core/store/opening.ts'
 import { spaceNames } from '../../lib/core/store/place.ts';
 import type { DiskImage, SimulatedDisk } from '../../lib/sim/disk/disk.ts';
 import type { SimulatedStore } from '../../lib/sim/disk/simulated-store.ts';
-import { logSuffixes } from '../../workers/journal/file-names.ts';
 import { HighWaterMarkFile } from '../../workers/store/high-water-mark.ts';
 import { type NodeStore, openNodeStore } from '../../workers/store/open-store.ts';
+import { logSuffixes } from '../../workers/wal/file-names.ts';
 import { createDisk, openDisk, Syncs } from '../helpers/store/disk-fixture.ts';
 import {
   bytesOf,

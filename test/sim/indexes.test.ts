@@ -1,4 +1,4 @@
-/** Indexes of maps, in virtual time. `lib/sim/judge/index-entries.ts` judges them while nodes fail. */
+/** Indexes of maps, in virtual time. `lib/sim/checkers/index-entries.ts` judges them while nodes fail. */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterMap } from '../../lib/index.ts';

@@ -1,8 +1,8 @@
 /** The entry of a thread that serves one cluster after the other: see `reused-threads.ts`. */
 import { setImmediate } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
-import type { ThreadTask } from '../../workers/link/thread-messages.ts';
 import { NodeThread } from '../../workers/thread/node-thread.ts';
+import type { ThreadTask } from '../../workers/transport/thread-messages.ts';
 
 /** Closed ports are gone after this many rounds of the event loop. */
 const ROUND_COUNT_MAX = 20;

@@ -5,17 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { defaultLimits } from '../../lib/core/config/config.ts';
-import { storeFiles, storeFilesIn } from '../folder/directory-names.ts';
-import { seedOf } from '../journal/commit-log.ts';
-import { blocksSuffix, logSuffixes, tableSuffixes } from '../journal/file-names.ts';
-import {
-  commitNumberAt,
-  drawSalt,
-  lengthAt,
-  ROW_HEAD_BYTES,
-  sealRow,
-} from '../journal/log-file.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
+import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
 import { removeCutLog } from '../store/copied-log.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { openNodeStore } from '../store/open-store.ts';
@@ -24,6 +14,10 @@ import { copyStore } from '../store/store-copy.ts';
 import { diskFullError } from '../store/store-errors.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import { seedOf } from '../wal/commit-log.ts';
+import { blocksSuffix, logSuffixes, tableSuffixes } from '../wal/file-names.ts';
+import { commitNumberAt, drawSalt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../wal/log-file.ts';
 import type { CopiedNode } from './copy-manifest.ts';
 import type { TailPosition } from './log-tail.ts';
 

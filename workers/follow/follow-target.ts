@@ -12,12 +12,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
-import { awaitDeparture } from '../folder/departure.ts';
-import { findOwner, type HeldDirectory } from '../folder/directory-lock.ts';
-import { CLUSTER_FILE, checkName } from '../folder/directory-names.ts';
-import { realPathOf } from '../folder/folder-search.ts';
-import { holdDirectory } from '../folder/held-directory.ts';
-import { listWithoutSystemEntries } from '../folder/system-entries.ts';
+import { awaitDeparture } from '../directory/departure.ts';
+import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
+import { CLUSTER_FILE, checkName } from '../directory/directory-names.ts';
+import { realPathOf } from '../directory/folder-search.ts';
+import { holdDirectory } from '../directory/held-directory.ts';
+import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';
 import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import type { FollowedSource } from './followed-source.ts';

@@ -1,6 +1,6 @@
 /**
  * The data folder that is followed, as its follower sees it: the cluster, the files of its members,
- * and the follower's note (`workers/journal/follower-notes.ts`).
+ * and the follower's note (`workers/wal/follower-notes.ts`).
  *
  * Invariant: the note is all that the follower writes there. No folder is made, and no lock is taken.
  */
@@ -8,15 +8,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { messageOf } from '../../lib/core/errors.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
-import type { ClusterFile } from '../folder/cluster-file.ts';
-import { noClusterError } from '../folder/directory-error.ts';
-import { isWritable, storeFilesIn } from '../folder/directory-names.ts';
-import { type FoundCluster, locateNode, searchCluster } from '../folder/folder-search.ts';
-import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../journal/follower-notes.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
+import type { ClusterFile } from '../directory/cluster-file.ts';
+import { noClusterError } from '../directory/directory-error.ts';
+import { isWritable, storeFilesIn } from '../directory/directory-names.ts';
+import { type FoundCluster, locateNode, searchCluster } from '../directory/folder-search.ts';
 import { hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../wal/follower-notes.ts';
 import { FollowingEnded } from './following-ended.ts';
 
 /** A note that stays the same is written again after this time, long before it ceases to count. */

@@ -17,15 +17,15 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf, quote } from '../../lib/core/errors.ts';
-import type { ClusterFile } from '../folder/cluster-file.ts';
+import type { ClusterFile } from '../directory/cluster-file.ts';
 import { timedName } from '../host/backup-retention.ts';
 import { canOpenWith } from '../host/first-start.ts';
-import { COPYING_MS_MAX } from '../journal/follower-notes.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
+import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';

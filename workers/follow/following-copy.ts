@@ -4,14 +4,14 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { asCopy, type ClusterFile, findCluster, writeCluster } from '../folder/cluster-file.ts';
-import { type Lock, lockDirectory, tryLock } from '../folder/directory-lock.ts';
+import { asCopy, type ClusterFile, findCluster, writeCluster } from '../directory/cluster-file.ts';
+import { type Lock, lockDirectory, tryLock } from '../directory/directory-lock.ts';
 import {
   CLUSTER_FILE,
   createMarksFolder,
   LOCK_FILE,
   MARKS_FOLDER,
-} from '../folder/directory-names.ts';
+} from '../directory/directory-names.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import { hostTime } from '../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory, syncFile } from '../system/sync-files.ts';

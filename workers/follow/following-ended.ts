@@ -1,6 +1,6 @@
 /** The error after which a follower must not begin or go on, because it could destroy something. It tries again after all others. */
 import { quote } from '../../lib/core/errors.ts';
-import { explainError } from '../folder/directory-error.ts';
+import { explainError } from '../directory/directory-error.ts';
 
 export class FollowingEnded extends Error {
   override readonly name = 'FollowingEnded';

@@ -8,11 +8,11 @@
  * 2. The source is not changed.
  */
 import fs from 'node:fs';
-import { logSuffixes } from '../journal/file-names.ts';
-import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../journal/log-file.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { ifThere } from '../system/lost-files.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import { logSuffixes } from '../wal/file-names.ts';
+import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../wal/log-file.ts';
 
 /** Bytes that are read at a time, unless a row is longer. */
 const SLICE_BYTES = 1024 * 1024;

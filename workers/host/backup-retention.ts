@@ -13,8 +13,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
-import { findOwner } from '../folder/directory-lock.ts';
-import { CLUSTER_FILE, prepareDirectory, UNFINISHED_FILE } from '../folder/directory-names.ts';
+import { findOwner } from '../directory/directory-lock.ts';
+import { CLUSTER_FILE, prepareDirectory, UNFINISHED_FILE } from '../directory/directory-names.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';

@@ -13,13 +13,13 @@ import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
 import { checkAborted, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
-import type { ClusterMembers } from '../folder/cluster-file.ts';
-import type { DataDirectory, DirectoryCopy } from '../folder/data-directory.ts';
-import { storeFiles } from '../folder/directory-names.ts';
-import type { Control } from '../link/control.ts';
-import type { BackupProgress } from '../link/thread-messages.ts';
+import type { ClusterMembers } from '../directory/cluster-file.ts';
+import type { DataDirectory, DirectoryCopy } from '../directory/data-directory.ts';
+import { storeFiles } from '../directory/directory-names.ts';
 import { copyClosedStore } from '../store/store-backup.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
+import type { Control } from '../transport/control.ts';
+import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 

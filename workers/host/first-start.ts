@@ -20,9 +20,9 @@ import type { Ring } from '../../lib/core/ring/ring.ts';
 import { preferenceList } from '../../lib/core/ring/ring.ts';
 import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
-import { type ClusterFile, ringOf } from '../folder/cluster-file.ts';
-import type { Peers } from '../link/thread-messages.ts';
+import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import { tellsOfFileLimit } from '../store/store-errors.ts';
+import type { Peers } from '../transport/thread-messages.ts';
 
 export interface StartedNode {
   /** In which state the store was found. */

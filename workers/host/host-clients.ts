@@ -17,11 +17,11 @@ import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import { ClientEndpoint } from '../link/client-endpoint.ts';
-import { serveItems } from '../link/item-server.ts';
-import type { MessageLink } from '../link/message-link.ts';
-import type { ClientNotice, ClientStart } from '../link/thread-messages.ts';
 import { randomNumber } from '../system/random.ts';
+import { ClientEndpoint } from '../transport/client-endpoint.ts';
+import { serveItems } from '../transport/item-server.ts';
+import type { MessageLink } from '../transport/message-link.ts';
+import type { ClientNotice, ClientStart } from '../transport/thread-messages.ts';
 import type { HostedNodes } from './host-state.ts';
 import type { Thread, ThreadFleet } from './thread-fleet.ts';
 

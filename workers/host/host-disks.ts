@@ -15,7 +15,7 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
-import { FIRST_DISK } from '../folder/folder-layout.ts';
+import { FIRST_DISK } from '../directory/folder-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { canHaveAllWrites } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';

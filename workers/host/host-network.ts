@@ -8,7 +8,7 @@ import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
-import type { ThreadNotice } from '../link/thread-messages.ts';
+import type { ThreadNotice } from '../transport/thread-messages.ts';
 import type { Thread, ThreadFleet } from './thread-fleet.ts';
 
 interface Observer {

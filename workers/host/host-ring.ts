@@ -15,8 +15,8 @@ import {
   type RingChange,
   withoutRepeats,
 } from '../../lib/core/ring/ring-change.ts';
-import type { ClusterMembers } from '../folder/cluster-file.ts';
-import type { ThreadNotice } from '../link/thread-messages.ts';
+import type { ClusterMembers } from '../directory/cluster-file.ts';
+import type { ThreadNotice } from '../transport/thread-messages.ts';
 import type { HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
 

@@ -9,9 +9,9 @@ import type { ClusterConfig } from '../../lib/core/config/config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
 import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
-import type { DataDirectory } from '../folder/data-directory.ts';
-import { folderOf } from '../folder/folder-search.ts';
-import type { NodeState } from '../link/thread-messages.ts';
+import type { DataDirectory } from '../directory/data-directory.ts';
+import { folderOf } from '../directory/folder-search.ts';
+import type { NodeState } from '../transport/thread-messages.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
 /** The state that the supervisor, the ring and the disks of a host share. */

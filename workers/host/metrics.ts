@@ -13,8 +13,8 @@ import {
   latencyBoundsMs,
   measuredOperations,
   type RequestLatencies,
-} from '../link/request-latencies.ts';
-import type { NodeStats, ThreadStats } from '../link/thread-messages.ts';
+} from '../transport/request-latencies.ts';
+import type { NodeStats, ThreadStats } from '../transport/thread-messages.ts';
 
 /**
  * The name of a metric, with a label if it has one, and its help text. A name that ends in `_total`

@@ -23,19 +23,19 @@ import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/cor
 import { foundMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
-import { foundingRing } from '../folder/cluster-file.ts';
+import { foundingRing } from '../directory/cluster-file.ts';
 import {
   type DataDirectory,
   openDataDirectory,
   openMissingDirectory,
-} from '../folder/data-directory.ts';
-import type { ShapeOptions } from '../folder/folder-search.ts';
-import { removeAbandonedDirectories } from '../folder/held-directory.ts';
-import { awaitDepartures } from '../folder/hold-cluster.ts';
-import type { RequestLatencies } from '../link/request-latencies.ts';
-import type { ThreadStats } from '../link/thread-messages.ts';
+} from '../directory/data-directory.ts';
+import type { ShapeOptions } from '../directory/folder-search.ts';
+import { removeAbandonedDirectories } from '../directory/held-directory.ts';
+import { awaitDepartures } from '../directory/hold-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
+import type { RequestLatencies } from '../transport/request-latencies.ts';
+import type { ThreadStats } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';

@@ -22,13 +22,13 @@ import {
   problemOf,
   RingletError,
 } from '../../lib/core/errors.ts';
-import { Control } from '../link/control.ts';
-import { createNearLink, type MessageLink } from '../link/message-link.ts';
-import { PROGRESS, type ThreadNotice, type ThreadTask } from '../link/thread-messages.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { processorMs } from '../system/processes.ts';
 import { explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { NodeThread, ThreadApi } from '../thread/node-thread.ts';
+import { Control } from '../transport/control.ts';
+import { createNearLink, type MessageLink } from '../transport/message-link.ts';
+import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
 import { type ThreadBody, ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. After a restart it is another object. */

@@ -42,15 +42,15 @@ import type {
   NodeRingReport,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
-import type { DataDirectory } from '../folder/data-directory.ts';
-import { removeAbandonedDirectories } from '../folder/held-directory.ts';
-import type { ClientEndpoint } from '../link/client-endpoint.ts';
-import type { Control } from '../link/control.ts';
-import type { MessageLink } from '../link/message-link.ts';
-import type { StoreSettings, ThreadNotice, ThreadStats } from '../link/thread-messages.ts';
+import type { DataDirectory } from '../directory/data-directory.ts';
+import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
+import type { ClientEndpoint } from '../transport/client-endpoint.ts';
+import type { Control } from '../transport/control.ts';
+import type { MessageLink } from '../transport/message-link.ts';
+import type { StoreSettings, ThreadNotice, ThreadStats } from '../transport/thread-messages.ts';
 import type { BackupHost, BackupResult, SnapshotOptions } from './cluster-backup.ts';
 import { startNodes } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';

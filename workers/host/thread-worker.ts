@@ -13,8 +13,8 @@ import {
   type ClusterOptions,
   resolveConfig,
 } from '../../lib/core/config/config.ts';
-import type { MessageLink } from '../link/message-link.ts';
-import type { ThreadTask } from '../link/thread-messages.ts';
+import type { MessageLink } from '../transport/message-link.ts';
+import type { ThreadTask } from '../transport/thread-messages.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**

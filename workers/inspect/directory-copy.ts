@@ -11,12 +11,12 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { quote, RingletError } from '../../lib/core/errors.ts';
-import { asCopy, writeCluster } from '../folder/cluster-file.ts';
-import { directoryError, explainError, noClusterError } from '../folder/directory-error.ts';
-import type { HeldDirectory } from '../folder/directory-lock.ts';
-import { checkDirectory, createMarksFolder, storeFilesIn } from '../folder/directory-names.ts';
-import { locateNode, searchCluster } from '../folder/folder-search.ts';
-import { openTemporaryDirectory, removeAbandonedDirectories } from '../folder/held-directory.ts';
+import { asCopy, writeCluster } from '../directory/cluster-file.ts';
+import { directoryError, explainError, noClusterError } from '../directory/directory-error.ts';
+import type { HeldDirectory } from '../directory/directory-lock.ts';
+import { checkDirectory, createMarksFolder, storeFilesIn } from '../directory/directory-names.ts';
+import { locateNode, searchCluster } from '../directory/folder-search.ts';
+import { openTemporaryDirectory, removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 

@@ -14,10 +14,10 @@ import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/v
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
 import { partitionOfPlace, placeOf, type SpaceName, spaceOf } from '../../lib/core/store/place.ts';
-import type { JournalRow } from '../journal/commit-log.ts';
-import { type JournalContent, replay } from '../journal/read-journal.ts';
 import { OrderedTables } from '../store/ordered-tables.ts';
 import { checkPages } from '../store/store-file.ts';
+import type { JournalRow } from '../wal/commit-log.ts';
+import { type JournalContent, replay } from '../wal/read-journal.ts';
 
 /** Rows that are read before the signal is checked again. */
 const SLICE_COUNT = 4096;

@@ -24,28 +24,28 @@ import {
   type StoreNote,
 } from '../../lib/core/store/opening.ts';
 import { spaceNames } from '../../lib/core/store/place.ts';
-import { type ClusterFile, findSpare, noteOf, ringOf } from '../folder/cluster-file.ts';
-import { findOwner } from '../folder/directory-lock.ts';
+import { type ClusterFile, findSpare, noteOf, ringOf } from '../directory/cluster-file.ts';
+import { findOwner } from '../directory/directory-lock.ts';
 import {
   checkClusterLinks,
   checkDirectory,
   checkNodeLinks,
   storeFilesIn,
-} from '../folder/directory-names.ts';
+} from '../directory/directory-names.ts';
 import {
   type FoundCluster,
   type FoundFolder,
   locateNode,
   searchCluster,
-} from '../folder/folder-search.ts';
-import { openTemporaryDirectory } from '../folder/held-directory.ts';
+} from '../directory/folder-search.ts';
+import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
-import { CommitLog } from '../journal/commit-log.ts';
-import { readJournal } from '../journal/read-journal.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
 import { DamagedFileError, isDamage } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile, type StoreMeta } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
+import { CommitLog } from '../wal/commit-log.ts';
+import { readJournal } from '../wal/read-journal.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
 
 /**

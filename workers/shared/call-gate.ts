@@ -24,9 +24,9 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
-import type { CallMessage } from '../link/call-port.ts';
-import type { ClientMethods, ItemMethods, WatchMethods } from '../link/item-messages.ts';
-import { BATCH_COUNT_MAX } from '../link/read-batches.ts';
+import type { CallMessage } from '../transport/call-port.ts';
+import type { ClientMethods, ItemMethods, WatchMethods } from '../transport/item-messages.ts';
+import { BATCH_COUNT_MAX } from '../transport/read-batches.ts';
 
 /**
  * Calls of a process that have no answer yet. A sound one waits for half as many at most (`clientCountMax`); the others

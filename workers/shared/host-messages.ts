@@ -2,7 +2,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
-import type { BackupProgress } from '../link/thread-messages.ts';
+import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { PassedMethod } from './call-gate.ts';
 
 /** The channels of a {@link Wire}. Those of links to threads follow. */

@@ -27,22 +27,22 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
-import { findOwner, findSharing, lockedError } from '../folder/directory-lock.ts';
-import { checkName, isWritable, prepareDirectory } from '../folder/directory-names.ts';
+import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
+import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import {
   findFittingCluster,
   folderNames,
   probeCluster,
   realPathOf,
-} from '../folder/folder-search.ts';
-import { searchQuietly } from '../folder/hold-cluster.ts';
-import { findSocket, findSocketUser, isServed } from '../folder/socket-path.ts';
+} from '../directory/folder-search.ts';
+import { searchQuietly } from '../directory/hold-cluster.ts';
+import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, folderOptions, type OpenedHost } from '../host/open-host.ts';
-import type { ClientEndpoint } from '../link/client-endpoint.ts';
-import { attachClient } from '../link/remote-client.ts';
-import type { RemoteItems } from '../link/remote-items.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
+import type { ClientEndpoint } from '../transport/client-endpoint.ts';
+import { attachClient } from '../transport/remote-client.ts';
+import type { RemoteItems } from '../transport/remote-items.ts';
 import { OwnHost, traceScope } from './own-host.ts';
 import { ProcessClient } from './process-client.ts';
 import { type PresentHost, SharedHost } from './shared-host.ts';

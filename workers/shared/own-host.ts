@@ -5,13 +5,13 @@ import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
 import type { ClusterOptions } from '../../lib/core/config/config.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
-import { type DataDirectory, openDataDirectory } from '../folder/data-directory.ts';
-import { awaitDepartures } from '../folder/hold-cluster.ts';
+import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
+import { awaitDepartures } from '../directory/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
 import { environmentOf, folderOptions, type StartedHost, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { endWorkers, startWorkers } from '../host/thread-worker.ts';
-import type { ClientEndpoint } from '../link/client-endpoint.ts';
+import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ProcessServer } from './process-server.ts';
 
 /** A host that is open, or is being opened. */

@@ -7,19 +7,19 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
-import { checkName } from '../folder/directory-names.ts';
-import { connectIn } from '../folder/socket-path.ts';
+import { checkName } from '../directory/directory-names.ts';
+import { connectIn } from '../directory/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';
-import { type CallEnd, type CallMessage, CallPort, type Wait } from '../link/call-port.ts';
-import type { MessageLink } from '../link/message-link.ts';
+import { randomNumber } from '../system/random.ts';
+import { readVersion } from '../system/version.ts';
+import { type CallEnd, type CallMessage, CallPort, type Wait } from '../transport/call-port.ts';
+import type { MessageLink } from '../transport/message-link.ts';
 import {
   type BackupProgress,
   type ClientNotice,
   type OpenNotice,
   withPorts,
-} from '../link/thread-messages.ts';
-import { randomNumber } from '../system/random.ts';
-import { readVersion } from '../system/version.ts';
+} from '../transport/thread-messages.ts';
 import type { PassedMethod } from './call-gate.ts';
 import {
   HOST_CHANNEL,

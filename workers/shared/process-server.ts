@@ -10,14 +10,20 @@ import { RingletError } from '../../lib/core/errors.ts';
 import { bytesOfFrame } from '../../lib/core/protocol/frame.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
-import { askName, findSocket, listenIn, removeSocket, SOCKET_FILE } from '../folder/socket-path.ts';
+import {
+  askName,
+  findSocket,
+  listenIn,
+  removeSocket,
+  SOCKET_FILE,
+} from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
-import { type CallMessage, CallPort } from '../link/call-port.ts';
-import type { MessageLink } from '../link/message-link.ts';
-import { type ClientNotice, withPorts } from '../link/thread-messages.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { readVersion } from '../system/version.ts';
+import { type CallMessage, CallPort } from '../transport/call-port.ts';
+import type { MessageLink } from '../transport/message-link.ts';
+import { type ClientNotice, withPorts } from '../transport/thread-messages.ts';
 import { amount, CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
 import { Heirs } from './heirs.ts';
 import {

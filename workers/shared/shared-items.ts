@@ -11,8 +11,8 @@ import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import { partsOf } from '../link/remote-items.ts';
 import { hostTime } from '../system/host-time.ts';
+import { partsOf } from '../transport/remote-items.ts';
 
 /** Finds the present keeper. */
 export interface ItemSource {

@@ -9,8 +9,8 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
 import { ByteWriter } from '../../lib/core/base/bytes.ts';
-import type { MessageLink } from '../link/message-link.ts';
 import { setImmediate } from '../system/host-time.ts';
+import type { MessageLink } from '../transport/message-link.ts';
 import { readPacked, writePacked } from './packed-values.ts';
 
 /** The length of the frame without this head in four bytes, and its channel in two. */

@@ -17,11 +17,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { assert } from '../../lib/core/base/assert.ts';
 import { quote } from '../../lib/core/errors.ts';
-import { syncFailure } from '../journal/commit-log.ts';
-import { blocksSuffix } from '../journal/file-names.ts';
-import { drawSalt } from '../journal/log-file.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
+import { syncFailure } from '../wal/commit-log.ts';
+import { blocksSuffix } from '../wal/file-names.ts';
+import { drawSalt } from '../wal/log-file.ts';
 import { DamagedBlockError, diskFullError } from './store-errors.ts';
 
 /** The size of a page, and of a block unless one row is longer. */

@@ -41,10 +41,10 @@ import {
 } from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type Place, PlacedStore, type SpaceName } from '../../lib/core/store/place.ts';
-import type { CommitLog } from '../journal/commit-log.ts';
-import { JournalBuffer } from '../journal/journal-buffer.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
 import { performance } from '../system/host-time.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import type { CommitLog } from '../wal/commit-log.ts';
+import { JournalBuffer } from '../wal/journal-buffer.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';

@@ -12,7 +12,7 @@
 import type Database from 'better-sqlite3';
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import type { Place } from '../../lib/core/store/place.ts';
-import type { LogRecord } from '../journal/log-file.ts';
+import type { LogRecord } from '../wal/log-file.ts';
 import { isLarge, sealRecord } from './sealed-record.ts';
 
 /** `sealed` is the result of `sealRecord`. */

@@ -12,10 +12,10 @@ import {
   type OpenReport,
   refuseLoss,
 } from '../../lib/core/store/opening.ts';
-import { CommitLog } from '../journal/commit-log.ts';
-import { JournalBuffer } from '../journal/journal-buffer.ts';
-import { readJournal, replay } from '../journal/read-journal.ts';
 import { performance } from '../system/host-time.ts';
+import { CommitLog } from '../wal/commit-log.ts';
+import { JournalBuffer } from '../wal/journal-buffer.ts';
+import { readJournal, replay } from '../wal/read-journal.ts';
 import type { CopiedLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { JournaledStore } from './journaled-store.ts';

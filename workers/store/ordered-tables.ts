@@ -22,7 +22,7 @@ import {
   spaceNames,
   spaceOf,
 } from '../../lib/core/store/place.ts';
-import type { LogRecord } from '../journal/log-file.ts';
+import type { LogRecord } from '../wal/log-file.ts';
 import { LargeRecords } from './large-records.ts';
 import type { SealedRow } from './packed-rows.ts';
 import { RowOrder, tableNames } from './row-order.ts';

@@ -22,7 +22,7 @@ import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Place } from '../../lib/core/store/place.ts';
-import { hashOf, type JournalBuffer } from '../journal/journal-buffer.ts';
+import { hashOf, type JournalBuffer } from '../wal/journal-buffer.ts';
 import { BlockFile, BlockSpace } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { OldBlocks } from './old-blocks.ts';

@@ -16,7 +16,7 @@ import {
   placeOf,
   type SpaceName,
 } from '../../lib/core/store/place.ts';
-import { hashOf } from '../journal/journal-buffer.ts';
+import { hashOf } from '../wal/journal-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';

@@ -15,11 +15,11 @@
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
-import type { CommitLog } from '../journal/commit-log.ts';
-import { blocksSuffix, logSuffixes } from '../journal/file-names.ts';
-import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { setImmediate } from '../system/host-time.ts';
+import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
+import type { CommitLog } from '../wal/commit-log.ts';
+import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
 import { BLOCK_BYTES, BlockFile } from './block-file.ts';
 import { removeCutLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';

@@ -10,10 +10,10 @@
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
-import { blocksSuffix, contentSuffixes, logSuffixes } from '../journal/file-names.ts';
-import { ROW_HEAD_BYTES } from '../journal/log-file.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../wal/file-names.ts';
+import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
 import { STAMP_BYTES } from './block-file.ts';
 import { type CopiedLog, readPart } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';

@@ -8,8 +8,8 @@
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
-import { syncFailure } from '../journal/commit-log.ts';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
+import { syncFailure } from '../wal/commit-log.ts';
 import { type CopiedLog, readLogName } from './copied-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { untilRefused } from './store-errors.ts';

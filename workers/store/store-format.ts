@@ -13,7 +13,7 @@
  *    written.
  */
 import Database from 'better-sqlite3';
-import type { LogRecord } from '../journal/log-file.ts';
+import type { LogRecord } from '../wal/log-file.ts';
 import { createLargeTableSql } from './large-records.ts';
 import { createTableSql, OrderedTables } from './ordered-tables.ts';
 import { createListTableSql, createRunTablesSql } from './run-tables.ts';

@@ -18,11 +18,11 @@ import {
   type OpenReport,
   refuseLoss,
 } from '../../lib/core/store/opening.ts';
-import type { CommitLog } from '../journal/commit-log.ts';
-import { JournalBuffer } from '../journal/journal-buffer.ts';
-import { OldBuffer } from '../journal/old-buffer.ts';
-import { hasOldJournal } from '../journal/read-journal.ts';
 import { syncDirectory } from '../system/sync-files.ts';
+import type { CommitLog } from '../wal/commit-log.ts';
+import { JournalBuffer } from '../wal/journal-buffer.ts';
+import { OldBuffer } from '../wal/old-buffer.ts';
+import { hasOldJournal } from '../wal/read-journal.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';

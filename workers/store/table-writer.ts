@@ -10,10 +10,10 @@
  * 2. `settledNumber` is never ahead of what is durable in the tables.
  */
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import type { CommitLog } from '../journal/commit-log.ts';
-import type { JournalBuffer } from '../journal/journal-buffer.ts';
-import type { LogRecord } from '../journal/log-file.ts';
-import { OldBuffer, SLICE_BYTES_MAX } from '../journal/old-buffer.ts';
+import type { CommitLog } from '../wal/commit-log.ts';
+import type { JournalBuffer } from '../wal/journal-buffer.ts';
+import type { LogRecord } from '../wal/log-file.ts';
+import { OldBuffer, SLICE_BYTES_MAX } from '../wal/old-buffer.ts';
 import { BlockMoves } from './block-moves.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';

@@ -4,7 +4,7 @@
  */
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../../lib/core/base/assert.ts';
-import type { ThreadTask } from '../link/thread-messages.ts';
+import type { ThreadTask } from '../transport/thread-messages.ts';
 
 assert(parentPort !== null, 'threads of nodes have a parent');
 const port = parentPort;

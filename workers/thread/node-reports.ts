@@ -12,7 +12,7 @@ import type { CopyPage, ListedSpace, StoredCopy } from '../../lib/core/runtime/h
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { CORRUPT, type PartitionStore, type StoreEntry } from '../../lib/core/store/contract.ts';
 import { recordDigest } from '../../lib/core/store/digest.ts';
-import type { NodeState, NodeStats } from '../link/thread-messages.ts';
+import type { NodeState, NodeStats } from '../transport/thread-messages.ts';
 import { nodeOf } from './open-node.ts';
 
 /** Rows of a page. The thread does nothing else while it reads them. */

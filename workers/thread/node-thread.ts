@@ -27,10 +27,18 @@ import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
-import { ThreadSyncs } from '../journal/commit-log.ts';
-import { exposeControl } from '../link/control.ts';
-import { FramePort } from '../link/frame-port.ts';
-import type { MessageLink } from '../link/message-link.ts';
+import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
+import {
+  clearTimeout,
+  type HostTimer,
+  hostTime,
+  performance,
+  setImmediate,
+  setTimeout,
+} from '../system/host-time.ts';
+import { exposeControl } from '../transport/control.ts';
+import { FramePort } from '../transport/frame-port.ts';
+import type { MessageLink } from '../transport/message-link.ts';
 import {
   type BackupProgress,
   type CutReport,
@@ -42,16 +50,8 @@ import {
   type ThreadNotice,
   type ThreadStats,
   type ThreadTask,
-} from '../link/thread-messages.ts';
-import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
-import {
-  clearTimeout,
-  type HostTimer,
-  hostTime,
-  performance,
-  setImmediate,
-  setTimeout,
-} from '../system/host-time.ts';
+} from '../transport/thread-messages.ts';
+import { ThreadSyncs } from '../wal/commit-log.ts';
 import { listCopies, RingNews, stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
 import { StoreBackups } from './store-backups.ts';

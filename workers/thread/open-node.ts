@@ -9,9 +9,9 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import type { RingCache } from '../../lib/core/ring/ring-view.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf } from '../../lib/core/store/opening.ts';
-import type { ThreadSyncs } from '../journal/commit-log.ts';
-import type { NodeStart, ThreadTask } from '../link/thread-messages.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
+import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
+import type { ThreadSyncs } from '../wal/commit-log.ts';
 
 /**
  * A node reads all that it has stored soon after its start, and the first requests would wait for that: after a kill, with

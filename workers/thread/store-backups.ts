@@ -3,9 +3,9 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import type { BackupProgress, StoreFiles } from '../link/thread-messages.ts';
 import type { NodeStore, RunningBackup } from '../store/node-store.ts';
 import { hostTime } from '../system/host-time.ts';
+import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 
 /**
  * Pages of all stores together that are copied between two turns: half a mebibyte. More would delay

@@ -21,7 +21,7 @@ export type Reply =
 
 /**
  * Carries a client's messages. In the simulator this is `WorldClients`. In threads a message goes
- * through `workers/link/client-endpoint.ts` and `frame-port.ts` to the node's thread. There
+ * through `workers/transport/client-endpoint.ts` and `frame-port.ts` to the node's thread. There
  * `workers/thread/node-thread.ts` takes it, and `lib/core/runtime/turn.ts` gives it to the node.
  */
 export interface ClientLink {

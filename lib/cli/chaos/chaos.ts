@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/instruments.ts';
+import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';

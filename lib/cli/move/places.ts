@@ -6,7 +6,7 @@ import {
   hasOtherProcesses,
   isServed,
   listWithoutSystemEntries,
-} from '../../../workers/instruments.ts';
+} from '../../../workers/internal.ts';
 import { codeOf, isRingletError, problemOf, quote } from '../../core/errors.ts';
 import { Cluster, type MapStore } from '../../index.ts';
 import { endpointOf } from '../../serve/move/api-client.ts';

@@ -6,15 +6,15 @@
  * change is not in force yet.
  */
 
-import type { ThreadHost } from '../../../workers/instruments.ts';
-import { openHost } from '../../../workers/instruments.ts';
+import type { ThreadHost } from '../../../workers/internal.ts';
+import { openHost } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { defaultBackground, type Steward } from '../../core/config/config.ts';
 import type { ClusterOptions } from '../../index.ts';
-import type { ProposedChange } from '../../sim/instruments.ts';
-import { resolveCommand, World } from '../../sim/instruments.ts';
+import type { ProposedChange } from '../../sim/internal.ts';
+import { resolveCommand, World } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 

@@ -6,8 +6,8 @@
  * here is a buffer whose journal is synced later, so this one is compared with the paper's figure. Ringlet's default,
  * which syncs the journal before an answer leaves, is measured beside it.
  */
-import type { StoreSettings } from '../../../workers/instruments.ts';
-import { openHost } from '../../../workers/instruments.ts';
+import type { StoreSettings } from '../../../workers/internal.ts';
+import { openHost } from '../../../workers/internal.ts';
 import type { ClusterOptions } from '../../index.ts';
 import type { ExperimentOptions, ExperimentReport } from './experiment.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';

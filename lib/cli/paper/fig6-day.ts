@@ -22,7 +22,7 @@ import {
   REPLICA_WORK,
   type Ring,
   type RingChange,
-} from '../../sim/instruments.ts';
+} from '../../sim/internal.ts';
 import { ZipfianGenerator } from '../workload/generators.ts';
 import { loadShareAt } from './measure/day.ts';
 

@@ -6,7 +6,7 @@
  * balance all day.
  */
 import type { Steward } from '../../index.ts';
-import { stewardOf } from '../../sim/instruments.ts';
+import { stewardOf } from '../../sim/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import {
   ClusterModel,

@@ -5,7 +5,7 @@
  * All keys are read equally often, so the load of a node is the share of the hash space that it keeps.
  */
 import { Prng } from '../../core/base/prng.ts';
-import { placePartitions } from '../../sim/instruments.ts';
+import { placePartitions } from '../../sim/internal.ts';
 import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import {

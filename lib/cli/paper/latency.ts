@@ -5,7 +5,7 @@
  * Runs in the simulator, where disks need time to sync and links are sometimes slow. The 24 hours are short.
  */
 import { Prng } from '../../core/base/prng.ts';
-import { drawExponential } from '../../sim/instruments.ts';
+import { drawExponential } from '../../sim/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import { loadShareAt } from './measure/day.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';

@@ -13,7 +13,7 @@
 import { NODE_COUNT_MAX } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { PARTITION_COUNT_MAX, roundShares } from '../../sim/instruments.ts';
+import { PARTITION_COUNT_MAX, roundShares } from '../../sim/internal.ts';
 
 const HASH_COUNT = 2 ** 32;
 

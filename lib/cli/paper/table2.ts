@@ -9,8 +9,8 @@
 import { clientAddress, type RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
-import type { ObservedEnvelope } from '../../sim/instruments.ts';
-import { clientGet, MessageKind } from '../../sim/instruments.ts';
+import type { ObservedEnvelope } from '../../sim/internal.ts';
+import { clientGet, MessageKind } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import {

@@ -22,7 +22,7 @@ import {
   type StoredRecord,
   shrinking,
   type WorldObserver,
-} from '../../sim/instruments.ts';
+} from '../../sim/internal.ts';
 import type { Plan, SeedReport, World } from '../../simulator.ts';
 import { ExitStatus, endAtInterrupts } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';

@@ -1,6 +1,6 @@
 /** The results of simulated runs: sums over many runs, the story of a failure, and tables for people. */
 import { storyLink } from '../../page/story-link.ts';
-import { reproduceCommand } from '../../sim/instruments.ts';
+import { reproduceCommand } from '../../sim/internal.ts';
 import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
 import { faultKinds } from '../../simulator.ts';
 import { formatCount, type Output, round } from '../terminal/output.ts';

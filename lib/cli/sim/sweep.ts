@@ -13,7 +13,7 @@ import {
   requiredSometimes,
   withLastWriterWins,
   withSiblings,
-} from '../../sim/instruments.ts';
+} from '../../sim/internal.ts';
 import type { Plan } from '../../simulator.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural, round } from '../terminal/output.ts';

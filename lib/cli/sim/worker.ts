@@ -4,7 +4,7 @@
  * Larger batches would gain nothing: a call takes microseconds, a run a good part of a second. Single runs keep the
  * progress smooth, and all threads busy to the end.
  */
-import { runSeedTwice } from '../../sim/instruments.ts';
+import { runSeedTwice } from '../../sim/internal.ts';
 import type { Plan, SeedReport } from '../../simulator.ts';
 import { runSeed } from '../../simulator.ts';
 

@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import { createInterface } from 'node:readline/promises';
-import { surveyDirectory } from '../../../workers/instruments.ts';
+import { surveyDirectory } from '../../../workers/internal.ts';
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import { asSentence } from '../../core/errors.ts';
 import { DynamoService } from '../../serve/dynamo/service.ts';

@@ -1,5 +1,5 @@
 /** Latencies of one phase of a load by kind of operation, and their table for the terminal. */
-import { LatencyRecorder } from '../../../workers/instruments.ts';
+import { LatencyRecorder } from '../../../workers/internal.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { formatCount, formatMs, round } from './output.ts';
 

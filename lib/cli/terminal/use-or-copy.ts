@@ -1,5 +1,5 @@
 /** Lets a command read a data folder that another process has open, or that may not be written to: it gets a copy. */
-import { copyDirectory, holdFollowingCopy, isWritable } from '../../../workers/instruments.ts';
+import { copyDirectory, holdFollowingCopy, isWritable } from '../../../workers/internal.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Terminal } from './with-cluster.ts';
 

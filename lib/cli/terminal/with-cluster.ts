@@ -51,6 +51,6 @@ export async function withCluster<T>(
 }
 
 async function hasProgram(dataDir: string): Promise<boolean> {
-  const { isServed } = await import('../../../workers/instruments.ts');
+  const { isServed } = await import('../../../workers/internal.ts');
   return isServed(dataDir);
 }

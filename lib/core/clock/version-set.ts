@@ -16,7 +16,7 @@
  * 4. Each sibling has its dot written out, so an actor's counters may have gaps.
  * 5. An entry of the vector whose actor has no sibling left is unused: it only keeps out values
  *    that were replaced. It may go once none of these can come back: see
- *    `actors/upkeep/collector.ts`.
+ *    `actors/maintenance/collector.ts`.
  *
  * Sets that keep the last writer only:
  * 6. There is at most one sibling, and a dot's counter is its timestamp. A write takes a timestamp

@@ -211,7 +211,7 @@ function readFlag(reader: ByteReader): boolean {
 
 /**
  * Counts a partition's collections of deleted keys. A record that was read in an epoch is not taken by a replica that has no
- * such key and knows of a later epoch: see `actors/upkeep/collector.ts`.
+ * such key and knows of a later epoch: see `actors/maintenance/collector.ts`.
  */
 export type CollectionEpoch = number;
 

@@ -1,6 +1,6 @@
 /**
  * Records in memory, by place and key. The in-memory store is made of two of these. The SQLite store has a buffer of its own, which
- * makes no objects (`workers/journal/journal-buffer.ts`) and is tested against this one.
+ * makes no objects (`workers/wal/journal-buffer.ts`) and is tested against this one.
  *
  * Invariant: a place that is held has keys.
  */

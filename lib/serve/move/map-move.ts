@@ -8,7 +8,7 @@
  * 3. Unless it is replacing, the move overwrites and deletes only items that it has written itself.
  */
 
-import { indexesOf, keyTextsOf } from '../../api/map/instruments.ts';
+import { indexesOf, keyTextsOf } from '../../api/map/internal.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import { formatItemKey } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';

@@ -2,7 +2,7 @@
  * The last phase of a run on several disks (I17). At rest the host must come to say that any disk can be
  * lost. Then one goes for ever, and buckets and maps must go on: on two disks whatever their quorums.
  */
-import { waitFor } from '../judge/checked-run.ts';
+import { waitFor } from '../checkers/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
 import type { MapSessions } from './map-sessions.ts';

@@ -32,10 +32,10 @@ import { NOTHING } from '../../core/clock/version-vector.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
-import type { SharedRun } from '../judge/checked-run.ts';
-import { defineIndexes, missingEntry, sessionIndexer } from '../judge/index-entries.ts';
-import { type FoundValue, ItemHistory, type ItemOperation } from '../judge/item-history.ts';
-import { ToldChanges } from '../judge/told-changes.ts';
+import type { SharedRun } from '../checkers/checked-run.ts';
+import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-entries.ts';
+import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
+import { ToldChanges } from '../checkers/told-changes.ts';
 import type { Plan } from '../plan/plan.ts';
 
 interface MapSessionsOptions extends SharedRun {

@@ -17,7 +17,7 @@
  * 3. **Liveness.** All nodes but a few die for ever (`liveness.ts`). Requests that the living can
  *    serve must succeed. In a plan with disks one whole disk goes instead (`lost-disk.ts`).
  *
- * What is right is decided by the oracle and the invariants: `lib/sim/judge/`.
+ * What is right is decided by the oracle and the invariants: `lib/sim/checkers/`.
  *
  * Invariant: a run depends only on its plan. Hooks change nothing.
  */
@@ -29,14 +29,14 @@ import { Prng } from '../../core/base/prng.ts';
 import { messageOf } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { partitionOfHash } from '../../core/ring/ring.ts';
+import { DotBinder } from '../checkers/dots.ts';
+import { Invariants } from '../checkers/invariants.ts';
+import { Oracle, type Write } from '../checkers/oracle.ts';
 import { FaultModel, type PartitionCopies } from '../faults/fault-model.ts';
 import { linkSettingsOf } from '../faults/link-faults.ts';
 import { Nemesis } from '../faults/nemesis.ts';
 import { isRingKind } from '../faults/ring-faults.ts';
 import { SharedDiskFaults } from '../faults/shared-disk-faults.ts';
-import { DotBinder } from '../judge/dots.ts';
-import { Invariants } from '../judge/invariants.ts';
-import { Oracle, type Write } from '../judge/oracle.ts';
 import { type LocatedKey, type PlannedKey, planKeys } from '../plan/buckets.ts';
 import { hasDisks, nodesOnDisksOf, plannedDiskOf } from '../plan/disks.ts';
 import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';

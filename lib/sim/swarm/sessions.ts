@@ -34,9 +34,9 @@ import { NOTHING, type VersionVector } from '../../core/clock/version-vector.ts'
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
-import type { SharedRun } from '../judge/checked-run.ts';
-import type { DotBinder } from '../judge/dots.ts';
-import type { Read, Write } from '../judge/oracle.ts';
+import type { SharedRun } from '../checkers/checked-run.ts';
+import type { DotBinder } from '../checkers/dots.ts';
+import type { Read, Write } from '../checkers/oracle.ts';
 import { isQuorumRead, type LocatedKey } from '../plan/buckets.ts';
 
 interface WorkloadOptions extends SharedRun {

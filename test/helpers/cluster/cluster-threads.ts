@@ -17,7 +17,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import { PreferenceLists, partitionOfHash, type Ring } from '../../../lib/core/ring/ring.ts';
 import { openHost } from '../../../workers/host/open-host.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
-import type { NodeStats } from '../../../workers/link/thread-messages.ts';
+import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { askUntil, Seen } from '../runner/ask-until.ts';
 
 /** Much background work, and buffers so small that the files are written to all the time. */

@@ -7,9 +7,9 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { unreachable } from '../../../lib/core/base/assert.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 import type { PartitionStore } from '../../../lib/core/store/contract.ts';
-import type { ThreadTask } from '../../../workers/link/thread-messages.ts';
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.ts';
+import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 
 /**
  * `disk-full`, `disk-error`: the next commit of a put fails, in each node that runs on the thread

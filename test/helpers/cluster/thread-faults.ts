@@ -5,7 +5,7 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { isEnd } from '../../../workers/host/thread-fleet.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
-import type { Control } from '../../../workers/link/control.ts';
+import type { Control } from '../../../workers/transport/control.ts';
 import type { FaultyThreadApi, ThreadFault } from './faulty-thread.ts';
 
 /** Has a cluster start its threads from a file that adds the faults. */

@@ -2,8 +2,8 @@
 
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
-import type { Screen, ShellTarget } from '../../../lib/cli/shell/command.ts';
-import { createShell } from '../../../lib/cli/shell/shell.ts';
+import type { Screen, ShellTarget } from '../../../lib/cli/repl/command.ts';
+import { createShell } from '../../../lib/cli/repl/shell.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';

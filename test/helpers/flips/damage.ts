@@ -4,8 +4,8 @@
  */
 import fs from 'node:fs';
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import { blocksSuffix, logSuffixes } from '../../../workers/journal/file-names.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { blocksSuffix, logSuffixes } from '../../../workers/wal/file-names.ts';
 
 /** The files of one store. */
 export interface StoreFiles {

@@ -8,7 +8,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import { findOwner } from '../../../workers/folder/directory-lock.ts';
+import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { WAIT_MS_MAX, within } from '../runner/ask-until.ts';
 import { openJobFolder } from './job-folder.ts';
 import { JobJudge } from './job-judge.ts';

@@ -36,7 +36,10 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['actors/ring/', 'Gossip and partition transfers'],
-    ['actors/upkeep/', 'Anti-entropy, hinted handoff, scrubbing and tombstone garbage collection'],
+    [
+      'actors/maintenance/',
+      'Anti-entropy, hinted handoff, scrubbing and tombstone garbage collection',
+    ],
     ['lib/api/bucket/', 'The bucket API'],
   ],
   [['lib/api/map/', 'The map API: atomic updates, transactions, indexes and watches']],
@@ -51,15 +54,15 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [['lib/sim/world/', 'The simulated host: clock, threads, links and nodes']],
   [['lib/sim/faults/', 'The faults of a run, and the fault budget']],
-  [['lib/sim/judge/', 'The invariant checkers and the read oracle']],
+  [['lib/sim/checkers/', 'The invariant checkers and the read oracle']],
   [['lib/sim/swarm/', 'The run of a seed: workload, phases and shrinking']],
   [['lib/sim/', 'The deterministic simulator']],
   [['workers/system/', 'Clocks, processes and file operations']],
-  [['workers/link/', 'Messages and calls between threads']],
-  [['workers/journal/', 'The write-ahead log and the write buffer']],
+  [['workers/transport/', 'Messages and calls between threads']],
+  [['workers/wal/', 'The write-ahead log and the write buffer']],
   [['workers/store/', "A node's SQLite database and block file"]],
   [
-    ['workers/folder/', 'The data directory: its lock, file names and `cluster.json`'],
+    ['workers/directory/', 'The data directory: its lock, file names and `cluster.json`'],
     ['workers/thread/', 'A worker thread, its nodes and the mailbox router'],
   ],
   [['workers/host/', 'Startup, supervision, backups and metrics of a cluster on threads']],
@@ -71,7 +74,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [
     ['lib/index.ts', 'The entry point `ringlet`'],
     ['lib/simulator.ts', 'The entry point `ringlet/simulator`'],
-    ['workers/instruments.ts', 'An internal entry point for commands and experiments'],
+    ['workers/internal.ts', 'An internal entry point for commands and experiments'],
   ],
   [
     ['lib/cli/charts/', 'SVG charts'],
@@ -94,7 +97,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['lib/cli/chaos/', 'Random fault injection for a cluster on threads'],
-    ['lib/cli/shell/', 'The REPL'],
+    ['lib/cli/repl/', 'The REPL'],
     ['lib/cli/sim/', 'Seed sweeps and replays'],
     ['lib/cli/text/', 'Readers for text and CSV files'],
     ['lib/page/browser/', 'The front end of the web UI'],
@@ -195,7 +198,7 @@ const refusals: readonly Refusal[] = [
   },
   {
     paths: ['lib/adapters/', 'lib/serve/dynamo/', 'lib/serve/redis/'],
-    imports: ['workers/instruments.ts', 'lib/sim/'],
+    imports: ['workers/internal.ts', 'lib/sim/'],
     names: [],
     rule: 'no inner entries of `workers/` and `lib/sim/`: they use what every application can',
   },
@@ -213,9 +216,9 @@ const guestImports = [
   'lib/core/errors.ts',
   'lib/core/base/',
   // Inner entries, which the package does not export.
-  'lib/api/map/instruments.ts',
-  'lib/sim/instruments.ts',
-  'workers/instruments.ts',
+  'lib/api/map/internal.ts',
+  'lib/sim/internal.ts',
+  'workers/internal.ts',
   // What `lib/core/base/` would have if its files could use modules of Node.js.
   'workers/system/host-time.ts',
   'workers/system/processes.ts',

@@ -1,8 +1,8 @@
 /** Nodes that collect deleted keys, and messages between them that arrive when a test says so. */
 import type { ExecutionContext } from 'ava';
+import { Collector } from '../../../actors/maintenance/collector.ts';
+import { HintedHandoff } from '../../../actors/maintenance/hinted-handoff.ts';
 import { NO_REPLY } from '../../../actors/replica/request-ids.ts';
-import { Collector } from '../../../actors/upkeep/collector.ts';
-import { HintedHandoff } from '../../../actors/upkeep/hinted-handoff.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { unreachable } from '../../../lib/core/base/assert.ts';
 import {

@@ -1,7 +1,8 @@
 /** Nodes whose only background work is anti-entropy and scrubs: they compare and repair their copies. */
+
+import { AntiEntropy } from '../../../actors/maintenance/anti-entropy.ts';
+import { Scrub } from '../../../actors/maintenance/scrub.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
-import { AntiEntropy } from '../../../actors/upkeep/anti-entropy.ts';
-import { Scrub } from '../../../actors/upkeep/scrub.ts';
 import { clientAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { equalBytes } from '../../../lib/core/base/bytes.ts';

@@ -1,9 +1,9 @@
 /** Writes by which a small store makes runs, merges them, uses their pages again and moves its blocks. */
 import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
-import { ThreadSyncs } from '../../../workers/journal/commit-log.ts';
-import { blocksSuffix } from '../../../workers/journal/file-names.ts';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
+import { ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { blocksSuffix } from '../../../workers/wal/file-names.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
 

@@ -29,7 +29,10 @@ import {
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import type { Durability } from '../../../lib/core/config/config.ts';
 import type { PartitionStore } from '../../../lib/core/store/contract.ts';
-import { type DataDirectory, openDataDirectory } from '../../../workers/folder/data-directory.ts';
+import {
+  type DataDirectory,
+  openDataDirectory,
+} from '../../../workers/directory/data-directory.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { bytesOf, keyOf, partitionId, storeOptions, untilDurable } from './store-fixture.ts';
 

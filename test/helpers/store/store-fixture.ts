@@ -10,10 +10,10 @@ import type {
   StoredRecord,
 } from '../../../lib/core/store/contract.ts';
 import type { SpaceName } from '../../../lib/core/store/place.ts';
-import { seedOf } from '../../../workers/journal/commit-log.ts';
-import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/journal/file-names.ts';
-import { LogFile } from '../../../workers/journal/log-file.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
+import { seedOf } from '../../../workers/wal/commit-log.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';
+import { LogFile } from '../../../workers/wal/log-file.ts';
 import { smallLimits } from './small-limits.ts';
 
 export const clusterId = 'c'.repeat(32);

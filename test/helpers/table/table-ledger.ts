@@ -4,8 +4,8 @@
  */
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import { ItemHistory, type ItemOperation } from '../../../lib/sim/judge/item-history.ts';
-import { ToldChanges } from '../../../lib/sim/judge/told-changes.ts';
+import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
+import { ToldChanges } from '../../../lib/sim/checkers/told-changes.ts';
 import { type Lists, SharedLog } from '../shared/shared-log.ts';
 import {
   type Decision,

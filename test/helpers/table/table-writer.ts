@@ -14,7 +14,7 @@
  */
 
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { registerQueueMap } from '../../../lib/api/map/instruments.ts';
+import { registerQueueMap } from '../../../lib/api/map/internal.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { openTable } from '../../../lib/table/table-store.ts';

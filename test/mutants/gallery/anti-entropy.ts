@@ -1,9 +1,9 @@
 /** Mutants of hash trees and of the comparisons that use them. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
-const antiEntropy = 'actors/upkeep/anti-entropy.ts';
+const antiEntropy = 'actors/maintenance/anti-entropy.ts';
 const rangeTrees = 'actors/replica/range-trees.ts';
-const rangeComparison = 'actors/upkeep/range-comparison.ts';
+const rangeComparison = 'actors/maintenance/range-comparison.ts';
 
 export const antiEntropyMutants: readonly Mutant[] = [
   {

@@ -1,8 +1,8 @@
 /** Mutants of deletes and their collection. */
 import { deletes, type Mutant } from '../mutant.ts';
 
-const collector = 'actors/upkeep/collector.ts';
-const collectionMember = 'actors/upkeep/collection-member.ts';
+const collector = 'actors/maintenance/collector.ts';
+const collectionMember = 'actors/maintenance/collection-member.ts';
 const tombstoneSearch = 'actors/replica/tombstone-search.ts';
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
 const dotFloor = 'actors/replica/dot-floor.ts';

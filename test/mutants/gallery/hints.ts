@@ -4,7 +4,7 @@ import { type Mutant, threeCopies } from '../mutant.ts';
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
 const coordinatedGet = 'actors/request/reads/coordinated-get.ts';
 const putTargets = 'actors/request/writes/put-targets.ts';
-const handoff = 'actors/upkeep/hinted-handoff.ts';
+const handoff = 'actors/maintenance/hinted-handoff.ts';
 const hintTable = 'actors/replica/hint-table.ts';
 const coordinator = 'actors/request/coordinator.ts';
 

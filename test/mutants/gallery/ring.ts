@@ -1,7 +1,7 @@
 /** Mutants of the ring: where copies are, and how that changes. */
 import { type Mutant, ringChanges } from '../mutant.ts';
 
-const handoff = 'actors/upkeep/hinted-handoff.ts';
+const handoff = 'actors/maintenance/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
 const versionSet = 'lib/core/clock/version-set.ts';
 const preferenceList = 'lib/core/ring/ring.ts';
@@ -10,7 +10,7 @@ const membership = 'lib/core/ring/membership.ts';
 const intake = 'actors/ring/partition-fill.ts';
 const release = 'actors/ring/partition-handover.ts';
 const pageReader = 'actors/replica/page-reader.ts';
-const backgroundTasks = 'actors/upkeep/background-tasks.ts';
+const backgroundTasks = 'actors/maintenance/background-tasks.ts';
 
 export const ringMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- placement

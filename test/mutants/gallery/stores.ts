@@ -4,9 +4,9 @@
  */
 import { deletes, type Mutant } from '../mutant.ts';
 
-const antiEntropy = 'actors/upkeep/anti-entropy.ts';
-const rangeComparison = 'actors/upkeep/range-comparison.ts';
-const recall = 'actors/upkeep/rejoin-check.ts';
+const antiEntropy = 'actors/maintenance/anti-entropy.ts';
+const rangeComparison = 'actors/maintenance/range-comparison.ts';
+const recall = 'actors/maintenance/rejoin-check.ts';
 const replica = 'actors/replica/replica.ts';
 const memberProgress = 'actors/replica/member-progress.ts';
 const peerMonitor = 'actors/replica/peer-monitor.ts';
@@ -15,7 +15,7 @@ const versionVector = 'lib/core/clock/version-vector.ts';
 const turn = 'lib/core/runtime/turn.ts';
 const opening = 'lib/core/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
-const commitLog = 'workers/journal/commit-log.ts';
+const commitLog = 'workers/wal/commit-log.ts';
 const tableWriter = 'workers/store/table-writer.ts';
 
 export const storeMutants: readonly Mutant[] = [
@@ -378,7 +378,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: 'workers/journal/log-file.ts',
+        file: 'workers/wal/log-file.ts',
         replace: 'return row.salt === before.salt && row.commitNumber > before.commitNumber;',
         by: 'return row.commitNumber !== before.commitNumber;',
       },

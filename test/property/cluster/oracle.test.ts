@@ -22,13 +22,13 @@ import {
   nodeOfActor,
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
-import { NEVER } from '../../../lib/sim/judge/history.ts';
+import { NEVER } from '../../../lib/sim/checkers/history.ts';
 import {
   Oracle,
   type OracleChecker,
   type Read,
   type Write,
-} from '../../../lib/sim/judge/oracle.ts';
+} from '../../../lib/sim/checkers/oracle.ts';
 import '../../helpers/runner/same-cases.ts';
 
 // ---------------------------------------------------------------------------------- the naive oracle

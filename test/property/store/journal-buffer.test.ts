@@ -5,8 +5,8 @@ import type { RecordKey } from '../../../lib/core/base/address.ts';
 import { REMOVAL } from '../../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import type { Place } from '../../../lib/core/store/place.ts';
-import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';
-import { ROW_HEAD_BYTES, readRecords } from '../../../workers/journal/log-file.ts';
+import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
+import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const places = [0, 1, 65_537] as Place[];

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { untilAnswering } from '../../../workers/folder/disk-probes.ts';
+import { untilAnswering } from '../../../workers/directory/disk-probes.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';

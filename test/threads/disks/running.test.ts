@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
-import { findCluster } from '../../../workers/folder/cluster-file.ts';
-import { lookInto, troubleOf } from '../../../workers/folder/folder-search.ts';
+import { findCluster } from '../../../workers/directory/cluster-file.ts';
+import { lookInto, troubleOf } from '../../../workers/directory/folder-search.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';

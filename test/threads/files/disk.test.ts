@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import type { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
 import { Cluster, string } from '../../../lib/index.ts';
-import type { NodeStats } from '../../../workers/link/thread-messages.ts';
+import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { faultyThreads, injectFault } from '../../helpers/cluster/thread-faults.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

@@ -6,9 +6,9 @@ import fs from 'node:fs';
 import test from 'ava';
 import { spaceNames } from '../../../lib/core/store/place.ts';
 import { string } from '../../../lib/index.ts';
-import { markPathIn, storePathIn } from '../../../workers/folder/directory-names.ts';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
+import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
   addressOf,
   eagerOptions,

@@ -15,7 +15,7 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import { string } from '../../../lib/index.ts';
-import { markPathIn, storePathIn } from '../../../workers/folder/directory-names.ts';
+import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { keysOf, openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

@@ -7,8 +7,8 @@ import { resolveConfig } from '../../../lib/core/config/config.ts';
 import { isRingletError, RingletError } from '../../../lib/core/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
 import type { ThreadBody } from '../../../workers/host/thread-worker.ts';
-import { Control, exposeControl } from '../../../workers/link/control.ts';
-import type { ThreadTask } from '../../../workers/link/thread-messages.ts';
+import { Control, exposeControl } from '../../../workers/transport/control.ts';
+import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 
 interface Api {
   add(a: number, b: number): number;
@@ -145,7 +145,9 @@ function openBusyThread(t: ExecutionContext, timeoutMs: number) {
     work(durationMs: number): number;
   }
   const { port1, port2 } = new MessageChannel();
-  const module = JSON.stringify(new URL('../../../workers/link/control.ts', import.meta.url).href);
+  const module = JSON.stringify(
+    new URL('../../../workers/transport/control.ts', import.meta.url).href,
+  );
   const code = `const { workerData: port } = require('node:worker_threads');
     const work = (durationMs) => {
       for (const endMs = performance.now() + durationMs; performance.now() < endMs; );

@@ -4,7 +4,7 @@
  */
 
 import type { ExecutionContext } from 'ava';
-import { PROGRESS_MS_MAX } from '../../../actors/upkeep/rejoin-check.ts';
+import { PROGRESS_MS_MAX } from '../../../actors/maintenance/rejoin-check.ts';
 import { type Bucket, type Entry, type RingletError, string } from '../../../lib/index.ts';
 import {
   keysOf,

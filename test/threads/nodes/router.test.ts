@@ -7,7 +7,7 @@ import type { ExecutionContext } from 'ava';
 import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
 import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { type Bucket, string } from '../../../lib/index.ts';
-import { FramePort, type FramePortLimits } from '../../../workers/link/frame-port.ts';
+import { FramePort, type FramePortLimits } from '../../../workers/transport/frame-port.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

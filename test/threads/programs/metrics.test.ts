@@ -5,7 +5,7 @@
 import test from 'ava';
 import { assert } from '../../../lib/core/base/assert.ts';
 import { Cluster, string } from '../../../lib/index.ts';
-import { RequestLatencies } from '../../../workers/link/request-latencies.ts';
+import { RequestLatencies } from '../../../workers/transport/request-latencies.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 interface Family {

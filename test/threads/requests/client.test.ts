@@ -196,7 +196,7 @@ test('clients that close are forgotten, so there is always room for new ones [sl
 });
 
 test('connecting through a silent port ends with a timeout', async (t) => {
-  const { RemoteClient } = await import('../../../workers/link/remote-client.ts');
+  const { RemoteClient } = await import('../../../workers/transport/remote-client.ts');
   const { port1, port2 } = new MessageChannel();
   // Without this the process would end before the port closes.
   port1.ref();

@@ -1,6 +1,6 @@
 /** Indexes of maps on disks, from other threads, and after writes that nobody here can read. */
 import { structured } from '../../../lib/adapters/structured.ts';
-import { mapEntries } from '../../../lib/cli/shell/map-entries.ts';
+import { mapEntries } from '../../../lib/cli/repl/map-entries.ts';
 import { bytes, Cluster, type ClusterMap, connect } from '../../../lib/index.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
-import { findSocket } from '../../../workers/folder/socket-path.ts';
+import { findSocket } from '../../../workers/directory/socket-path.ts';
 import { Heirs } from '../../../workers/shared/heirs.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { askUntil, Seen, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';

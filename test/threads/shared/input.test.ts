@@ -9,7 +9,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { FrameBuilder } from '../../../lib/core/protocol/frame.ts';
 import { type Message, memberStatus } from '../../../lib/core/protocol/messages.ts';
 import { Cluster, json, type RingletError } from '../../../lib/index.ts';
-import { connectIn, listenIn } from '../../../workers/folder/socket-path.ts';
+import { connectIn, listenIn } from '../../../workers/directory/socket-path.ts';
 import { HOST_CHANNEL, ITEMS_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { Wire } from '../../../workers/shared/wire.ts';

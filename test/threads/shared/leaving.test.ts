@@ -12,8 +12,8 @@ import {
   type HeldDirectory,
   lockDirectory,
   noteOpen,
-} from '../../../workers/folder/directory-lock.ts';
-import { SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
+} from '../../../workers/directory/directory-lock.ts';
+import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { CallGate } from '../../../workers/shared/call-gate.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';

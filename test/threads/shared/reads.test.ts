@@ -9,12 +9,12 @@ import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
 import { MAP_START } from '../../../lib/core/base/address.ts';
 import { defaultLimits, defaultReplication } from '../../../lib/core/config/config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import type { CallMessage } from '../../../workers/link/call-port.ts';
-import { serveItems } from '../../../workers/link/item-server.ts';
-import type { MessageLink } from '../../../workers/link/message-link.ts';
-import { BATCH_COUNT_MAX } from '../../../workers/link/read-batches.ts';
-import { RemoteItems } from '../../../workers/link/remote-items.ts';
 import { CallGate } from '../../../workers/shared/call-gate.ts';
+import type { CallMessage } from '../../../workers/transport/call-port.ts';
+import { serveItems } from '../../../workers/transport/item-server.ts';
+import type { MessageLink } from '../../../workers/transport/message-link.ts';
+import { BATCH_COUNT_MAX } from '../../../workers/transport/read-batches.ts';
+import { RemoteItems } from '../../../workers/transport/remote-items.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 
 const settings = {

@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { findSharing } from '../../../workers/folder/directory-lock.ts';
+import { findSharing } from '../../../workers/directory/directory-lock.ts';
 import test from '../../helpers/runner/serial.ts';
 import { sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-const lockModule = new URL('../../../workers/folder/directory-lock.ts', import.meta.url).href;
+const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
 
 /** Starts a process that locks a new directory for sharing, and never listens. */
 async function lockWithoutListening(t: ExecutionContext, platform = process.platform) {

@@ -6,13 +6,13 @@ import { Server } from 'node:net';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
-import { findOwner } from '../../../workers/folder/directory-lock.ts';
-import { LOCK_FILE } from '../../../workers/folder/directory-names.ts';
-import { askSocket, connectIn, SOCKET_FILE } from '../../../workers/folder/socket-path.ts';
-import type { CallMessage } from '../../../workers/link/call-port.ts';
+import { findOwner } from '../../../workers/directory/directory-lock.ts';
+import { LOCK_FILE } from '../../../workers/directory/directory-names.ts';
+import { askSocket, connectIn, SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { HOST_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
+import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
@@ -97,7 +97,7 @@ test('a suspended process keeps its folder although its socket and its lock are 
   t.false(fs.existsSync(path.join(dataDir, LOCK_FILE)));
   if (hasContainers()) {
     // From there the process cannot be seen.
-    const { href } = new URL('../../../workers/folder/departure.ts', import.meta.url);
+    const { href } = new URL('../../../workers/directory/departure.ts', import.meta.url);
     const program = `(await import('${href}')).awaitDeparture(${JSON.stringify(dataDir)})`;
     const command = [...inContainer, process.execPath, '--input-type=module', '--eval', program];
     await t.throwsAsync(promisify(execFile)(command[0]!, command.slice(1)), {
@@ -139,7 +139,7 @@ test('on a disk without sockets one process has the folder, and others hear why'
 test('a process waits for another one that shares the folder and is slow to start', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   fs.mkdirSync(dataDir);
-  const lockModule = new URL('../../../workers/folder/directory-lock.ts', import.meta.url).href;
+  const lockModule = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
   // Longer than anybody waits for a process that does not share it.
   const program = `
     const { lockDirectory } = await import(${JSON.stringify(lockModule)});

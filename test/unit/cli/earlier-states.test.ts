@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { EarlierStates } from '../../../lib/cli/backup-follow.ts';
 import { timedName } from '../../../workers/host/backup-retention.ts';
-import type { Follower } from '../../../workers/instruments.ts';
+import type { Follower } from '../../../workers/internal.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('a state is due after the interval, unless the last one has the same content', async (t) => {

@@ -2,8 +2,8 @@
 import test from 'ava';
 import type { JoinOptions, RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
-import type { Screen } from '../../../lib/cli/shell/command.ts';
-import { createShell } from '../../../lib/cli/shell/shell.ts';
+import type { Screen } from '../../../lib/cli/repl/command.ts';
+import { createShell } from '../../../lib/cli/repl/shell.ts';
 import { createTarget, openShell, plansOn } from '../../helpers/command/shell-target.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';

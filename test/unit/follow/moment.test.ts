@@ -5,8 +5,8 @@ import test, { type ExecutionContext } from 'ava';
 import { CopiedStore, LogAppender } from '../../../workers/follow/copied-store.ts';
 import { readToMoment } from '../../../workers/follow/following-copy.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
-import { CommitLog, seedOf } from '../../../workers/journal/commit-log.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { CommitLog, seedOf } from '../../../workers/wal/commit-log.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const start: TailPosition = { commitNumber: 0, incarnation: 1, row: null };

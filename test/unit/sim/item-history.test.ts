@@ -1,7 +1,7 @@
 /** The judge of maps, with histories that are right or wrong for one reason. */
 import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
-import { ItemHistory, type ItemOperation } from '../../../lib/sim/judge/item-history.ts';
+import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
 
 const tea = 'tea' as RecordKey;
 const milk = 'milk' as RecordKey;

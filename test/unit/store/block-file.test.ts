@@ -3,12 +3,12 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { CommitLog, ThreadSyncs } from '../../../workers/journal/commit-log.ts';
 import { BLOCK_BYTES, BlockFile, STAMP_BYTES } from '../../../workers/store/block-file.ts';
 import { BlockList } from '../../../workers/store/block-list.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
+import { CommitLog, ThreadSyncs } from '../../../workers/wal/commit-log.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
 import {

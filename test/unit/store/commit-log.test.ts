@@ -6,9 +6,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Place } from '../../../lib/core/store/place.ts';
-import { CommitLog } from '../../../workers/journal/commit-log.ts';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
-import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';
+import { CommitLog } from '../../../workers/wal/commit-log.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
 import { bytesOf, flipByte, keyOf, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const { POSITIVE_INFINITY: all } = Number;

@@ -2,16 +2,16 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { CommitLog } from '../../../workers/journal/commit-log.ts';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
+import { readLogName } from '../../../workers/store/copied-log.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { CommitLog } from '../../../workers/wal/commit-log.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
   COPYING_MS_MAX,
   type FollowerNote,
   NOTE_MS_MAX,
-} from '../../../workers/journal/follower-notes.ts';
-import { ROW_HEAD_BYTES } from '../../../workers/journal/log-file.ts';
-import { readLogName } from '../../../workers/store/copied-log.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+} from '../../../workers/wal/follower-notes.ts';
+import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
 import { putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { storeOptions } from '../../helpers/store/store-fixture.ts';

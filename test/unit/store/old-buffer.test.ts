@@ -1,8 +1,8 @@
 /** A full buffer gives its records in the order of places and keys, however much of it is sorted before. */
 import test from 'ava';
 import type { Place } from '../../../lib/core/store/place.ts';
-import { JournalBuffer } from '../../../workers/journal/journal-buffer.ts';
-import { OldBuffer } from '../../../workers/journal/old-buffer.ts';
+import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
+import { OldBuffer } from '../../../workers/wal/old-buffer.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 
 /** Places with more keys than are sorted at once, and with few. */

@@ -4,11 +4,11 @@ import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/config.ts';
-import { seedOf } from '../../../workers/journal/commit-log.ts';
-import { LogFile } from '../../../workers/journal/log-file.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import { seedOf } from '../../../workers/wal/commit-log.ts';
+import { LogFile } from '../../../workers/wal/log-file.ts';
 import {
   createFile,
   fill,

@@ -1,7 +1,7 @@
 /** What is said if the system does not let a store's file be opened. */
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { attempt } from '../../../workers/folder/directory-error.ts';
+import { attempt } from '../../../workers/directory/directory-error.ts';
 import { openingError } from '../../../workers/store/store-errors.ts';
 
 const systemError = (code: string) => Object.assign(new Error(`${code}: no`), { code });

@@ -9,12 +9,12 @@ import Database from 'better-sqlite3';
 import { keyOrders, type RecordKey } from '../../../lib/core/base/address.ts';
 import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
-import { CommitLog, ThreadSyncs } from '../../../workers/journal/commit-log.ts';
-import { readJournal } from '../../../workers/journal/read-journal.ts';
 import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
 import { openStoreFile } from '../../../workers/store/store-file.ts';
+import { CommitLog, ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { readJournal } from '../../../workers/wal/read-journal.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
 import {

@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { logSuffixes } from '../../../workers/journal/file-names.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
 
 import {
   bytesOf,

@@ -2,7 +2,7 @@
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import { adviceOf, problemOf, RingletError } from '../../../lib/core/errors.ts';
-import { CallPort } from '../../../workers/link/call-port.ts';
+import { CallPort } from '../../../workers/transport/call-port.ts';
 
 interface Server {
   /** Asks the client to double a number, and adds one. */

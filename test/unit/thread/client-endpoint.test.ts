@@ -12,8 +12,8 @@ import {
 import { resolveConfig } from '../../../lib/core/config/config.ts';
 import { refusalOf } from '../../../lib/core/protocol/refusals.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
-import { ClientEndpoint } from '../../../workers/link/client-endpoint.ts';
-import { FramePort } from '../../../workers/link/frame-port.ts';
+import { ClientEndpoint } from '../../../workers/transport/client-endpoint.ts';
+import { FramePort } from '../../../workers/transport/frame-port.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 

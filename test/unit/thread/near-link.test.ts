@@ -1,6 +1,6 @@
 /** Links within a thread: messages come in order, after their sender has gone on, and none after the end. */
 import test from 'ava';
-import { createNearLink } from '../../../workers/link/message-link.ts';
+import { createNearLink } from '../../../workers/transport/message-link.ts';
 
 test('messages wait for a listener and for their sender, and keep their order', async (t) => {
   const [one, other] = createNearLink();

@@ -9,10 +9,10 @@ import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { defaultLimits, resolveConfig } from '../../../lib/core/config/config.ts';
 import { foundMembership } from '../../../lib/core/ring/membership.ts';
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
-import { PROGRESS } from '../../../workers/link/thread-messages.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
 import { NodeThread } from '../../../workers/thread/node-thread.ts';
+import { PROGRESS } from '../../../workers/transport/thread-messages.ts';
 import {
   bootId,
   bytesOf,

@@ -3,8 +3,8 @@ import type { MessagePort } from 'node:worker_threads';
 import test from 'ava';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { CallMessage } from '../../../workers/link/call-port.ts';
-import { RemoteItems } from '../../../workers/link/remote-items.ts';
+import type { CallMessage } from '../../../workers/transport/call-port.ts';
+import { RemoteItems } from '../../../workers/transport/remote-items.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 
 test('values count until they are answered, and no longer', async (t) => {

@@ -5,12 +5,12 @@
  * Requests are sent at planned times, whether or not earlier ones are answered, and their latencies count from these times.
  */
 
-import type { OpenedHost } from '../../../../workers/instruments.ts';
+import type { OpenedHost } from '../../../../workers/internal.ts';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { bucketPrefix, recordKey } from '../../../core/base/address.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
-import { partitionOf, type RequestSettings, type Ring } from '../../../sim/instruments.ts';
+import { partitionOf, type RequestSettings, type Ring } from '../../../sim/internal.ts';
 import type { ExperimentOptions } from '../experiment.ts';
 import { loadShareAt } from './day.ts';
 

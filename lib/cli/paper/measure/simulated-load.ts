@@ -15,8 +15,8 @@ import {
 import { assert } from '../../../core/base/assert.ts';
 import type { Prng } from '../../../core/base/prng.ts';
 import type { NodeOptions } from '../../../index.ts';
-import type { RequestSettings } from '../../../sim/instruments.ts';
-import { partitionOf, World, type WorldOptions } from '../../../sim/instruments.ts';
+import type { RequestSettings } from '../../../sim/internal.ts';
+import { partitionOf, World, type WorldOptions } from '../../../sim/internal.ts';
 import { drawDelayMs, slowLinks } from './slow-links.ts';
 
 const CLIENT_COUNT = 8;

@@ -1,7 +1,7 @@
 /** A simulated cluster in the browser, whose time passes as fast as that of the clock on the wall. */
 import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
 import { json } from '../../../core/base/json.ts';
-import { storedKeys } from '../../../sim/instruments.ts';
+import { storedKeys } from '../../../sim/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
 import { type CallTarget, createCalls } from '../../calls.ts';
 import {

@@ -1,7 +1,7 @@
 /** The faults of links that are in force in a world: in words, and as pairs of nodes that do not hear each other. */
 import type { ActorAddress } from '../../../core/base/address.ts';
-import type { NetworkCommand } from '../../../sim/instruments.ts';
-import { describeAddress } from '../../../sim/instruments.ts';
+import type { NetworkCommand } from '../../../sim/internal.ts';
+import { describeAddress } from '../../../sim/internal.ts';
 import type { LinkSettings, World } from '../../../simulator.ts';
 
 export interface LinkFault {

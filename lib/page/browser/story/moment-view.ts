@@ -1,6 +1,6 @@
 /** A recording at one moment, as the page shows it. */
 import type { RecordKey } from '../../../core/base/address.ts';
-import { describeAddress, describeKey } from '../../../sim/instruments.ts';
+import { describeAddress, describeKey } from '../../../sim/internal.ts';
 import { isCutOff } from '../../link-watch.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';

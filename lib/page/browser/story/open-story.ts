@@ -3,7 +3,7 @@
  * somebody a run. The seed is run in the browser, by a worker if there are any.
  */
 import { messageOf } from '../../../core/errors.ts';
-import { readStoryAddress, storyAddress } from '../../../sim/instruments.ts';
+import { readStoryAddress, storyAddress } from '../../../sim/internal.ts';
 import type { Plan } from '../../../simulator.ts';
 import { drawPlan, faultKinds } from '../../../simulator.ts';
 import { byId, createButton, setText } from '../dom.ts';

@@ -14,7 +14,7 @@ import type {
   VerdictEvent,
   Write,
   WriteOutcome,
-} from '../../../sim/instruments.ts';
+} from '../../../sim/internal.ts';
 import {
   describe,
   describeAddress,
@@ -25,7 +25,7 @@ import {
   kindName,
   replicationFactorOf,
   watchSeed,
-} from '../../../sim/instruments.ts';
+} from '../../../sim/internal.ts';
 import type { Plan, SeedReport, World } from '../../../simulator.ts';
 import { readLinkFaults } from './link-faults.ts';
 import {

@@ -10,7 +10,7 @@ import {
   decodeVersionSet,
   describeAddress,
   describeDot,
-} from '../../../sim/instruments.ts';
+} from '../../../sim/internal.ts';
 import type { World } from '../../../simulator.ts';
 import type { LinkFault } from './link-faults.ts';
 

@@ -1,5 +1,5 @@
 /** The page of a story: what failed, a slider through the run, and what there was at each moment. */
-import { describeAddress, reproduceCommand } from '../../../sim/instruments.ts';
+import { describeAddress, reproduceCommand } from '../../../sim/internal.ts';
 import type { SeedReport, Violation } from '../../../simulator.ts';
 import type { ClusterView } from '../../view.ts';
 import { byId, createButton, html, setText, svg } from '../dom.ts';

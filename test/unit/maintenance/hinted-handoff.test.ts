@@ -3,9 +3,9 @@
  * target holds up another.
  */
 import test, { type ExecutionContext } from 'ava';
+import { HintedHandoff } from '../../../actors/maintenance/hinted-handoff.ts';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
 import { RequestIds } from '../../../actors/replica/request-ids.ts';
-import { HintedHandoff } from '../../../actors/upkeep/hinted-handoff.ts';
 import type {
   ActorAddress,
   PartitionId,

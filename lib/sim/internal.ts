@@ -46,9 +46,9 @@ export { countNear } from '../core/ring/spacing.ts';
 export { stewardOf } from '../core/ring/steward.ts';
 export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
 export { CORRUPT, type StoredRecord } from '../core/store/contract.ts';
+export type { Write, WriteOutcome } from './checkers/oracle.ts';
 // Simulated hosts, and what can be watched in them.
 export type { CommittedPut } from './disk/disk-file.ts';
-export type { Write, WriteOutcome } from './judge/oracle.ts';
 // Seeds, their plans and their runs.
 export {
   type PlanChanges,

@@ -3,7 +3,7 @@
  * several, on different disks: see `cluster-folders.ts`.
  *
  * Invariants:
- * 1. A folder has one owner at a time: see `workers/folder/directory-lock.ts`.
+ * 1. A folder has one owner at a time: see `workers/directory/directory-lock.ts`.
  * 2. `cluster.json` names a node from before the node has files until after they are gone.
  * 3. A node is noted as started before it acknowledges anything, and until the user empties it.
  * 4. A note is never ahead of what the node's store has durably.
@@ -14,11 +14,11 @@ import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/config.ts';
 import { isRingletError, quote, RingletError } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
 import {
   asCopy,
   type ClusterFile,

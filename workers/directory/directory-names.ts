@@ -8,10 +8,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/config.ts';
 import { codeOf } from '../../lib/core/errors.ts';
-import { companionSuffixes } from '../journal/file-names.ts';
-import type { StoreFiles } from '../link/thread-messages.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
+import type { StoreFiles } from '../transport/thread-messages.ts';
+import { companionSuffixes } from '../wal/file-names.ts';
 import { attempt, directoryError } from './directory-error.ts';
 
 export const CLUSTER_FILE = 'cluster.json';

@@ -4,7 +4,7 @@
  */
 export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
 export { spaceNames } from '../lib/core/store/place.ts';
-export { acceptLosses } from './folder/accept-losses.ts';
+export { acceptLosses } from './directory/accept-losses.ts';
 export {
   checkName,
   isWritable,
@@ -12,11 +12,11 @@ export {
   storeFiles,
   storePathIn,
   UNFINISHED_FILE,
-} from './folder/directory-names.ts';
-export { checkMounted } from './folder/folder-layout.ts';
-export { probeCluster } from './folder/folder-search.ts';
-export { isServed } from './folder/socket-path.ts';
-export { listWithoutSystemEntries } from './folder/system-entries.ts';
+} from './directory/directory-names.ts';
+export { checkMounted } from './directory/folder-layout.ts';
+export { probeCluster } from './directory/folder-search.ts';
+export { isServed } from './directory/socket-path.ts';
+export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
 export { holdFollowingCopy } from './follow/following-copy.ts';
 export { FollowingEnded } from './follow/following-ended.ts';
@@ -42,7 +42,7 @@ export {
   pendingChanges,
   surveyDirectory,
 } from './inspect/inspect.ts';
-export { blocksSuffix } from './journal/file-names.ts';
-export { LatencyRecorder } from './link/request-latencies.ts';
-export type { StoreSettings } from './link/thread-messages.ts';
 export { hasOtherProcesses } from './shared/open-shared.ts';
+export { LatencyRecorder } from './transport/request-latencies.ts';
+export type { StoreSettings } from './transport/thread-messages.ts';
+export { blocksSuffix } from './wal/file-names.ts';

@@ -2,14 +2,14 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { acceptLosses } from '../../../workers/folder/accept-losses.ts';
+import { acceptLosses } from '../../../workers/directory/accept-losses.ts';
 import {
   type ClusterFile,
   findCluster,
   writeCluster,
-} from '../../../workers/folder/cluster-file.ts';
-import { openDataDirectory } from '../../../workers/folder/data-directory.ts';
-import { hasDiverged, searchCluster } from '../../../workers/folder/folder-search.ts';
+} from '../../../workers/directory/cluster-file.ts';
+import { openDataDirectory } from '../../../workers/directory/data-directory.ts';
+import { hasDiverged, searchCluster } from '../../../workers/directory/folder-search.ts';
 import { unmount } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 

@@ -5,30 +5,30 @@
  *
  * | | what must hold | checked | by |
  * | --- | --- | --- | --- |
- * | I1 | no acknowledged write is lost | at rest | `lib/sim/judge/oracle.ts` |
+ * | I1 | no acknowledged write is lost | at rest | `lib/sim/checkers/oracle.ts` |
  * | I2 | nothing comes back that an acknowledged write had seen | at rest | the same |
  * | I3 | a read returns only what was written, byte for byte | always | the same |
- * | I4 | all owners of a key hold the same bytes, nobody else holds any, and no hint is left | at rest | `lib/sim/judge/convergence.ts` |
- * | I5 | siblings have not seen each other | always | `lib/sim/judge/oracle.ts` |
+ * | I4 | all owners of a key hold the same bytes, nobody else holds any, and no hint is left | at rest | `lib/sim/checkers/convergence.ts` |
+ * | I5 | siblings have not seen each other | always | `lib/sim/checkers/oracle.ts` |
  * | I6 | a dot names one write for ever | always | the same |
  * | I7 | a session sees what it wrote, and never less than it saw | always | the same |
  * | I8 | with strict quorums and R + W > N a read sees every write acknowledged before it | always | the same |
  * | I9 | counters lose no addition, and count none twice | in a test | `test/sim/counters.test.ts` |
- * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/judge/unneeded-writes.ts` |
- * | I11 | each hash tree is that of the records | at rest | `lib/sim/judge/hash-trees.ts` |
- * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/judge/unneeded-writes.ts` |
- * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/judge/deadlines.ts`, `lib/sim/swarm/sessions.ts` |
- * | I14 | mailboxes, hints and requests keep to their limits | always | `lib/sim/judge/limits.ts` |
- * | I15 | each partition has as many distinct owners as it can, and all members of an epoch have one ring | always | `lib/sim/judge/ring-agreement.ts` |
+ * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/checkers/unneeded-writes.ts` |
+ * | I11 | each hash tree is that of the records | at rest | `lib/sim/checkers/hash-trees.ts` |
+ * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/checkers/unneeded-writes.ts` |
+ * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/sessions.ts` |
+ * | I14 | mailboxes, hints and requests keep to their limits | always | `lib/sim/checkers/limits.ts` |
+ * | I15 | each partition has as many distinct owners as it can, and all members of an epoch have one ring | always | `lib/sim/checkers/ring-agreement.ts` |
  * | I16 | the same seed gives the same run | in a sample of seeds | `lib/sim/swarm/run-seed.ts` |
  * | I17 | the living serve what they can | when most nodes have died | `lib/sim/swarm/liveness.ts` |
- * | I18 | what failed for certain was applied nowhere | always | `lib/sim/judge/oracle.ts` |
- * | I19 | an item of a map is changed in one step, and several as a whole | at the end of a round | `lib/sim/judge/item-history.ts` |
+ * | I18 | what failed for certain was applied nowhere | always | `lib/sim/checkers/oracle.ts` |
+ * | I19 | an item of a map is changed in one step, and several as a whole | at the end of a round | `lib/sim/checkers/item-history.ts` |
  * | I20 | what a map says of an item changes by a write alone, also when its process has died | at the end of a round | the same |
  * | I21 | requests end soon if one node is cut off and the others have enough copies | at rest | `lib/sim/swarm/cut-off.ts` |
- * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/judge/told-changes.ts` |
- * | I23 | an item is found by the indexes of its map | always | `lib/sim/judge/index-entries.ts` |
- * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/judge/disk-copies.ts` |
+ * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/checkers/told-changes.ts` |
+ * | I23 | an item is found by the indexes of its map | always | `lib/sim/checkers/index-entries.ts` |
+ * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/checkers/disk-copies.ts` |
  *
  * This file decides when each is checked.
  */

@@ -8,15 +8,18 @@ import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
-import type { ClusterShape } from '../../../workers/folder/cluster-file.ts';
-import { type DataDirectory, openDataDirectory } from '../../../workers/folder/data-directory.ts';
-import type { ShapeOptions } from '../../../workers/folder/folder-search.ts';
+import type { ClusterShape } from '../../../workers/directory/cluster-file.ts';
+import {
+  type DataDirectory,
+  openDataDirectory,
+} from '../../../workers/directory/data-directory.ts';
+import type { ShapeOptions } from '../../../workers/directory/folder-search.ts';
 import {
   LABEL_FILE,
   labelTemporary,
   removeAbandonedDirectories,
   touchFiles,
-} from '../../../workers/folder/held-directory.ts';
+} from '../../../workers/directory/held-directory.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
@@ -89,7 +92,7 @@ test('a temporary folder is removed when it is closed', (t) => {
 
 test('the temporary folder of a killed process can be removed by others', async (t) => {
   const parent = temporaryFolder(t);
-  const module = new URL('../../../workers/folder/held-directory.ts', import.meta.url);
+  const module = new URL('../../../workers/directory/held-directory.ts', import.meta.url);
   const program = `
     import { openTemporaryDirectory } from ${JSON.stringify(module)};
     openTemporaryDirectory();
@@ -328,7 +331,7 @@ test('a process can open a folder only once', (t) => {
 
 test('the error names the process that has the folder open, and the lock disappears with it', async (t) => {
   const folder = temporaryFolder(t);
-  const module = new URL('../../../workers/folder/data-directory.ts', import.meta.url).href;
+  const module = new URL('../../../workers/directory/data-directory.ts', import.meta.url).href;
   const program = `
     import { openDataDirectory } from ${JSON.stringify(module)};
     openDataDirectory(${JSON.stringify(folder)}, ${JSON.stringify(options)});

@@ -12,7 +12,7 @@
  *    this process, which cover its other threads.
  * 4. The owner takes the system's lock again soon after it was lost. Nobody sees whether a process of
  *    another container runs, so whoever finds the name of one watches for longer than that takes
- *    (see `workers/folder/departure.ts`, also for a lock file that was deleted).
+ *    (see `workers/directory/departure.ts`, also for a lock file that was deleted).
  *
  * Invariants:
  * 1. A process that was killed leaves nothing behind that somebody would have to remove.

@@ -4,7 +4,7 @@
  * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
  */
 
-import { surroundingsOf } from '../../api/map/instruments.ts';
+import { surroundingsOf } from '../../api/map/internal.ts';
 import { shorten } from '../../core/base/check.ts';
 import { intendedName } from '../../core/base/suggestion.ts';
 import { isRingletError } from '../../core/errors.ts';

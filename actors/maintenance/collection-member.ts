@@ -1,6 +1,6 @@
 /**
  * The part of every member in a collection, the leader included: it says whether it is clear and
- * which keys it confirms, and removes what all members have confirmed. `actors/upkeep/collector.ts`
+ * which keys it confirms, and removes what all members have confirmed. `actors/maintenance/collector.ts`
  * describes the protocol and why nothing deleted comes back.
  *
  * Invariants:

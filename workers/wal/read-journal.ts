@@ -3,7 +3,7 @@
  *
  * In store files up to format 2 the journal is a table with a row for each commit: a checksum (4
  * bytes), which begins with the number of the row, and then its records, as in
- * `workers/journal/log-file.ts`. When such a file is opened its records go to the ordered tables,
+ * `workers/wal/log-file.ts`. When such a file is opened its records go to the ordered tables,
  * and the table is dropped.
  */
 import { crc32 } from 'node:zlib';

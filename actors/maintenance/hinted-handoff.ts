@@ -13,7 +13,7 @@
  *    node knows in that turn. No collection completes while there is a hint. So a target that calls
  *    a record stale has heard of an attempt that this node has not heard of: the node notes the
  *    epoch and sends the record again. Nothing is dropped because it is old; see
- *    `actors/upkeep/collector.ts`.
+ *    `actors/maintenance/collector.ts`.
  * 3. Each target may have a share of the deliveries under way, and a pause of its own when it
  *    refuses or stays silent. So no target holds up the others.
  * 4. If owners have changed, the present owners get the record.

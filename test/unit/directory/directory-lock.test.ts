@@ -12,8 +12,8 @@ import { createInterface } from 'node:readline';
 import { Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { awaitDeparture } from '../../../workers/folder/departure.ts';
-import { findOwner, lockDirectory, noteOpen } from '../../../workers/folder/directory-lock.ts';
+import { awaitDeparture } from '../../../workers/directory/departure.ts';
+import { findOwner, lockDirectory, noteOpen } from '../../../workers/directory/directory-lock.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
@@ -21,7 +21,7 @@ import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const require = createRequire(import.meta.url);
-const module = new URL('../../../workers/folder/directory-lock.ts', import.meta.url).href;
+const module = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
 const isLinux = process.platform === 'linux';
 
 /** A folder that has been open before, so that it has a lock file. */

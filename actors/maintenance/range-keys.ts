@@ -1,7 +1,7 @@
 /**
  * The last step of comparing a range: one owner names the keys of an interval, with digests. The
  * other owner goes through its own keys and answers what differs. Both sides of
- * `actors/upkeep/anti-entropy.ts` use this file.
+ * `actors/maintenance/anti-entropy.ts` use this file.
  *
  * Invariants:
  * 1. A record is sent only if the other owner lacks it or has a different one. If both have

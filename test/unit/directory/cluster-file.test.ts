@@ -7,8 +7,8 @@ import {
   asCopy,
   CLUSTER_FORMAT_VERSION,
   findCluster,
-} from '../../../workers/folder/cluster-file.ts';
-import { searchCluster } from '../../../workers/folder/folder-search.ts';
+} from '../../../workers/directory/cluster-file.ts';
+import { searchCluster } from '../../../workers/directory/folder-search.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 function archived(format: number): string {

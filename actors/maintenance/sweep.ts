@@ -1,7 +1,7 @@
 /**
  * A sweep compares some partitions with some peers, peer by peer, in steps of
  * {@link RANGE_COUNT_MAX} ranges. It remembers how far it has got and what it has found;
- * `actors/upkeep/anti-entropy.ts` makes the comparisons.
+ * `actors/maintenance/anti-entropy.ts` makes the comparisons.
  *
  * Invariant: at the end every partition that was not found to be in sync with each of the peers is
  * in {@link Sweep.unsynced}.
