@@ -38,7 +38,7 @@ runNode(
   ...(options.includes('--no-check') ? ['--noCheck'] : []),
 );
 // The only module that stays as it is: see `buildTestServer`.
-const TESTING = 'lib/serve/testing.js';
+const TESTING = 'lib/testing/testing.js';
 removeModules('dist/lib', 'dist/actors', 'dist/workers');
 await bundle(
   ...Object.values(entries)
@@ -48,7 +48,7 @@ await bundle(
 // Each of these runs alone, in a process or thread of its own. Together with the others they would make
 // more and smaller files.
 await bundle('workers/thread/thread-entry.js');
-await bundle('lib/serve/test-thread.js');
+await bundle('lib/testing/test-thread.js');
 await bundle('lib/cli/main.js', 'lib/cli/sim/worker.js');
 buildCommonJs();
 await buildTestServer();
@@ -186,7 +186,7 @@ function buildCommonJs() {
  * without any. ES modules import the same file, so that a process has one server.
  */
 async function buildTestServer() {
-  const module = 'lib/serve/test-server.js';
+  const module = 'lib/testing/test-server.js';
   const file = `dist/commonjs/${module}`;
   await esbuild(
     { entryPoints: [sourceOf(module)], format: 'cjs', outdir: 'dist/commonjs' },
@@ -204,7 +204,7 @@ async function buildTestServer() {
  * this package, and in those without ES modules.
  */
 async function buildPreload() {
-  const name = 'lib/serve/tried/preload';
+  const name = 'lib/try/preload/preload';
   const { build } = await import('esbuild');
   await build({
     entryPoints: [`${name}.ts`],
@@ -215,7 +215,7 @@ async function buildPreload() {
     target: 'node16',
     logLevel: 'warning',
   });
-  fs.cpSync('lib/serve/tried/python', 'dist/lib/serve/tried/python', { recursive: true });
+  fs.cpSync('lib/try/preload/python', 'dist/lib/try/preload/python', { recursive: true });
 }
 
 /** Puts the code of each page into one file, beside the files that the pages are served with: see `lib/page/files.ts`. */

@@ -7,7 +7,7 @@
  *   nodes' coordinators.
  * - `replica/`: the node's own copies, its hints, and what it remembers of them and of its peers.
  * - `ring/`: gossip, and partitions that move to other nodes.
- * - `upkeep/`: hinted handoff, anti-entropy, the scrub and the collector. They run in the
+ * - `maintenance/`: hinted handoff, anti-entropy, the scrub and the collector. They run in the
  *   background, and get the time that requests leave over.
  */
 import { type ActorAddress, isClientAddress } from '../lib/core/base/address.ts';

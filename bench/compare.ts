@@ -6,8 +6,8 @@
  * of four standard deviations.
  */
 import { Command } from 'commander';
-import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
-import { createOutput, formatTable, plural, round } from '../lib/cli/terminal/output.ts';
+import { exitStatuses } from '../lib/terminal/help-format.ts';
+import { createOutput, formatTable, plural, round } from '../lib/terminal/output.ts';
 import { runCommand } from './harness/command.ts';
 import {
   formatFigure,

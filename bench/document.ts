@@ -7,8 +7,8 @@
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
-import { InputError } from '../lib/cli/terminal/exit.ts';
 import { messageOf } from '../lib/core/errors.ts';
+import { InputError } from '../lib/terminal/exit.ts';
 import { runCommand } from './harness/command.ts';
 import type { GoalCheck } from './harness/goals.ts';
 import { formatFigure } from './harness/measurement.ts';

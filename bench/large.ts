@@ -3,8 +3,8 @@
  * round measures both clusters, so that other programs on the machine affect them alike.
  */
 import { Command } from 'commander';
-import { whole } from '../lib/cli/terminal/options.ts';
 import { Cluster } from '../lib/index.ts';
+import { whole } from '../lib/terminal/options.ts';
 import { readArguments } from './harness/command.ts';
 import { median } from './harness/measurement.ts';
 import { numbers, performAll } from './harness/phase.ts';

@@ -5,12 +5,12 @@
  * With `--json` there is one JSON object on stdout and nothing on stderr.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { ExitStatus, InputError } from '../lib/cli/terminal/exit.ts';
-import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
-import { whole } from '../lib/cli/terminal/options.ts';
-import { createOutput, formatTable, type Output } from '../lib/cli/terminal/output.ts';
 import { NODE_COUNT_MAX } from '../lib/core/base/address.ts';
 import { THREAD_COUNT_MAX } from '../lib/core/config/config.ts';
+import { ExitStatus, InputError } from '../lib/terminal/exit.ts';
+import { exitStatuses } from '../lib/terminal/help-format.ts';
+import { whole } from '../lib/terminal/options.ts';
+import { createOutput, formatTable, type Output } from '../lib/terminal/output.ts';
 import { positive, runCommand } from './harness/command.ts';
 import { goalTable } from './harness/goals.ts';
 import { base, matrixPoints, type Picked, trialOf, usualValues } from './harness/matrix.ts';

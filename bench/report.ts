@@ -8,9 +8,9 @@ import fs from 'node:fs';
 import { Command } from 'commander';
 import { type Axis, drawChart, type Point, type Series } from '../lib/cli/charts/line-chart.ts';
 import { Markup, markup } from '../lib/cli/charts/markup.ts';
-import { InputError } from '../lib/cli/terminal/exit.ts';
-import { exitStatuses } from '../lib/cli/terminal/help-format.ts';
 import { messageOf } from '../lib/core/errors.ts';
+import { InputError } from '../lib/terminal/exit.ts';
+import { exitStatuses } from '../lib/terminal/help-format.ts';
 import { runCommand } from './harness/command.ts';
 import { goalTable } from './harness/goals.ts';
 import {

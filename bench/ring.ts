@@ -18,15 +18,6 @@ import type { Bucket } from '../lib/api/bucket/bucket.ts';
 import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import type { RingPlan } from '../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../lib/api/cluster/ring/ring-transition.ts';
-import { Latencies, type OperationSummary } from '../lib/cli/terminal/latencies.ts';
-import { whole } from '../lib/cli/terminal/options.ts';
-import {
-  createOutput,
-  formatCount,
-  formatMs,
-  formatTable,
-  round,
-} from '../lib/cli/terminal/output.ts';
 import { CoreWorkload, type Operation } from '../lib/cli/workload/core-workload.ts';
 import { Ledger } from '../lib/cli/workload/ledger.ts';
 import { standardWorkloads } from '../lib/cli/workload/properties.ts';
@@ -36,6 +27,9 @@ import { inParallel } from '../lib/core/base/parallel.ts';
 import { runOperations } from '../lib/core/base/runner.ts';
 import { isRingletError } from '../lib/core/errors.ts';
 import { divide } from '../lib/core/ring/quota.ts';
+import { Latencies, type OperationSummary } from '../lib/terminal/latencies.ts';
+import { whole } from '../lib/terminal/options.ts';
+import { createOutput, formatCount, formatMs, formatTable, round } from '../lib/terminal/output.ts';
 import { openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';

@@ -8,8 +8,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
 import { RunningCluster } from '../lib/api/cluster/cluster.ts';
-import { whole } from '../lib/cli/terminal/options.ts';
 import { nodeAddress } from '../lib/core/base/address.ts';
+import { whole } from '../lib/terminal/options.ts';
 import { type OpenedThreads, openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { readArguments } from './harness/command.ts';

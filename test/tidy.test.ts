@@ -54,19 +54,19 @@ const fileRules: readonly FileRule[] = [
     title: 'a file imports from its own layer or a lower rank',
     check: checkRanks,
     bad: [
-      ['lib/core/errors.ts', "import { resolveConfig } from './config.ts';"],
+      ['lib/core/errors.ts', "import { resolveConfig } from './config/config.ts';"],
       ['lib/core/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
       ['lib/core/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
       ['lib/cli/workload/ledger.ts', "import type { Turn } from '../runtime/turn.ts';"],
       ['lib/sim/world/world.ts', "import { simulate } from '../simulate.ts';"],
-      ['workers/store/store-file.ts', "import { lock } from '../folder/directory-lock.ts';"],
+      ['workers/store/store-file.ts', "import { lock } from '../directory/directory-lock.ts';"],
       ['actors/node.ts', "import { Network } from '../lib/core/network/network.ts';"],
       ['actors/node.ts', "import type { LinkSettings } from '../lib/core/network/rules.ts';"],
       ['actors/node.ts', "export { Bucket } from '../lib/api/bucket/bucket.ts';"],
       ['lib/sim/sim.ts', "const load = () => import('../../workers/host/thread-host.ts');"],
       ['workers/host/host.ts', "type Sim = import('../../lib/sim/world/world.ts').World;"],
       ['lib/index.ts', "export { simulate } from './simulator.ts';"],
-      ['lib/adapters/keyv.ts', "import { openHost } from '../../workers/instruments.ts';"],
+      ['lib/adapters/keyv.ts', "import { openHost } from '../../workers/internal.ts';"],
       ['lib/simulator.ts', "import { openHost } from '../workers/host/open-host.ts';"],
       ['lib/new.ts', 'export {};'],
     ],
@@ -96,10 +96,10 @@ const fileRules: readonly FileRule[] = [
     title: 'servers, pages, commands and adapters use the entries of the library',
     check: checkGuests,
     bad: [
-      ['lib/serve/dynamo/service.ts', "import { findItem } from '../../map/item.ts';"],
+      ['lib/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
       ['lib/page/server.ts', "import type { World } from '../sim/world/world.ts';"],
       ['lib/cli/inspect.ts', "import { quote } from '../../workers/store/store-file.ts';"],
-      ['lib/adapters/keyv.ts', "export { Bucket } from '../bucket/bucket.ts';"],
+      ['lib/adapters/keyv.ts', "export { Bucket } from '../api/bucket/bucket.ts';"],
     ],
   },
   {
@@ -199,7 +199,7 @@ test('fake timers of an application do not reach what it loads', (t) => {
   );
   const entry = parseSource(
     'lib/index.ts',
-    "const load = () => import('../workers/link/loaded.ts');",
+    "const load = () => import('../workers/transport/loaded.ts');",
   );
   const source = 'lib/core/base/time.ts, workers/system/host-time.ts';
   t.deepEqual(checkTime([loaded], [entry]), [

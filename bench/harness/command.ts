@@ -1,7 +1,7 @@
 /** Runs the commands of the benchmarks: arguments, errors and exit statuses. */
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
-import { ExitStatus, exitStatusOf, listenForInterrupts } from '../../lib/cli/terminal/exit.ts';
 import { messageOf } from '../../lib/core/errors.ts';
+import { ExitStatus, exitStatusOf, listenForInterrupts } from '../../lib/terminal/exit.ts';
 
 /**
  * Runs a command with the arguments of this process, and sets the exit status: 0 done, 1 failed, 2 bad input, 130

@@ -4,7 +4,7 @@
  * All combinations of the given values are measured. Without any, each setting is varied by itself while the others stay
  * at {@link base}.
  */
-import { InputError } from '../../lib/cli/terminal/exit.ts';
+import { InputError } from '../../lib/terminal/exit.ts';
 import type { Trial } from './trial.ts';
 
 /** The settings of one measurement. */

@@ -2,7 +2,7 @@
  * The result of a trial: a name, settings and figures. {@link metrics} lists all figures and says whether more or less is
  * better, so that results can be compared and drawn without knowing the benchmark.
  */
-import { formatCount } from '../../lib/cli/terminal/output.ts';
+import { formatCount } from '../../lib/terminal/output.ts';
 
 interface Metric {
   /** With the unit, for tables and charts. */

@@ -1,7 +1,7 @@
 /** Measures the processor time of a trial with all its threads and servers, and that of other programs meanwhile. */
 import fs from 'node:fs';
 import os from 'node:os';
-import { round } from '../../lib/cli/terminal/output.ts';
+import { round } from '../../lib/terminal/output.ts';
 
 /** Linux reports the processor time of a process in hundredths of a second. */
 const TICKS_PER_SECOND = 100;

@@ -3,11 +3,11 @@
  * latency counts from the intended start.
  */
 import { setTimeout } from 'node:timers/promises';
-import { Latencies } from '../../lib/cli/terminal/latencies.ts';
-import { round } from '../../lib/cli/terminal/output.ts';
 import { runOperations } from '../../lib/core/base/runner.ts';
 import type { Timing } from '../../lib/core/base/time.ts';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
+import { Latencies } from '../../lib/terminal/latencies.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from './measurement.ts';
 import { startMeter } from './meter.ts';
 import { countWakes } from './wakes.ts';

@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
-import { InputError } from '../../lib/cli/terminal/exit.ts';
 import { messageOf } from '../../lib/core/errors.ts';
+import { InputError } from '../../lib/terminal/exit.ts';
 import type { Measurement } from './measurement.ts';
 
 const RESULTS_ADVICE = 'Pass a file that `npm run bench -- --out FILE` wrote.';

@@ -2,7 +2,7 @@
  * The standard suite: a few figures that show how fast the cluster is, and the goals for them. Most figures are relative to
  * something else that is measured in the same run, so that they depend less on the machine.
  */
-import { formatCount, plural, round } from '../../lib/cli/terminal/output.ts';
+import { formatCount, plural, round } from '../../lib/terminal/output.ts';
 import {
   type HostSummary,
   hostGoals,

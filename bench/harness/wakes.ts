@@ -3,7 +3,7 @@
  * that has started or ended meanwhile does not count.
  */
 import fs from 'node:fs';
-import { round } from '../../lib/cli/terminal/output.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Measurement, MetricName } from './measurement.ts';
 
 const TASKS = '/proc/self/task';

@@ -3,8 +3,8 @@
  * at a time, so a phase has as many puts as it takes all nodes to do that twice.
  */
 import fs from 'node:fs';
-import { round } from '../../lib/cli/terminal/output.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';
 import { numbers, performAll } from '../harness/phase.ts';

@@ -3,7 +3,7 @@
  * thousand requests a second beside SQLite and lmdb; memory; and the goals.
  */
 
-import { formatCount, round } from '../../lib/cli/terminal/output.ts';
+import { formatCount, round } from '../../lib/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
 import {
   type MetricName,

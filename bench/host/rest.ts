@@ -1,6 +1,6 @@
 /** Measures a cluster that holds items and gets no requests. */
 import { setTimeout } from 'node:timers/promises';
-import { round } from '../../lib/cli/terminal/output.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';
 import { runAsTrial } from '../harness/trial.ts';

@@ -1,6 +1,6 @@
 /** Measures the processor time of a job, over all threads of all worker processes on one folder. */
 import type { ChildProcess } from 'node:child_process';
-import { round } from '../../lib/cli/terminal/output.ts';
+import { round } from '../../lib/terminal/output.ts';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';

@@ -1,5 +1,5 @@
 /** What a job costs beside a queue that is written by hand on SQLite, as parts of the standard suite; and the goals. */
-import { formatCount, plural, round } from '../../lib/cli/terminal/output.ts';
+import { formatCount, plural, round } from '../../lib/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
 import type { MetricName, Settings } from '../harness/measurement.ts';
 import { STEADY_AFTER } from '../harness/phase.ts';

@@ -3,12 +3,12 @@
  * last writer wins, so a put needs no context, and the client remembers nothing about keys, however many there are.
  */
 
-import { round } from '../../lib/cli/terminal/output.ts';
 import { CoreWorkload, type Operation } from '../../lib/cli/workload/core-workload.ts';
 import type { Properties } from '../../lib/cli/workload/properties.ts';
 import { standardWorkloads } from '../../lib/cli/workload/properties.ts';
 import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
 import type { Bucket, Cluster, Durability } from '../../lib/index.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Point } from '../harness/matrix.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { measurePhase, performAll } from '../harness/phase.ts';

@@ -2,8 +2,8 @@
  * Measures SQLite alone, with which the cluster is compared: better-sqlite3 on one thread, one copy, a write-ahead log,
  * and an fsync for each transaction of 256 upserts; then point gets, one at a time.
  */
-import { Latencies } from '../../lib/cli/terminal/latencies.ts';
-import { round } from '../../lib/cli/terminal/output.ts';
+import { Latencies } from '../../lib/terminal/latencies.ts';
+import { round } from '../../lib/terminal/output.ts';
 import { createDataset, type Dataset, keyAt, valueAt } from '../harness/dataset.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';

@@ -4,10 +4,10 @@
  */
 import os from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { ExitStatus, listenForInterrupts } from '../../lib/cli/terminal/exit.ts';
-import { whole } from '../../lib/cli/terminal/options.ts';
-import { createOutput, formatCount, formatTable, plural } from '../../lib/cli/terminal/output.ts';
 import { messageOf } from '../../lib/core/errors.ts';
+import { ExitStatus, listenForInterrupts } from '../../lib/terminal/exit.ts';
+import { whole } from '../../lib/terminal/options.ts';
+import { createOutput, formatCount, formatTable, plural } from '../../lib/terminal/output.ts';
 import { positive, readArguments } from '../harness/command.ts';
 import { goalTable } from '../harness/goals.ts';
 import type { Measurement } from '../harness/measurement.ts';

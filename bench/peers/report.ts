@@ -1,5 +1,5 @@
 /** The report of `npm run bench:peers`: rows with medians, ratios with goals, and tables of both. */
-import { formatCount, formatMs, formatTable, round } from '../../lib/cli/terminal/output.ts';
+import { formatCount, formatMs, formatTable, round } from '../../lib/terminal/output.ts';
 import { checkGoal, type GoalCheck } from '../harness/goals.ts';
 import { gatherRows, type Measurement, median } from '../harness/measurement.ts';
 import { STEADY } from '../harness/phase.ts';

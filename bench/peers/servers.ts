@@ -11,7 +11,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { ExitStatus } from '../../lib/cli/terminal/exit.ts';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
 
 /** The command `ringlet` of the built package, as users have it. The sources start slower. */
 export const ringletCommand = fileURLToPath(new URL('../../dist/lib/cli/main.js', import.meta.url));

@@ -1,5 +1,5 @@
 /** The cost of a web server's request beside the same server on SQLite, as parts of the standard suite; and the goals. */
-import { round } from '../../lib/cli/terminal/output.ts';
+import { round } from '../../lib/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
 import type { MetricName, Settings } from '../harness/measurement.ts';
 import type { Part } from '../harness/suite.ts';

@@ -20,10 +20,10 @@ import {
 import { renameFile } from '../../workers/system/rename-file.ts';
 import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
 import { asSentence, codeOf, isRingletError, messageOf, problemOf, quote } from '../core/errors.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import type { Output } from '../terminal/output.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
-import type { Output } from './terminal/output.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
 
 /** From the start of a pass to that of the next. Each pass with news syncs a file of each node. */
 const PASS_MS = 1000;

@@ -7,14 +7,14 @@ import {
   nextBackupPath,
   prepareDirectory,
 } from '../../workers/internal.ts';
+import { ExitStatus, errorLine, InputError } from '../terminal/exit.ts';
+import { plural } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { useOrCopy } from '../terminal/use-or-copy.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { follow } from './backup-follow.ts';
 import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';
-import { ExitStatus, errorLine, InputError } from './terminal/exit.ts';
-import { plural } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { useOrCopy } from './terminal/use-or-copy.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface BackupArguments {

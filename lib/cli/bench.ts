@@ -18,6 +18,12 @@ import {
 import { dirname, resolve } from 'node:path';
 import { quote } from '../core/errors.ts';
 import type { Cluster, ClusterConfig, Replication } from '../index.ts';
+import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
+import { summaryHead, summaryRow } from '../terminal/latencies.ts';
+import { clusterLine, clusterOptionsOf } from '../terminal/options.ts';
+import { formatTable, type Output, plural } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { figuresOf, type Measure } from './bench/figures.ts';
 import { type PhaseReport, runLoad, runTransactions } from './bench/phase.ts';
 import {
@@ -31,12 +37,6 @@ import {
 } from './bench/plan.ts';
 import { commandOf, drawReport, REPORT_MARK, type Report } from './bench/report.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
-import { asInput, ExitStatus, InputError } from './terminal/exit.ts';
-import { summaryHead, summaryRow } from './terminal/latencies.ts';
-import { clusterLine, clusterOptionsOf } from './terminal/options.ts';
-import { formatTable, type Output, plural } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 import { CoreWorkload } from './workload/core-workload.ts';
 import { operationKinds } from './workload/settings.ts';
 

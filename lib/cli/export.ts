@@ -5,22 +5,22 @@
 import { open, rm } from 'node:fs/promises';
 import { codeOf } from '../core/errors.ts';
 import type { Replication } from '../index.ts';
+import { writeImportFiles } from '../move/import-files.ts';
+import type { Item } from '../move/items.ts';
+import { listTables } from '../move/move.ts';
+import { findTable } from '../move/table-settings.ts';
 import { DynamoService } from '../serve/dynamo/service.ts';
 import { noFaults } from '../serve/faults.ts';
-import { writeImportFiles } from '../serve/move/import-files.ts';
-import type { Item } from '../serve/move/items.ts';
-import { listTables } from '../serve/move/move.ts';
-import { findTable } from '../serve/move/table-settings.ts';
 import { openOwnCluster } from '../serve/own-cluster.ts';
+import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
+import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { plural } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { useOrCopy } from '../terminal/use-or-copy.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';
 import { ServiceCaller } from './tables/service-caller.ts';
-import { ExitStatus, InputError, inputErrorOf } from './terminal/exit.ts';
-import { remarkOnLostData } from './terminal/lost-data.ts';
-import { plural } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { useOrCopy } from './terminal/use-or-copy.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface ExportArguments {

@@ -9,9 +9,9 @@ import {
   timedNames,
 } from '../../workers/internal.ts';
 import { quote } from '../core/errors.ts';
-import { InputError } from './terminal/exit.ts';
-import { plural } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
+import { InputError } from '../terminal/exit.ts';
+import { plural } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
 
 /**
  * The contents of a data folder. Commands that only read one look first, since opening a cluster would create it.

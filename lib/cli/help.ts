@@ -4,8 +4,9 @@
  *
  * Invariant: no line of a help screen is longer than 80 columns.
  */
+
+import { exitStatuses } from '../terminal/help-format.ts';
 import type { Experiment } from './paper/experiment.ts';
-import { exitStatuses } from './terminal/help-format.ts';
 
 export interface CommandHelp {
   /** The line in the list of commands. */

@@ -6,13 +6,13 @@ import fs from 'node:fs';
 import { isBlank, problemOfLine } from '../../workers/internal.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import type { RingletError } from '../core/errors.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { type ClusterArguments, clusterOptionsOf } from '../terminal/options.ts';
+import { formatCount, plural } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { contentOf } from './tables/exported-items.ts';
 import { importTables } from './tables/table-import.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
-import { type ClusterArguments, clusterOptionsOf } from './terminal/options.ts';
-import { formatCount, plural } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 import { BadLines } from './text/bad-lines.ts';
 import { openText, type TextForm, type TextInput } from './text/text-input.ts';
 

@@ -12,10 +12,10 @@ import {
   spaceNames,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
+import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
+import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
-import { ExitStatus, inputErrorOf } from './terminal/exit.ts';
-import { formatCount, formatTable, type Output, plural } from './terminal/output.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface InspectArguments {

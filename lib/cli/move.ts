@@ -3,22 +3,22 @@
 import { realpathSync } from 'node:fs';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { quote } from '../core/errors.ts';
-import { ApiClient, ApiError, UnreachableError } from '../serve/move/api-client.ts';
-import { showKey } from '../serve/move/items.ts';
-import { listTables, type MoveOptions, moveTables, type TableResult } from '../serve/move/move.ts';
-import { ProgressFile, ProgressFileError } from '../serve/move/progress-file.ts';
-import { RefusedMoveError, type TableMove } from '../serve/move/table-move.ts';
+import { ApiClient, ApiError, UnreachableError } from '../move/api-client.ts';
+import { environmentOptions, type MoveArguments } from '../move/command/arguments.ts';
+import { moveBetween } from '../move/command/maps.ts';
+import { copiedMessage, problemLabels, sayOutcome } from '../move/command/outcome.ts';
+import { isSamePlace, placeOf } from '../move/command/places.ts';
+import { showKey } from '../move/items.ts';
+import { listTables, type MoveOptions, moveTables, type TableResult } from '../move/move.ts';
+import { ProgressFile, ProgressFileError } from '../move/progress-file.ts';
+import { RefusedMoveError, type TableMove } from '../move/table-move.ts';
 import { openOwnCluster, serve } from '../serve/own-cluster.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { type Output, round } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
-import { environmentOptions, type MoveArguments } from './move/arguments.ts';
-import { moveBetween } from './move/maps.ts';
-import { copiedMessage, problemLabels, sayOutcome } from './move/outcome.ts';
-import { isSamePlace, placeOf } from './move/places.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
-import { remarkOnLostData } from './terminal/lost-data.ts';
-import { type Output, round } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
 
 export async function move(
   names: readonly string[],

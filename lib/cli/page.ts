@@ -5,8 +5,8 @@ import path from 'node:path';
 import { quote } from '../core/errors.ts';
 import { staticFiles } from '../page/files.ts';
 import { LocalPages } from '../page/local-pages.ts';
-import { ExitStatus, InputError, inputErrorOf } from './terminal/exit.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
+import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface PageArguments {

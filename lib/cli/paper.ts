@@ -2,12 +2,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { quote } from '../core/errors.ts';
+import { asInput, ExitStatus } from '../terminal/exit.ts';
+import { formatTable } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 import { drawChart } from './charts/line-chart.ts';
 import type { Experiment, ExperimentReport } from './paper/experiment.ts';
-import { asInput, ExitStatus } from './terminal/exit.ts';
-import { formatTable } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
 import { formatCsv } from './text/csv.ts';
 
 /** The options, as commander parses them. */

@@ -6,8 +6,6 @@ import { type Command, CommanderError, Help, Option } from 'commander';
 import { readVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
-import * as help from './help.ts';
-import { experiments } from './paper/experiments.ts';
 import {
   continueWithoutStdout,
   ExitStatus,
@@ -15,9 +13,9 @@ import {
   exitStatusOf,
   listenForInterrupts,
   OutputClosedError,
-} from './terminal/exit.ts';
-import { HELP_COLUMNS } from './terminal/help-format.ts';
-import { checkPathArguments } from './terminal/local-paths.ts';
+} from '../terminal/exit.ts';
+import { HELP_COLUMNS } from '../terminal/help-format.ts';
+import { checkPathArguments } from '../terminal/local-paths.ts';
 import {
   addClusterOptions,
   addClusterOptionsWithoutFolder,
@@ -30,10 +28,12 @@ import {
   parseShare,
   splitList,
   whole,
-} from './terminal/options.ts';
-import { createOutput } from './terminal/output.ts';
-import { RingletCommand } from './terminal/ringlet-command.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
+} from '../terminal/options.ts';
+import { createOutput } from '../terminal/output.ts';
+import { RingletCommand } from '../terminal/ringlet-command.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
+import * as help from './help.ts';
+import { experiments } from './paper/experiments.ts';
 
 /** Runs a command line and sets the exit status of the process. @param args The words after `ringlet`. */
 export async function runCommandLine(args: readonly string[]): Promise<void> {

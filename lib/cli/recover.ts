@@ -18,12 +18,12 @@ import {
 } from '../../workers/internal.ts';
 import { asSentence, quote } from '../core/errors.ts';
 import type { Cluster, FolderReport } from '../index.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { checkLocalPath } from '../terminal/local-paths.ts';
+import type { Output } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
-import { checkLocalPath } from './terminal/local-paths.ts';
-import type { Output } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface RecoverArguments {

@@ -3,6 +3,16 @@
  * compares every cart with the file at the end. Each invoice is a cart, and each of its lines is one update.
  */
 import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import {
+  type ClusterArguments,
+  clusterLine,
+  clusterOptionsOf,
+  clusterSettings,
+} from '../terminal/options.ts';
+import { formatCount, formatTable, type Output, plural, round } from '../terminal/output.ts';
+import { showProgress } from '../terminal/progress.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { cartCodec, mergeCarts } from './carts/cart.ts';
 import { type CartCheck, CartReplay } from './carts/cart-replay.ts';
 import { type InvoiceSurvey, readInvoices, surveyInvoices } from './carts/invoices.ts';
@@ -15,16 +25,6 @@ import {
 } from './chaos/chaos.ts';
 import { Faults } from './chaos/faults.ts';
 import { isRepaired, type Repair, waitUntilRepaired } from './chaos/repair.ts';
-import { ExitStatus, InputError } from './terminal/exit.ts';
-import {
-  type ClusterArguments,
-  clusterLine,
-  clusterOptionsOf,
-  clusterSettings,
-} from './terminal/options.ts';
-import { formatCount, formatTable, type Output, plural, round } from './terminal/output.ts';
-import { showProgress } from './terminal/progress.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface ReplayArguments extends ClusterArguments {

@@ -7,11 +7,11 @@
 import { once } from 'node:events';
 import { type FaultOptions, openOwnCluster } from '../serve/own-cluster.ts';
 import { REDIS_PORT } from '../serve/ports.ts';
-import { ExitStatus } from './terminal/exit.ts';
-import { listen } from './terminal/listen.ts';
-import { remarkOnLostData } from './terminal/lost-data.ts';
-import { openPage } from './terminal/page.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
+import { ExitStatus } from '../terminal/exit.ts';
+import { listen } from '../terminal/listen.ts';
+import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { openPage } from '../terminal/page.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface ServeArguments extends FaultOptions {

@@ -4,8 +4,8 @@
  */
 import { availableParallelism } from 'node:os';
 import { parseChanges, planOf } from '../sim/internal.ts';
-import { type ExitStatus, InputError } from './terminal/exit.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
+import { type ExitStatus, InputError } from '../terminal/exit.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
 
 /** The options, as commander parses them. */
 export interface SimArguments {

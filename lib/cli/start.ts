@@ -7,14 +7,14 @@ import { createInterface } from 'node:readline';
 import { shorten } from '../core/base/check.ts';
 import { bytes, string } from '../core/base/codecs.ts';
 import { messageOf } from '../core/errors.ts';
+import { ExitStatus } from '../terminal/exit.ts';
+import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
+import { openPage } from '../terminal/page.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import type { EntryPlace, ShellTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
 import { mapEntries } from './repl/map-entries.ts';
 import { createShell, type Shell } from './repl/shell.ts';
-import { ExitStatus } from './terminal/exit.ts';
-import { type ClusterArguments, clusterLine, clusterOptionsOf } from './terminal/options.ts';
-import { openPage } from './terminal/page.ts';
-import { type Terminal, withCluster } from './terminal/with-cluster.ts';
 import { openScript, type Script } from './text/script.ts';
 
 /** The options, as commander parses them. */

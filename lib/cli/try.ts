@@ -8,25 +8,25 @@ import path from 'node:path';
 import { suggestion } from '../core/base/suggestion.ts';
 import { quote } from '../core/errors.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
-import { asInput, ExitStatus, InputError } from './terminal/exit.ts';
-import type { Output } from './terminal/output.ts';
-import type { Terminal } from './terminal/with-cluster.ts';
-import { formatCommand } from './try/command-line.ts';
-import { describeRuns, hasEndedBadly, unexplainedIn } from './try/described-runs.ts';
-import { tellsOfPasses } from './try/failed-tests.ts';
-import { MIXED, narrow, type Plan, planNames, plansOf } from './try/plans.ts';
-import type { ProgramOptions } from './try/program-runs.ts';
-import { NO_SETTINGS, readSettings } from './try/project-settings.ts';
+import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
+import type { Output } from '../terminal/output.ts';
+import type { Terminal } from '../terminal/with-cluster.ts';
+import { formatCommand } from '../try/command-line.ts';
+import { describeRuns, hasEndedBadly, unexplainedIn } from '../try/described-runs.ts';
+import { tellsOfPasses } from '../try/failed-tests.ts';
+import { MIXED, narrow, type Plan, planNames, plansOf } from '../try/plans.ts';
+import type { ProgramOptions } from '../try/program-runs.ts';
+import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
 import {
   lineOfFinding,
   linesOfEnd,
   linesOfFirst,
   NAMED_COUNT_MAX,
   nameOfFault,
-} from './try/report.ts';
-import { type Run, RunClusters } from './try/run.ts';
-import { removeStories, writeStory } from './try/story.ts';
-import { type Finding, TrialRuns, type Tried } from './try/trial-runs.ts';
+} from '../try/report.ts';
+import { type Run, RunClusters } from '../try/run.ts';
+import { removeStories, writeStory } from '../try/story.ts';
+import { type Finding, TrialRuns, type Tried } from '../try/trial-runs.ts';
 
 /** The options, as commander parses them. */
 export interface TryArguments {

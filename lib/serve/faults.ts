@@ -25,8 +25,8 @@ import {
   faultNames,
   type MetFault,
 } from './fault-options.ts';
-import type { Sender } from './tried/sender.ts';
-import type { Trial } from './tried/trial.ts';
+import type { FaultSelector } from './fault-selector.ts';
+import type { Sender } from './sender.ts';
 
 /** Decides what requests meet. */
 export interface FaultDraws {
@@ -127,7 +127,7 @@ export class Faults implements FaultDraws {
   private draws: ShareDraws;
   /** Requests, and parts of them, that met a fault: see {@link FaultOptions.retriesSucceed}. */
   private readonly spared = new SparedRequests();
-  private readonly given: Trial | null;
+  private readonly given: FaultSelector | null;
   options: FaultOptions = {};
   isOn = false;
   notes = new FaultNotes();
@@ -137,7 +137,7 @@ export class Faults implements FaultDraws {
   private readonly killed = new Set<string>();
   private changing: Promise<void> = Promise.resolve();
 
-  constructor(cluster: FaultyCluster, seed: number, trial: Trial | null = null) {
+  constructor(cluster: FaultyCluster, seed: number, trial: FaultSelector | null = null) {
     this.given = trial;
     this.cluster = cluster;
     this.seed = seed;
@@ -213,7 +213,7 @@ export class Faults implements FaultDraws {
   }
 
   /** The program that is being tried; `null` outside of `ringlet try`. */
-  private get trial(): Trial | null {
+  private get trial(): FaultSelector | null {
     return this.given?.isPaused ? null : this.given;
   }
 

@@ -5,10 +5,10 @@ import { createControl } from './control.ts';
 import { refuseAsAlternator } from './dynamo/alternator.ts';
 import { DynamoServer } from './dynamo/server.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
+import type { FaultSelector } from './fault-selector.ts';
 import { Faults } from './faults.ts';
 import { DYNAMO_PORT, REDIS_PORT } from './ports.ts';
 import { RedisServer } from './redis/server.ts';
-import type { Trial } from './tried/trial.ts';
 
 /** Options for {@link serve}. */
 export interface ServeOptions {
@@ -65,7 +65,7 @@ const serveOptionNames = {
 export async function openServed(
   cluster: Cluster,
   options: ServeOptions,
-  trial: Trial | null,
+  trial: FaultSelector | null,
 ): Promise<ServedCluster> {
   const given = readOptions('serve option', options, serveOptionNames);
   const { port = DYNAMO_PORT, host, seed = 1 } = given;

@@ -3,9 +3,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { backup } from '../../lib/cli/backup.ts';
-import { ExitStatus } from '../../lib/cli/terminal/exit.ts';
-import { createOutput } from '../../lib/cli/terminal/output.ts';
 import { Cluster } from '../../lib/index.ts';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { createOutput } from '../../lib/terminal/output.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 const lines: string[] = [];

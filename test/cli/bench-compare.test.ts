@@ -5,7 +5,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import type { SettingFigures } from '../../lib/cli/bench/figures.ts';
-import { formatCount, formatMs } from '../../lib/cli/terminal/output.ts';
+import { formatCount, formatMs } from '../../lib/terminal/output.ts';
 import { findBrowser, TestBrowser } from '../helpers/browser/browser.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import { needing } from '../helpers/runner/wanting.ts';

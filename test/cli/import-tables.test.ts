@@ -6,13 +6,13 @@ import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { exportFolder } from '../../lib/cli/export.ts';
 import { type ImportArguments, importFolder } from '../../lib/cli/import.ts';
-import { ExitStatus } from '../../lib/cli/terminal/exit.ts';
-import { createOutput } from '../../lib/cli/terminal/output.ts';
+import type { Item } from '../../lib/move/items.ts';
+import type { TableDescription } from '../../lib/move/table-definition.ts';
 import { DynamoService } from '../../lib/serve/dynamo/service.ts';
 import { noFaults } from '../../lib/serve/faults.ts';
-import type { Item } from '../../lib/serve/move/items.ts';
-import type { TableDescription } from '../../lib/serve/move/table-definition.ts';
 import { openOwnCluster } from '../../lib/serve/own-cluster.ts';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { createOutput } from '../../lib/terminal/output.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 function createSession() {

@@ -1,8 +1,8 @@
 /** Tests the final report of `ringlet move --maps` about its source directory. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { openPlace } from '../../lib/cli/move/places.ts';
 import { Cluster } from '../../lib/index.ts';
+import { openPlace } from '../../lib/move/command/places.ts';
 import test from '../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';

@@ -14,7 +14,7 @@ import { judgeLimit, latency } from '../../lib/cli/paper/latency.ts';
 import { table2 } from '../../lib/cli/paper/table2.ts';
 import { versions } from '../../lib/cli/paper/versions.ts';
 import { paper } from '../../lib/cli/paper.ts';
-import { ExitStatus } from '../../lib/cli/terminal/exit.ts';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-paper-'));

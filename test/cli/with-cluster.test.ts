@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { createOutput } from '../../lib/cli/terminal/output.ts';
-import { withCluster } from '../../lib/cli/terminal/with-cluster.ts';
+import { createOutput } from '../../lib/terminal/output.ts';
+import { withCluster } from '../../lib/terminal/with-cluster.ts';
 import { findOwner } from '../../workers/directory/directory-lock.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';

@@ -4,7 +4,7 @@
  * for something else, or if the sound code has a finding.
  */
 import { Command } from 'commander';
-import { formatTable } from '../../lib/cli/terminal/output.ts';
+import { formatTable } from '../../lib/terminal/output.ts';
 import { gallery } from './gallery.ts';
 import { huntMutants, huntSound, type Outcome } from './hunt.ts';
 import type { Mutant } from './mutant.ts';

@@ -60,7 +60,7 @@ const entries = [
   { name: 'ringlet/page', file: 'dist/lib/page/entry.d.ts', record: 'test/package/page.api.md' },
   {
     name: 'ringlet/testing',
-    file: 'dist/lib/serve/testing.d.ts',
+    file: 'dist/lib/testing/testing.d.ts',
     record: 'test/package/testing.api.md',
   },
 ];

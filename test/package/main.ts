@@ -7,8 +7,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { listenForInterrupts } from '../../lib/cli/terminal/exit.ts';
 import { checkNodeVersion } from '../../lib/core/base/node-version.ts';
+import { listenForInterrupts } from '../../lib/terminal/exit.ts';
 import { projectFolder } from '../helpers/project/project-files.ts';
 import {
   commandChecks,

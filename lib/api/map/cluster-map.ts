@@ -105,7 +105,7 @@ export interface Part<T> {
 /** Items that {@link ClusterMap.clear} deletes at the same time. */
 const CLEARED_COUNT = 64;
 
-/** These read private members, for transactions and `instruments.ts`. */
+/** These read private members, for transactions and `internal.ts`. */
 export let partOf: <T>(map: ClusterMap<T>, key: ItemKey) => Part<T>;
 export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
 

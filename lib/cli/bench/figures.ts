@@ -3,8 +3,8 @@
  * rounds, because a single round may have met another program's work.
  */
 import type { Replication } from '../../index.ts';
-import { addCounts, type OperationSummary } from '../terminal/latencies.ts';
-import { formatCount } from '../terminal/output.ts';
+import { addCounts, type OperationSummary } from '../../terminal/latencies.ts';
+import { formatCount } from '../../terminal/output.ts';
 import type { PhaseReport } from './phase.ts';
 
 /** A figure of several rounds. Half of them lie between the quartiles `q1` and `q3`. */

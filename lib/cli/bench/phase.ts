@@ -2,10 +2,10 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { runOperations } from '../../core/base/runner.ts';
 import type { Timing } from '../../core/base/time.ts';
-import { Latencies, type OperationSummary } from '../terminal/latencies.ts';
-import { round } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+import { Latencies, type OperationSummary } from '../../terminal/latencies.ts';
+import { round } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
 import type { WorkloadStore } from '../workload/store.ts';
 import type { BenchPlan } from './plan.ts';

@@ -4,9 +4,9 @@ import { basename, resolve } from 'node:path';
 import { shorten } from '../../core/base/check.ts';
 import { quote } from '../../core/errors.ts';
 import type { ClusterConfig, Replication } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
-import { type ClusterArguments, clusterSettings } from '../terminal/options.ts';
-import { formatCount, type Output, round } from '../terminal/output.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
+import { formatCount, type Output, round } from '../../terminal/output.ts';
 import { readText, type TextForm } from '../text/text-input.ts';
 import {
   type Properties,

@@ -5,9 +5,9 @@
 import { cpus } from 'node:os';
 import { readVersion } from '../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../index.ts';
+import { formatMs, plural } from '../../terminal/output.ts';
 import { drawMark, Markup, markup, shapes } from '../charts/markup.ts';
 import { createScale, drawTicks, type Scale } from '../charts/scale.ts';
-import { formatMs, plural } from '../terminal/output.ts';
 import {
   type Difference,
   describeDifference,

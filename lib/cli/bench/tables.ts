@@ -1,7 +1,7 @@
 /** The figures of settings as tables, for the terminal and for the report. */
 
-import { replicationText } from '../terminal/options.ts';
-import { formatCount, formatMs, plural } from '../terminal/output.ts';
+import { replicationText } from '../../terminal/options.ts';
+import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import { operationKinds } from '../workload/settings.ts';
 import {
   describeDifference,

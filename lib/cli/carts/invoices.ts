@@ -3,7 +3,7 @@
  * have saved it again with other programs. Each line of an invoice stands for one product that was put into a cart.
  */
 import { show } from '../../core/base/check.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { type CsvItem, CsvParser, type CsvProblem, splitFields } from '../text/csv.ts';
 import { type DecimalMark, decimalMarkOf, type NoDecimal, readDecimal } from '../text/decimals.ts';
 import { openText, type TextForm, textOf } from '../text/text-input.ts';

@@ -10,8 +10,8 @@ import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/internal
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
-import { plural } from '../terminal/output.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { plural } from '../../terminal/output.ts';
 import type { Cut, Faults } from './faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 

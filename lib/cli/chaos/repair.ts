@@ -1,8 +1,8 @@
 /** Waits until a cluster has recovered from faults: all owners of a key hold the same copy, and no hint is left. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster, VerifyReport } from '../../index.ts';
-import { plural } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
+import { plural } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
 
 /** The pause between two looks at the nodes' counters grows from the first to the second. */
 const POLL_MS_MIN = 100;

@@ -9,7 +9,7 @@ import type {
   Trace,
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 
 /** A map or bucket with text for values. */
 export interface Entries {

@@ -1,7 +1,7 @@
 /** Commands of the prompt that read and write. They remember the context of each key that was read, for the next `put`. */
 
 import type { Key } from '../../core/base/key.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import {
   type Answer,
   done,

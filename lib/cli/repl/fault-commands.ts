@@ -1,5 +1,5 @@
 /** Commands of the prompt that kill nodes and make links fail. */
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { done, type ShellCommand, type ShellCommands, type ShellTarget } from './command.ts';
 import { parseSettings } from './settings.ts';
 

@@ -1,6 +1,6 @@
 /** The output of the REPL's `help` command. */
 import { Help } from 'commander';
-import { HELP_COLUMNS } from '../terminal/help-format.ts';
+import { HELP_COLUMNS } from '../../terminal/help-format.ts';
 import type { Answer, ShellCommands } from './command.ts';
 
 /** The column in which descriptions begin. A longer usage gets a line of its own. */

@@ -23,8 +23,8 @@ import {
 } from '../../jobs/job-text.ts';
 import { type ListedJob, listedJob } from '../../jobs/overview.ts';
 import { type Survey, summarize, surveyQueue } from '../../jobs/survey.ts';
-import { InputError } from '../terminal/exit.ts';
-import { formatCount, formatTable, plural } from '../terminal/output.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { formatCount, formatTable, plural } from '../../terminal/output.ts';
 import type { Answer } from './command.ts';
 
 /** Jobs of each state that `jobs QUEUE` lists, and those that `jobs QUEUE STATE` does. */

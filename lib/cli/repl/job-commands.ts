@@ -1,6 +1,6 @@
 /** Commands of the prompt for job queues. The first one that runs loads the code of queues, so the prompt starts without it. */
 import type { JobChange } from '../../jobs/job-text.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { type ShellCommand, type ShellCommands, type ShellTarget, usageError } from './command.ts';
 
 /** `jobs`, `job` and the commands that start with `job-`. */

@@ -3,7 +3,7 @@ import { formatItemKey, parseItemKey, textOf, wantedValue } from '../../core/bas
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
 
 /** Items of a map that show how its program writes them. */

@@ -1,7 +1,7 @@
 /** Commands of the prompt that change the ring: one change at a time, or several together as a plan. */
 import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
-import { formatTable, plural, round } from '../terminal/output.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { formatTable, plural, round } from '../../terminal/output.ts';
 import {
   type Answer,
   done,

@@ -1,7 +1,7 @@
 /** Commands of the prompt that show the ring and control its last change. */
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
-import { formatTable, plural } from '../terminal/output.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { formatTable, plural } from '../../terminal/output.ts';
 import {
   type Answer,
   done,

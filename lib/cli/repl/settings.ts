@@ -1,5 +1,5 @@
 /** Settings as they are typed at the prompt: `latencyMs=40 loss=0.01`. */
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 
 /** Parses settings. The part of the cluster that gets them checks their names and ranges. */
 export function parseSettings(

@@ -2,7 +2,7 @@
 import { suggestion } from '../../core/base/suggestion.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import {
   type Answer,
   type Screen,

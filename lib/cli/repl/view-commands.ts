@@ -1,6 +1,6 @@
 /** Commands of the prompt that show the state of the cluster, and that compare, repair and copy it. */
 import type { RepairResult } from '../../index.ts';
-import { formatTable, plural, round } from '../terminal/output.ts';
+import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ShellCommand, ShellCommands, ShellTarget } from './command.ts';
 import { nameOfItem } from './map-entries.ts';
 

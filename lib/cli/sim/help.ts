@@ -1,6 +1,6 @@
 /** The part of `ringlet sim --help` below the options: faults, fields of a plan, and what the numbers mean. */
 import { FULL_SWEEP_SEED_COUNT } from '../../sim/internal.ts';
-import { exitStatuses } from '../terminal/help-format.ts';
+import { exitStatuses } from '../../terminal/help-format.ts';
 
 export function simHelp(): string {
   return `

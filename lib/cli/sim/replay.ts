@@ -24,10 +24,10 @@ import {
   type WorldObserver,
 } from '../../sim/internal.ts';
 import type { Plan, SeedReport, World } from '../../simulator.ts';
-import { ExitStatus, endAtInterrupts } from '../terminal/exit.ts';
-import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+import { ExitStatus, endAtInterrupts } from '../../terminal/exit.ts';
+import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import { failureOf, pageLine, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
 import run, { type RunResult, type SeedRunner, seedRunner } from './worker.ts';
 

@@ -3,7 +3,7 @@ import { storyLink } from '../../page/story-link.ts';
 import { reproduceCommand } from '../../sim/internal.ts';
 import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
 import { faultKinds } from '../../simulator.ts';
-import { formatCount, type Output, round } from '../terminal/output.ts';
+import { formatCount, type Output, round } from '../../terminal/output.ts';
 import type { RunResult } from './worker.ts';
 
 /** Only this many lines of a failure's story are printed, the newest ones. */

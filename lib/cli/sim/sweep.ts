@@ -15,10 +15,10 @@ import {
   withSiblings,
 } from '../../sim/internal.ts';
 import type { Plan } from '../../simulator.ts';
-import { ExitStatus, InputError } from '../terminal/exit.ts';
-import { formatCount, formatTable, type Output, plural, round } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
-import type { Terminal } from '../terminal/with-cluster.ts';
+import { ExitStatus, InputError } from '../../terminal/exit.ts';
+import { formatCount, formatTable, type Output, plural, round } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
 import {
   failureOf,
   LOST_IN_VIOLATION,

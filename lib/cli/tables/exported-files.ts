@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { asInput, InputError } from '../terminal/exit.ts';
+import { asInput, InputError } from '../../terminal/exit.ts';
 
 /** A table that was exported, and its files. */
 export interface ExportedTable {

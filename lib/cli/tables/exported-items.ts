@@ -4,8 +4,8 @@
  * `jq -c '.Items[]'` makes it of what `aws dynamodb scan` prints.
  */
 import { findJsonLoss } from '../../core/base/json-loss.ts';
-import type { Item } from '../../serve/move/items.ts';
-import type { Write } from '../../serve/move/table-access.ts';
+import type { Item } from '../../move/items.ts';
+import type { Write } from '../../move/table-access.ts';
 import { openText, type TextForm, textOf, textProblemOf } from '../text/text-input.ts';
 
 const FORM: TextForm = {

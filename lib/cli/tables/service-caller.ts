@@ -1,9 +1,9 @@
 /** Asks for operations of DynamoDB's API on a cluster of this process, without a server. */
 
 import { untilAborted } from '../../core/base/until-aborted.ts';
+import { type ApiCaller, ApiError } from '../../move/api-client.ts';
 import { DynamoError } from '../../serve/dynamo/errors.ts';
 import type { DynamoService } from '../../serve/dynamo/service.ts';
-import { type ApiCaller, ApiError } from '../../serve/move/api-client.ts';
 
 export class ServiceCaller implements ApiCaller {
   readonly url = 'this process';

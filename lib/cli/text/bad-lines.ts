@@ -1,6 +1,6 @@
 /** Lines that an import cannot use: the first one ends it, or all are left out and counted. */
 import { problemOf } from '../../core/errors.ts';
-import type { Output } from '../terminal/output.ts';
+import type { Output } from '../../terminal/output.ts';
 
 /** Further lines are counted, but not printed. */
 const NAMED_COUNT_MAX = 20;

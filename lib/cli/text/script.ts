@@ -1,5 +1,5 @@
 /** Reads commands for the prompt from a file or a pipe, one per line. Empty lines and lines that begin with # are skipped. */
-import { InputError } from '../terminal/exit.ts';
+import { InputError } from '../../terminal/exit.ts';
 import { openText, type TextForm, type TextInput, textOf, textProblemOf } from './text-input.ts';
 
 interface ScriptLine {

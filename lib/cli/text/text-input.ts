@@ -13,7 +13,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { codeOf } from '../../core/errors.ts';
-import { InputError, inputErrorOf } from '../terminal/exit.ts';
+import { InputError, inputErrorOf } from '../../terminal/exit.ts';
 
 /** The text that a command expects. */
 export interface TextForm {

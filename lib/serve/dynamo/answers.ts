@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { MemoryBudget } from '../memory-budget.ts';
-import { readSender, type SenderHeaders } from '../tried/sender.ts';
+import { readSender, type SenderHeaders } from '../sender.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { JsonText } from './json-text.ts';
 import type { WaitingClient } from './request-faults.ts';

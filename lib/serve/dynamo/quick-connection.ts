@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net';
 import { dateAt, hostTime, setImmediate } from '../../../workers/system/host-time.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
-import { ADDRESS_HEADER, CALLER_HEADER, INVOCATION_HEADER } from '../tried/sender.ts';
+import { ADDRESS_HEADER, CALLER_HEADER, INVOCATION_HEADER } from '../sender.ts';
 import {
   type Answer,
   type ApiRequest,

@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type DrawnRequest, type FaultDraws, STALE_MS, undisturbed } from '../faults.ts';
-import type { Sender } from '../tried/sender.ts';
+import type { Sender } from '../sender.ts';
 import { Lag } from './changes/late-changes.ts';
 import { conflict } from './changes/transaction-holds.ts';
 import { DynamoError, toDynamoError } from './errors.ts';

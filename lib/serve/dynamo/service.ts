@@ -3,7 +3,7 @@
 import { setTimeout } from '../../../workers/system/host-time.ts';
 import { attempt } from '../background.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
-import type { Sender } from '../tried/sender.ts';
+import type { Sender } from '../sender.ts';
 import { toDynamoError } from './errors.ts';
 import { type WriteRequest, withItemCollections } from './item-collections.ts';
 import { JsonText } from './json-text.ts';

@@ -2,7 +2,7 @@
  * Keeps the tables of different servers apart, for a program that is being tried: each of its tests may have an emulator of
  * its own, with tables of the same names.
  */
-import { ADDRESS_HEADER, type SenderHeaders } from '../tried/sender.ts';
+import { ADDRESS_HEADER, type SenderHeaders } from '../sender.ts';
 import type { DynamoService } from './service.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 

@@ -6,9 +6,9 @@
 import { Command } from 'commander';
 import { readArguments } from '../../../bench/harness/command.ts';
 import { median } from '../../../bench/harness/measurement.ts';
-import { whole } from '../../../lib/cli/terminal/options.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
+import { whole } from '../../../lib/terminal/options.ts';
 import { findBrowser, TestBrowser } from './browser.ts';
 
 /** The goal: with the page open at least this share of the requests is done. */

@@ -1,7 +1,7 @@
 /** A process that runs command lines one after the other for `runBriefly` in `test/helpers/command/command.ts`. */
 import { Readable } from 'node:stream';
 import { runCommandLine } from '../../../lib/cli/program.ts';
-import { endAtInterrupts } from '../../../lib/cli/terminal/exit.ts';
+import { endAtInterrupts } from '../../../lib/terminal/exit.ts';
 import type { CommandResult, SentCommand } from './command.ts';
 
 process.on('message', async ({ args, input }: SentCommand) => {

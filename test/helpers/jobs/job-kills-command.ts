@@ -6,9 +6,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
-import { whole } from '../../../lib/cli/terminal/options.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
+import { whole } from '../../../lib/terminal/options.ts';
 import { blows, JobKills } from './job-kills.ts';
 
 const SHOWN_COUNT_MAX = 5;

@@ -82,7 +82,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/jobs/', 'The job queue'],
     ['lib/serve/', 'The DynamoDB and Redis servers'],
     ['lib/table/', 'The entry point `ringlet/dynamodb`: maps on a DynamoDB table'],
-    ['lib/serve/move/', 'Migration of tables and maps'],
+    ['lib/move/', '`ringlet move`, which migrates tables and maps'],
   ],
   [
     [
@@ -93,8 +93,10 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['examples/', 'Example applications'],
-    ['lib/cli/terminal/', 'Options, output and exit statuses of commands'],
+    ['lib/terminal/', 'Options, output and exit statuses of commands'],
   ],
+  [['lib/try/', '`ringlet try`, which runs a test suite with injected faults']],
+  [['lib/testing/', 'The entry point `ringlet/testing`, which starts the servers for a test run']],
   [
     ['lib/cli/chaos/', 'Random fault injection for a cluster on threads'],
     ['lib/cli/repl/', 'The REPL'],
@@ -106,7 +108,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
     ['lib/cli/bench/', 'The measurements and report of `ringlet bench`'],
     ['lib/cli/paper/', "The paper's experiments"],
     ['lib/cli/carts/', 'The clients of `ringlet replay carts`'],
-    ['lib/cli/move/', 'The sources, targets and report of `ringlet move`'],
+    ['lib/move/command/', 'The sources, targets and report of `ringlet move`'],
     ['lib/cli/tables/', 'The import of DynamoDB exports'],
   ],
   [['lib/cli/', 'The `ringlet` command, with one file for each subcommand']],
@@ -205,7 +207,17 @@ const refusals: readonly Refusal[] = [
 ];
 
 /** Folders that stand on the library as applications do. */
-const guests = ['lib/adapters/', 'lib/jobs/', 'lib/serve/', 'lib/page/', 'lib/cli/'];
+const guests = [
+  'lib/adapters/',
+  'lib/jobs/',
+  'lib/serve/',
+  'lib/move/',
+  'lib/page/',
+  'lib/terminal/',
+  'lib/try/',
+  'lib/testing/',
+  'lib/cli/',
+];
 
 /** What guests import of the library. */
 const guestImports = [
@@ -257,7 +269,7 @@ export function isWithin(file: string, path: string): boolean {
 }
 
 /** Each has a row in the table. The layers in it have none: their names say enough. */
-const unlisted = ['lib/cli/', 'lib/page/', 'lib/serve/', 'lib/sim/'];
+const unlisted = ['lib/cli/', 'lib/move/', 'lib/page/', 'lib/sim/'];
 
 /** The layers as a table in Markdown. */
 export function layerTable(): string {

@@ -9,7 +9,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { transformSync } from 'esbuild';
-import { listenForInterrupts } from '../../../lib/cli/terminal/exit.ts';
+import { listenForInterrupts } from '../../../lib/terminal/exit.ts';
 import { projectFolder } from '../../helpers/project/project-files.ts';
 import { createRun } from '../run.ts';
 import { NODE_VERSION, Wine } from './wine.ts';

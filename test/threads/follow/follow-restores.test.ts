@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { backup } from '../../../lib/cli/backup.ts';
-import { createOutput } from '../../../lib/cli/terminal/output.ts';
+import { createOutput } from '../../../lib/terminal/output.ts';
 import { holdFollowingCopy } from '../../../workers/follow/following-copy.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';

@@ -16,7 +16,7 @@ import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-clus
 import { ItemCounts } from '../../../lib/serve/dynamo/tables/item-counts.ts';
 import { mapName } from '../../../lib/serve/dynamo/tables/table.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
-import { ADDRESS_HEADER } from '../../../lib/serve/tried/sender.ts';
+import { ADDRESS_HEADER } from '../../../lib/serve/sender.ts';
 import {
   atEachMoment,
   endOf,

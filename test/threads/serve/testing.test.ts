@@ -9,12 +9,12 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { writeTried } from '../../../lib/serve/tried/tried-tests.ts';
+import { writeTried } from '../../../lib/try/trial/tried-tests.ts';
 
 /** A process that waits for ever is ended. It covers the start, which takes long on a busy machine. */
 const END_MS_MAX = 120_000;
 
-const entry = new URL('../../../lib/serve/testing.ts', import.meta.url).href;
+const entry = new URL('../../../lib/testing/testing.ts', import.meta.url).href;
 
 test('each process of node:test has a server, which is empty and sound for each test', async (t) => {
   const TMPDIR = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));

@@ -1,7 +1,6 @@
 /** The cause of an error reaches the user: in messages, in stack traces and across threads. */
 import fs from 'node:fs';
 import test from 'ava';
-import { errorLine } from '../../../lib/cli/terminal/exit.ts';
 import {
   decodeError,
   encodeError,
@@ -9,6 +8,7 @@ import {
   RingletError,
   stacksOf,
 } from '../../../lib/core/errors.ts';
+import { errorLine } from '../../../lib/terminal/exit.ts';
 
 const sent = (error: unknown) => decodeError(structuredClone(encodeError(error)));
 

@@ -2,9 +2,9 @@
 import test from 'ava';
 import { compare, describeDifference } from '../../../lib/cli/bench/figures.ts';
 import { runPhase } from '../../../lib/cli/bench/phase.ts';
-import { parseComparison } from '../../../lib/cli/terminal/options.ts';
 import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
 import { resolveWorkload } from '../../../lib/cli/workload/settings.ts';
+import { parseComparison } from '../../../lib/terminal/options.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;

@@ -8,8 +8,8 @@ import {
   isSameTest,
   RUN_COUNT,
   WHOLE_RUN,
-} from '../../../lib/cli/try/causes.ts';
-import { type Asked, keyOf, type Suspect } from '../../../lib/serve/tried/trial.ts';
+} from '../../../lib/try/causes.ts';
+import { type Asked, keyOf, type Suspect } from '../../../lib/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const askedIn = (name: string, suspects: readonly Suspect[]): Asked[] =>

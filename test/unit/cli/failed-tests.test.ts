@@ -1,6 +1,6 @@
 /** The names of failed tests, in what the usual runners print. */
 import test from 'ava';
-import { failedTests, lastLines, reasonOf } from '../../../lib/cli/try/failed-tests.ts';
+import { failedTests, lastLines, reasonOf } from '../../../lib/try/failed-tests.ts';
 
 const outputs: Readonly<Record<string, [output: string, ...names: string[]]>> = {
   Vitest: [

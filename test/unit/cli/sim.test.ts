@@ -5,9 +5,6 @@ import { replay } from '../../../lib/cli/sim/replay.ts';
 import { pageLine, RunTotals, type SeedFailure, wrapWords } from '../../../lib/cli/sim/report.ts';
 import { type Runner, sweep } from '../../../lib/cli/sim/sweep.ts';
 import run, { type SeedRunner } from '../../../lib/cli/sim/worker.ts';
-import { ExitStatus, InputError, InterruptedError } from '../../../lib/cli/terminal/exit.ts';
-import type { Output } from '../../../lib/cli/terminal/output.ts';
-import { fitParts } from '../../../lib/cli/terminal/progress.ts';
 import { storyLink } from '../../../lib/page/story-link.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { faultKinds, type Plan } from '../../../lib/sim/plan/plan.ts';
@@ -20,6 +17,9 @@ import {
 } from '../../../lib/sim/plan/plan-changes.ts';
 import type { SeedReport, Violation } from '../../../lib/sim/swarm/run-seed.ts';
 import { FULL_SWEEP_SEED_COUNT, requiredSometimes } from '../../../lib/sim/swarm/sometimes.ts';
+import { ExitStatus, InputError, InterruptedError } from '../../../lib/terminal/exit.ts';
+import type { Output } from '../../../lib/terminal/output.ts';
+import { fitParts } from '../../../lib/terminal/progress.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const never = new AbortController().signal;

@@ -1,18 +1,18 @@
 /** What all commands share: options, errors, tables and latencies. */
 import test from 'ava';
+import { checkNodeVersion } from '../../../lib/core/base/node-version.ts';
+import { untilAborted } from '../../../lib/core/base/until-aborted.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import {
   ExitStatus,
   errorLine,
   exitStatusOf,
   InputError,
   InterruptedError,
-} from '../../../lib/cli/terminal/exit.ts';
-import { Latencies } from '../../../lib/cli/terminal/latencies.ts';
-import { parseReplication, parseShare, whole } from '../../../lib/cli/terminal/options.ts';
-import { formatTable } from '../../../lib/cli/terminal/output.ts';
-import { checkNodeVersion } from '../../../lib/core/base/node-version.ts';
-import { untilAborted } from '../../../lib/core/base/until-aborted.ts';
-import { RingletError } from '../../../lib/core/errors.ts';
+} from '../../../lib/terminal/exit.ts';
+import { Latencies } from '../../../lib/terminal/latencies.ts';
+import { parseReplication, parseShare, whole } from '../../../lib/terminal/options.ts';
+import { formatTable } from '../../../lib/terminal/output.ts';
 
 const never = new AbortController().signal;
 

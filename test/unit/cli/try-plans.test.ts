@@ -1,7 +1,7 @@
 /** The runs of `ringlet try`. */
 import test from 'ava';
-import { plansOf } from '../../../lib/cli/try/plans.ts';
-import { linesOfEnd } from '../../../lib/cli/try/report.ts';
+import { plansOf } from '../../../lib/try/plans.ts';
+import { linesOfEnd } from '../../../lib/try/report.ts';
 
 test('no run refuses so many requests that tests take too long', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);

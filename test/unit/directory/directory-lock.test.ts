@@ -209,7 +209,7 @@ test('a thread keeps out the others of its process until it ends', async (t) => 
 test('another copy of the package in this process is kept out', async (t) => {
   const directory = usedDirectory(t);
   const lock = lockDirectory(directory);
-  const other = await import('../../../workers/folder/directory-lock.ts?other' as string);
+  const other = await import('../../../workers/directory/directory-lock.ts?other' as string);
   t.is(other.noteOpen(directory), null);
   lock.close();
   const forget = other.noteOpen(directory);

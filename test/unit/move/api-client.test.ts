@@ -4,8 +4,8 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { ApiClient } from '../../../lib/serve/move/api-client.ts';
-import { listTables } from '../../../lib/serve/move/move.ts';
+import { ApiClient } from '../../../lib/move/api-client.ts';
+import { listTables } from '../../../lib/move/move.ts';
 
 async function open(t: ExecutionContext, answer: RequestListener): Promise<string> {
   const server = createServer(answer);

@@ -4,14 +4,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import { endpointOf, signedHeaders } from '../../../lib/serve/move/api-client.ts';
-import { writeImportFiles } from '../../../lib/serve/move/import-files.ts';
-import { canonicalText, type Item, showKey } from '../../../lib/serve/move/items.ts';
+import { endpointOf, signedHeaders } from '../../../lib/move/api-client.ts';
+import { writeImportFiles } from '../../../lib/move/import-files.ts';
+import { canonicalText, type Item, showKey } from '../../../lib/move/items.ts';
 import {
   creationOf,
   definitionDifferences,
   type TableDescription,
-} from '../../../lib/serve/move/table-definition.ts';
+} from '../../../lib/move/table-definition.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 test('move: items are equal whatever the order and the spelling', (t) => {

@@ -1,11 +1,11 @@
 /** What a table has beside its items, on servers that take some of it. */
 import test from 'ava';
-import { ApiClient, ApiError } from '../../../lib/serve/move/api-client.ts';
+import { ApiClient, ApiError } from '../../../lib/move/api-client.ts';
 import {
   definitionDifferences,
   type TableDescription,
-} from '../../../lib/serve/move/table-definition.ts';
-import { copySettings } from '../../../lib/serve/move/table-settings.ts';
+} from '../../../lib/move/table-definition.ts';
+import { copySettings } from '../../../lib/move/table-settings.ts';
 
 type Answers = Readonly<Record<string, (body: Record<string, unknown>) => object>>;
 

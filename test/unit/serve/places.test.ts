@@ -1,6 +1,6 @@
 /** The places of a program in the stack traces of Node.js. */
 import test from 'ava';
-import { placeIn } from '../../../lib/serve/tried/preload.ts';
+import { placeIn } from '../../../lib/try/preload/preload.ts';
 
 const lines: Readonly<Record<string, string | null>> = {
   '    at addToCart (/srv/shop/src/cart.ts:12:5)': '/srv/shop/src/cart.ts:12:5',

@@ -1,6 +1,6 @@
 /** When the server of `ringlet/testing` is emptied. */
 import test from 'ava';
-import { TestRuns } from '../../../lib/serve/test-server.ts';
+import { TestRuns } from '../../../lib/testing/test-server.ts';
 
 function record() {
   const calls: string[] = [];

@@ -1,7 +1,7 @@
 /** Which requests of a tried program meet faults, and which changes they may miss. */
 import test from 'ava';
-import type { Sender } from '../../../lib/serve/tried/sender.ts';
-import { isInTest, Trial, type TrialOptions } from '../../../lib/serve/tried/trial.ts';
+import type { Sender } from '../../../lib/serve/sender.ts';
+import { isInTest, Trial, type TrialOptions } from '../../../lib/try/trial/trial.ts';
 
 const root = '/srv/tests/shop';
 const options: TrialOptions = {

@@ -3,7 +3,7 @@
  * reads that are to be old show that for a while.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import type { Sender } from '../../tried/sender.ts';
+import type { Sender } from '../../sender.ts';
 import { nameOfKey, type PrimaryKey } from '../tables/key-schema.ts';
 import type { Item } from '../values/attribute-value.ts';
 

@@ -1,7 +1,7 @@
 /** The items of a table, in a map of the cluster: see `item-places.ts`. */
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
-import type { Sender } from '../../tried/sender.ts';
+import type { Sender } from '../../sender.ts';
 import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';
 import type { OtherWrite } from '../changes/client-tokens.ts';
 import { type Lag, LateChanges } from '../changes/late-changes.ts';

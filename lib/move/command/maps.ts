@@ -1,0 +1,157 @@
+/** `ringlet move --maps`: copies maps between folders and tables, and says when a program can change over. */
+import { formatItemKey } from '../../core/base/json-form.ts';
+import { untilAborted } from '../../core/base/until-aborted.ts';
+import { ExitStatus, InputError } from '../../terminal/exit.ts';
+import { type Output, round } from '../../terminal/output.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
+import type { Sides } from '../comparison.ts';
+import type { MapDifference, MapResult } from '../map-move.ts';
+import { type MapsMoveOptions, moveMaps } from '../move-maps.ts';
+import { OwnItems } from '../own-items.ts';
+import { ProgressFile, ProgressFileError } from '../progress-file.ts';
+import { RefusedMoveError } from '../table-move.ts';
+import type { MoveArguments } from './arguments.ts';
+import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
+import { type OpenPlace, openPlace, type Place } from './places.ts';
+
+/** @param names None: all maps. */
+export async function moveBetween(
+  names: readonly string[],
+  places: Sides<Place>,
+  given: MoveArguments,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  try {
+    return await run(names, places, given, terminal);
+  } catch (error) {
+    const isRefused = error instanceof RefusedMoveError || error instanceof ProgressFileError;
+    throw isRefused ? new InputError(error.message) : error;
+  }
+}
+
+async function run(
+  names: readonly string[],
+  places: Sides<Place>,
+  { quiet, replace: isReplacing = false, progress: file }: MoveArguments,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { output, signal } = terminal;
+  const startMs = performance.now();
+  const quietMs = quiet * 1000;
+  const progress = ProgressFile.open(file, places.from.name, places.to.name);
+  using ownItems = new OwnItems(`${file}.items`, progress.isGoingOn);
+  const opening = { ...terminal, returnMs: quietMs };
+  await using from = await openPlace(places.from, { ...opening, isTarget: false });
+  await checkNames(names, from);
+  await using to = await openPlace(places.to, { ...opening, isTarget: true });
+  using display = createDisplay(quiet, output);
+  const work = moveMaps({
+    ...display,
+    names: names.length > 0 ? names : null,
+    stores: () => ({ from: from.store, to: to.store }),
+    prepare: () => from.prepare().then(() => to.prepare()),
+    begin: () => progress.save(),
+    remark: output.remark,
+    ownItems,
+    isReplacing,
+    quietMs,
+    signal,
+  });
+  const results = await untilAborted(work, signal);
+  display[Symbol.dispose]();
+  const seconds = round((performance.now() - startMs) / 1000, 1);
+  const status = report({ results, seconds, leftovers: await from.leftovers() }, to, output);
+  if (status !== ExitStatus.Ok) return status;
+  if (await from.hasProgram()) {
+    // With the files a later run takes along what the program still writes.
+    await progress.finish();
+    return status;
+  }
+  await progress.remove();
+  ownItems.remove();
+  return status;
+}
+
+/** With `--replace` a mistaken source or name would empty the target. @throws {InputError} */
+async function checkNames(names: readonly string[], { store }: OpenPlace): Promise<void> {
+  const present = await store.maps();
+  if (present.length === 0)
+    throw new InputError('The source has no maps to migrate. Check the value of --from.');
+  const unknown = names.find((name) => !present.includes(name));
+  if (unknown !== undefined)
+    throw new InputError(
+      `The source has no map named "${unknown}". Check the name, or omit the names to migrate all maps.`,
+    );
+}
+
+/** Shows the steps of a move, and tells the user what to do. */
+function createDisplay(
+  quietSeconds: number,
+  output: Output,
+): Pick<MapsMoveOptions, 'onStep' | 'onUnwatched'> & Disposable {
+  let bar: ReturnType<typeof showProgress> | undefined;
+  let isWatched = true;
+  return {
+    onStep(step, count) {
+      bar?.stop();
+      bar = showProgress(step, null, count);
+      if (step !== 'follow' || !isWatched) return;
+      output.remark(copiedMessage(quietSeconds));
+    },
+    onUnwatched(reason) {
+      if (isWatched)
+        output.remark(
+          `Do not write to the source until the migration finishes, because its changes cannot be watched: ${reason}`,
+        );
+      isWatched = false;
+    },
+    [Symbol.dispose]: () => bar?.stop(),
+  };
+}
+
+interface Ending {
+  readonly results: readonly MapResult[];
+  readonly seconds: number;
+  readonly leftovers: readonly string[];
+}
+
+function report(
+  { results, seconds, leftovers }: Ending,
+  { code }: OpenPlace,
+  output: Output,
+): ExitStatus {
+  for (const result of results) {
+    sayOutcome(result.map, result, result.differences.map(lineOf), output);
+  }
+  for (const line of leftovers) output.say(line);
+  const differences = results.flatMap((result) => result.differences);
+  const isEqual = differences.length === 0;
+  if (isEqual) {
+    output.say(
+      `Done in ${seconds} s. To use the migrated maps, open the store in your application like this:`,
+    );
+    for (const line of code) output.say(`  ${line}`);
+  } else {
+    const cure = differences.some(({ refusal }) => refusal !== null)
+      ? 'In the source, change or delete the items that the target rejected, then run the same command again.'
+      : 'To overwrite the differing items in the target, run the same command with --replace.';
+    output.say(
+      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${cure}`,
+    );
+  }
+  const maps = results.map((result) => ({
+    ...result,
+    // Keys have the form that `ringlet export` gives them.
+    differences: result.differences.map((one) => ({
+      ...one,
+      key: JSON.parse(formatItemKey(one.key)) as unknown,
+    })),
+  }));
+  output.result({ isEqual, seconds, maps, leftovers, code: isEqual ? code : null });
+  return isEqual ? ExitStatus.Ok : ExitStatus.Failed;
+}
+
+function lineOf({ key, problem, refusal }: MapDifference): string {
+  return `${problemLabels[problem]}: ${formatItemKey(key)}${refusal === null ? '' : ` (${refusal})`}`;
+}

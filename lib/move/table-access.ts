@@ -1,0 +1,178 @@
+/** Reads and writes many items of a table on any server. What a server leaves unprocessed is asked for again. */
+import { inParallel } from '../core/base/parallel.ts';
+import { type ApiCaller, isApiError, Pauses } from './api-client.ts';
+import { canonicalText, type Item, keyOf } from './items.ts';
+import type { SegmentProgress } from './progress-file.ts';
+
+/** Shares in which a table is read that is longer than a page. */
+const SEGMENT_COUNT = 64;
+/** Segments that are read at the same time. */
+const READ_COUNT_MAX = 8;
+/** Batches that are written at the same time for one page. */
+const WRITE_COUNT_MAX = 4;
+const WRITE_BATCH_COUNT_MAX = 25;
+/** The service takes 16 MB. */
+const WRITE_BATCH_BYTES_MAX = 12 * 1024 * 1024;
+const READ_BATCH_COUNT_MAX = 100;
+
+export type Write =
+  | { readonly PutRequest: { readonly Item: Item } }
+  | { readonly DeleteRequest: { readonly Key: Item } };
+
+interface Page {
+  readonly Items: readonly Item[];
+  readonly LastEvaluatedKey?: Item;
+}
+
+export function newSegments(count: number): SegmentProgress[] {
+  return Array.from({ length: count }, () => ({ after: null, isDone: false }));
+}
+
+export class TableAccess {
+  readonly client: ApiCaller;
+  readonly name: string;
+  private readonly keyNames: readonly string[];
+
+  /** @param keyNames The attributes of the primary key. */
+  constructor(client: ApiCaller, name: string, keyNames: readonly string[]) {
+    this.client = client;
+    this.name = name;
+    this.keyNames = keyNames;
+  }
+
+  keyOf(item: Item): Item {
+    return keyOf(item, this.keyNames);
+  }
+
+  async isEmpty(): Promise<boolean> {
+    const request = { TableName: this.name, Limit: 1, ConsistentRead: true };
+    return (await this.client.request<Page>('Scan', request)).Items.length === 0;
+  }
+
+  /** Chooses in how many segments to read the table. */
+  async segmentCount(): Promise<number> {
+    const request = { TableName: this.name, ConsistentRead: true };
+    const page = await this.client.request<Page>('Scan', request);
+    return page.LastEvaluatedKey === undefined ? 1 : SEGMENT_COUNT;
+  }
+
+  /**
+   * Reads those segments that are not done.
+   *
+   * @param handle Gets a page. It calls `advance` in the same step in which it notes what became of
+   * the items, so that both are saved together.
+   */
+  async read(
+    segments: readonly SegmentProgress[],
+    handle: (items: readonly Item[], advance: () => void) => Promise<void> | void,
+    range: { readonly from: number; readonly to: number } = { from: 0, to: segments.length },
+  ): Promise<void> {
+    const left = [...segments.entries()]
+      .slice(range.from, range.to)
+      .filter(([, { isDone }]) => !isDone);
+    await inParallel(left, READ_COUNT_MAX, async ([index, segment]) => {
+      while (!segment.isDone) {
+        const page = await this.client.request<Page>('Scan', {
+          TableName: this.name,
+          Segment: index,
+          TotalSegments: segments.length,
+          ConsistentRead: true,
+          ...(segment.after === null ? {} : { ExclusiveStartKey: segment.after }),
+        });
+        await handle(page.Items, () => {
+          segment.after = page.LastEvaluatedKey ?? null;
+          segment.isDone = segment.after === null;
+        });
+      }
+    });
+  }
+
+  /** Returns the items that are there, by the canonical texts of their keys. */
+  async get(keys: readonly Item[]): Promise<Map<string, Item>> {
+    const found = new Map<string, Item>();
+    await inParallel(batchesOf(keys, READ_BATCH_COUNT_MAX), WRITE_COUNT_MAX, async (batch) => {
+      let left: readonly Item[] = batch;
+      const pauses = new Pauses(this.client.signal);
+      while (left.length > 0) {
+        const { Responses: responses, UnprocessedKeys: unprocessed } = await this.client.request<{
+          readonly Responses: Readonly<Record<string, readonly Item[]>>;
+          readonly UnprocessedKeys?: Readonly<Record<string, { readonly Keys: readonly Item[] }>>;
+        }>('BatchGetItem', {
+          RequestItems: { [this.name]: { Keys: left, ConsistentRead: true } },
+        });
+        const items = responses[this.name] ?? [];
+        for (const item of items) found.set(canonicalText(this.keyOf(item)), item);
+        left = unprocessed?.[this.name]?.Keys ?? [];
+        if (left.length > 0 && items.length === 0) await pauses.wait();
+      }
+    });
+    return found;
+  }
+
+  /**
+   * Writes items and deletes others. No key may occur twice.
+   *
+   * @param refuse Called for a write that the server will never accept.
+   * @returns bytes that were written, as JSON
+   */
+  async write(
+    writes: readonly Write[],
+    refuse: (write: Write, reason: Error) => void,
+  ): Promise<number> {
+    const sizes = new Map(writes.map((write) => [write, JSON.stringify(write).length]));
+    const batches = batchesOf(writes, WRITE_BATCH_COUNT_MAX, {
+      sizeOf: (write) => sizes.get(write)!,
+      sizeMax: WRITE_BATCH_BYTES_MAX,
+    });
+    await inParallel(batches, WRITE_COUNT_MAX, (batch) => this.writeBatch(batch, refuse));
+    return [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  }
+
+  private async writeBatch(
+    batch: readonly Write[],
+    refuse: (write: Write, reason: Error) => void,
+  ): Promise<void> {
+    let left = batch;
+    const pauses = new Pauses(this.client.signal);
+    while (left.length > 0) {
+      try {
+        const { UnprocessedItems: unprocessed } = await this.client.request<{
+          readonly UnprocessedItems?: Readonly<Record<string, readonly Write[]>>;
+        }>('BatchWriteItem', { RequestItems: { [this.name]: left } });
+        left = unprocessed?.[this.name] ?? [];
+        if (left.length > 0) await pauses.wait();
+      } catch (error) {
+        if (!isApiError(error, 'ValidationException', 'SerializationException')) throw error;
+        // One item that the server refuses spoils its whole batch.
+        if (left.length === 1) refuse(left[0]!, error as Error);
+        else for (const write of left) await this.writeBatch([write], refuse);
+        return;
+      }
+    }
+  }
+}
+
+/** Cuts a list into parts with limits for their lengths and sizes. */
+function batchesOf<T>(
+  items: readonly T[],
+  countMax: number,
+  { sizeOf, sizeMax }: { readonly sizeOf: (item: T) => number; readonly sizeMax: number } = {
+    sizeOf: () => 0,
+    sizeMax: 0,
+  },
+): T[][] {
+  const batches: T[][] = [];
+  let size = 0;
+  for (const item of items) {
+    const ownSize = sizeOf(item);
+    const last = batches.at(-1);
+    if (last === undefined || last.length === countMax || size + ownSize > sizeMax) {
+      batches.push([item]);
+      size = ownSize;
+    } else {
+      last.push(item);
+      size += ownSize;
+    }
+  }
+  return batches;
+}

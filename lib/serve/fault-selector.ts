@@ -1,0 +1,32 @@
+/**
+ * The interface through which `ringlet try` controls a server's fault injection. The server draws
+ * faults at the configured rates. A selector records each request, and vetoes the faults that the
+ * current run does not test.
+ */
+import type { FaultName } from './fault-options.ts';
+import type { Sender } from './sender.ts';
+
+export interface FaultSelector {
+  /** `faults` lists the only faults that may be injected. */
+  readonly options: { readonly faults: readonly FaultName[] };
+  /** True while a test has set its own faults. The server then ignores the selector. */
+  readonly isPaused: boolean;
+  /** Returns the table namespace for the address that a client was configured with. */
+  readonly spaceOf: (address: string) => string;
+  /** Records a request, and returns the object that selects its faults. */
+  begin(operation: string, about: string, sender: Sender | null, timeMs: number): TriedRequest;
+  /** Returns true if test code sent the request, rather than the application under test. */
+  isByTest(sender: Sender | null): boolean;
+}
+
+/** Selects and records the faults of one request. */
+export interface TriedRequest {
+  /** Returns true if this fault may be injected into the request. */
+  mayMeet(fault: FaultName): boolean;
+  /** Records the fault. Returns false in a baseline run, in which it must not be injected. */
+  meet(fault: FaultName): boolean;
+  /** Returns true if a stale read may miss the writes of this sender. */
+  mayMiss(writer: Sender | null): boolean;
+  /** Records the result of the request. */
+  end(outcome: string): void;
+}

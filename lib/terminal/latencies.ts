@@ -1,0 +1,107 @@
+/** Latencies of one phase of a load by kind of operation, and their table for the terminal. */
+import { LatencyRecorder } from '../../workers/internal.ts';
+import { isRingletError } from '../core/errors.ts';
+import { formatCount, formatMs, round } from './output.ts';
+
+/**
+ * Operations of one kind, or of all. Latencies are in milliseconds, and include those of failed
+ * operations.
+ */
+export interface OperationSummary {
+  readonly operations: number;
+  readonly errors: number;
+  readonly opsPerSecond: number;
+  readonly mean: number;
+  readonly p50: number;
+  readonly p99: number;
+  readonly p999: number;
+  readonly max: number;
+}
+
+/** Counts and latencies of one phase. */
+export class Latencies {
+  private readonly kinds = new Map<string, LatencyRecorder>();
+  private readonly codes = new Map<string, number>();
+
+  /**
+   * Records one operation.
+   *
+   * @param error What it failed with, or `null`.
+   *
+   * @throws `error`, unless it is a {@link RingletError}: any other one is a bug
+   */
+  record(kind: string, latencyMs: number, error: unknown): void {
+    if (error !== null) {
+      if (!isRingletError(error)) throw error;
+      this.codes.set(error.code, (this.codes.get(error.code) ?? 0) + 1);
+    }
+    let recorder = this.kinds.get(kind);
+    if (recorder === undefined) {
+      recorder = new LatencyRecorder();
+      this.kinds.set(kind, recorder);
+    }
+    recorder.record(latencyMs, error !== null);
+  }
+
+  /** How often each error occurred, by its code. */
+  errorsByCode(): Record<string, number> {
+    return Object.fromEntries(this.codes);
+  }
+
+  /** All kinds together. @param seconds How long the phase took. */
+  total(seconds: number): OperationSummary {
+    const all = new LatencyRecorder();
+    for (const recorder of this.kinds.values()) all.add(recorder);
+    return summarize(all, seconds);
+  }
+
+  /** Each kind that occurred. @param seconds How long the phase took. */
+  byKind(seconds: number): Record<string, OperationSummary> {
+    return Object.fromEntries(
+      [...this.kinds].map(([kind, recorder]) => [kind, summarize(recorder, seconds)]),
+    );
+  }
+}
+
+/** Adds up counts by their names, such as errors by their codes. */
+export function addCounts(
+  records: readonly Readonly<Record<string, number>>[],
+): Record<string, number> {
+  const total: Record<string, number> = {};
+  for (const [name, count] of records.flatMap(Object.entries)) {
+    total[name] = (total[name] ?? 0) + count;
+  }
+  return total;
+}
+
+function summarize(recorder: LatencyRecorder, seconds: number): OperationSummary {
+  const { count, failedCount, meanMs, p50Ms, p99Ms, p999Ms, maxMs } = recorder.summary();
+  return {
+    operations: count,
+    errors: failedCount,
+    opsPerSecond: seconds > 0 ? round((count - failedCount) / seconds, 1) : 0,
+    mean: round(meanMs, 3),
+    p50: round(p50Ms, 3),
+    p99: round(p99Ms, 3),
+    p999: round(p999Ms, 3),
+    max: round(maxMs, 3),
+  };
+}
+
+/** The header of a table of summaries. @param label The header of the first column. */
+export function summaryHead(label: string): string[] {
+  return [label, 'operations', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'max ms', 'errors'];
+}
+
+export function summaryRow(label: string, summary: OperationSummary): string[] {
+  return [
+    label,
+    formatCount(summary.operations),
+    formatCount(summary.opsPerSecond),
+    formatMs(summary.p50),
+    formatMs(summary.p99),
+    formatMs(summary.p999),
+    formatMs(summary.max),
+    formatCount(summary.errors),
+  ];
+}

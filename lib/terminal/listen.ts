@@ -1,0 +1,30 @@
+/** Serves a cluster for a command, and says which option helps if it cannot listen. */
+import type { Cluster } from '../index.ts';
+import type { FaultSelector } from '../serve/fault-selector.ts';
+import { openServed, type ServedCluster, type ServeOptions } from '../serve/own-cluster.ts';
+import { InputError } from './exit.ts';
+
+/**
+ * @param trial The program that is being tried, if one is.
+ * @throws {InputError} if it cannot listen there
+ */
+export async function listen(
+  cluster: Cluster,
+  options: ServeOptions,
+  trial: FaultSelector | null = null,
+): Promise<ServedCluster> {
+  try {
+    return await openServed(cluster, options, trial);
+  } catch (error) {
+    const { syscall, code, port } = error as NodeJS.ErrnoException & { port?: number };
+    if (syscall === 'getaddrinfo' || code === 'EADDRNOTAVAIL') {
+      throw new InputError(
+        `Cannot listen on ${options.host}, because it is not an address of this machine. Choose another address with --host.`,
+      );
+    }
+    if (syscall !== 'listen') throw error;
+    const option = port === options.port ? '--port' : '--redis-port';
+    const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
+    throw new InputError(`Port ${port} ${reason}. Choose another port with ${option}.`);
+  }
+}

@@ -1,0 +1,204 @@
+/** The options of a cluster, which several commands share, and parsers for the values of options. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { NODE_COUNT_MAX } from '../core/base/address.ts';
+import { isNumber, isWhole } from '../core/base/check.ts';
+import { durabilities, REPLICATION_FACTOR_MAX, THREAD_COUNT_MAX } from '../core/config/config.ts';
+import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
+import { plural } from './output.ts';
+
+/** The options that {@link addClusterOptions} adds, as commander parses them. */
+export interface ClusterArguments {
+  readonly nodes?: number;
+  readonly threads?: number;
+  readonly replication?: Replication;
+  readonly durability: Durability;
+  readonly data?: string;
+  readonly seed?: number;
+  readonly json?: boolean;
+}
+
+export const JSON_DESCRIPTION = 'print the result as one JSON object';
+
+const THREADS_DEFAULT = 'one per 8 nodes; at least 2 with --durability memory';
+
+/** Adds `--json` and the cluster options. Call it after the command's own options, so that help lists those first. */
+export function addClusterOptions(command: Command, threadsDefault = THREADS_DEFAULT): Command {
+  return addClusterOptionsWithoutFolder(command, threadsDefault).option(
+    '--data <dir>',
+    'data directory (default: a temporary directory, deleted on exit)',
+  );
+}
+
+/** Adds the same options but `--data`, for a command whose argument is the folder. */
+export function addClusterOptionsWithoutFolder(
+  command: Command,
+  threadsDefault = THREADS_DEFAULT,
+): Command {
+  return command
+    .option('--json', JSON_DESCRIPTION)
+    .optionsGroup('Cluster options:')
+    .option(
+      '--nodes <count>',
+      'number of nodes in a new cluster; for an existing data directory, omit it (default: 5)',
+      whole(1, NODE_COUNT_MAX),
+    )
+    .option(
+      '--threads <count>',
+      `number of worker threads that run the nodes (default: ${threadsDefault})`,
+      whole(1, THREAD_COUNT_MAX),
+    )
+    .option(
+      '--replication <n,r,w>',
+      'replication factor N, read quorum R and write quorum W (default: 3,2,2)',
+      parseReplication,
+    )
+    .addOption(
+      new Option(
+        '--durability <mode>',
+        '"full" calls fsync before it acknowledges a write; "normal" can lose the latest writes on power loss; "memory" loses the data of a killed node',
+      )
+        .choices(durabilities)
+        .default('full'),
+    )
+    .option(
+      '--seed <number>',
+      'seed for all random choices (default: random)',
+      whole(0, Number.MAX_SAFE_INTEGER),
+    );
+}
+
+/** The options for `Cluster.open`, which checks them and fills in the defaults. */
+export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
+  return {
+    durability: given.durability,
+    ...(given.nodes === undefined ? {} : { nodes: given.nodes }),
+    ...(given.threads === undefined ? {} : { threads: given.threads }),
+    ...(given.replication === undefined ? {} : { replication: given.replication }),
+    ...(given.data === undefined ? {} : { dataDir: given.data }),
+    ...(given.seed === undefined ? {} : { seed: given.seed }),
+  };
+}
+
+/** The settings that decide how a cluster performs, for reports. */
+export function clusterSettings(config: ClusterConfig) {
+  return {
+    nodes: config.nodes.length,
+    threads: config.threads,
+    replication: config.replication,
+    durability: config.durability,
+    seed: config.seed,
+  };
+}
+
+/** The same as a line of text. @param replication `null` to leave it out. */
+export function clusterLine(
+  config: ClusterConfig,
+  replication: Replication | null = config.replication,
+): string {
+  return [
+    `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`,
+    ...(replication === null ? [] : [replicationText(replication)]),
+    `durability ${config.durability}`,
+    `seed ${config.seed}`,
+  ].join(', ');
+}
+
+export function replicationText({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>): string {
+  return `N=${n} R=${r} W=${w}`;
+}
+
+/** A parser for whole numbers from `min` to `max`. */
+export function whole(min: number, max: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (text.trim() !== '' && isWhole(value, min, max)) return value;
+    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
+  };
+}
+
+const unitsMs: Readonly<Record<string, number>> = {
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
+
+/** Parses a time such as `90s`, `15m`, `1h` or `7d` into milliseconds. */
+export function parseInterval(text: string): number {
+  const [, count, unit] = /^([1-9]\d{0,3})([smhd])$/.exec(text) ?? [];
+  if (unit !== undefined) return Number(count) * unitsMs[unit]!;
+  throw new InvalidArgumentError('Expected an interval such as 90s, 15m, 1h or 7d.');
+}
+
+/** A parser for numbers from `min` to `max`. */
+export function number(min: number, max: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (text.trim() !== '' && isNumber(value, min, max)) return value;
+    throw new InvalidArgumentError(`Expected a number from ${min} to ${max}.`);
+  };
+}
+
+/** Parses `a,b` to a list. */
+export function splitList(text: string): readonly string[] {
+  return text.split(',');
+}
+
+/** Parses `3,2,2`. How the numbers relate to each other is checked when the cluster opens. */
+export function parseReplication(text: string): Replication {
+  const [n, r, w, ...rest] = text.split(',').map(whole(1, REPLICATION_FACTOR_MAX));
+  if (n === undefined || r === undefined || w === undefined || rest.length > 0) {
+    throw new InvalidArgumentError('Expected three numbers for N, R and W, such as 3,2,2.');
+  }
+  return { n, r, w, pr: 0, pw: 0, strict: false };
+}
+
+const COMPARED_COUNT_MAX = 16;
+
+/**
+ * Parses settings of {@link parseReplication} that are to be compared, such as `3,1,1 3,2,2`. People also write them as
+ * `3/1/1; 3/2/2` and `3, 1, 1, 3, 2, 2`.
+ */
+export function parseComparison(
+  text: string,
+  earlier: readonly Replication[] = [],
+): readonly Replication[] {
+  const words = text
+    .replace(/\s*[,/]\s*/g, ',')
+    .replace(/(\d+,\d+,\d+),/g, '$1 ')
+    .split(/[\s;]+/)
+    .filter((word) => word !== '');
+  if (words.length === 0)
+    throw new InvalidArgumentError('Expected replication settings, such as "3,1,1 3,2,2".');
+  const settings = [...earlier];
+  for (const word of words) {
+    const setting = parseReplication(word);
+    const { n, r, w } = setting;
+    const problem = r > n ? `R=${r} > N=${n}` : w > n ? `W=${w} > N=${n}` : null;
+    if (problem !== null)
+      throw new InvalidArgumentError(`In ${word}, ${problem}, but a quorum cannot exceed N.`);
+    if (settings.some((other) => other.n === n && other.r === r && other.w === w)) {
+      throw new InvalidArgumentError(`The setting ${word} is given twice.`);
+    }
+    settings.push(setting);
+  }
+  if (settings.length > COMPARED_COUNT_MAX) {
+    throw new InvalidArgumentError(`Expected at most ${COMPARED_COUNT_MAX} settings.`);
+  }
+  return settings;
+}
+
+/** Parses `50%` to 0.5, and `never` to infinity, a share that is never reached. */
+export function parseShare(text: string): number {
+  if (text === 'never') return Number.POSITIVE_INFINITY;
+  const percent = /^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1];
+  if (percent === undefined || Number(percent) > 100) {
+    throw new InvalidArgumentError('Expected a percentage, such as 50%, or "never".');
+  }
+  return Number(percent) / 100;
+}
+
+/** Collects the values of an option that may be repeated. */
+export function addValue(value: string, earlier: readonly string[]): readonly string[] {
+  return [...earlier, value];
+}

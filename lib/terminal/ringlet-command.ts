@@ -1,0 +1,69 @@
+/** A command whose usage errors are one line that says what to do, with Ringlet's own "Did you mean". */
+import { Command, type ErrorOptions } from 'commander';
+import { equivalentName, intendedName, suggestion } from '../core/base/suggestion.ts';
+import { asSentence } from '../core/errors.ts';
+
+/** Flags with which other benchmark tools limit the duration of a run. */
+const DURATION_FLAGS = ['--duration', '--seconds', '--time'];
+
+export class RingletCommand extends Command {
+  constructor(name?: string) {
+    super(name);
+    this.showSuggestionAfterError(false);
+  }
+
+  override createCommand(name?: string): Command {
+    return new RingletCommand(name);
+  }
+
+  /** Commander calls this for every usage error, with a message such as `error: unknown option '--ui'`. */
+  override error(message: string, options: ErrorOptions = {}): never {
+    const text = message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ');
+    const problem = asSentence(text.charAt(0).toUpperCase() + text.slice(1));
+    const advice = this.adviceFor(options.code, /'(.*)'/.exec(text)?.[1] ?? '');
+    return super.error(`ringlet: ${problem} ${advice}`.trimEnd(), options);
+  }
+
+  /** @param word The word of the command line that the error quotes. */
+  private adviceFor(code: string | undefined, word: string): string {
+    const help = this.createHelp();
+    const seeHelp = `Run \`${pathOf(this)} --help\``;
+    switch (code) {
+      case 'commander.unknownCommand': {
+        if (this.parent === null && word === 'restore') {
+          return 'To restore, run `ringlet backup BACKUP NEW_DIR`.';
+        }
+        const names = help.visibleCommands(this).map((command) => command.name());
+        return suggestion(word, names) || `${seeHelp} to list the commands.`;
+      }
+      case 'commander.unknownOption': {
+        const given = word.replace(/=.*/, '');
+        if (this.name() === 'bench' && DURATION_FLAGS.includes(given)) {
+          return 'To run for a fixed time, use `-p maxexecutiontime=SECONDS` with a large `-p operationcount=COUNT`.';
+        }
+        const flags = help.visibleOptions(this).flatMap(({ long }) => long ?? []);
+        const flag = intendedFlag(given, flags);
+        return suggestion(flag, flags) || `${seeHelp} to list the options.`;
+      }
+      case 'commander.invalidArgument':
+        // The message already says which values are valid.
+        return '';
+      case 'commander.conflictingOption':
+        return 'Remove one of them.';
+      default:
+        return `${seeHelp} for usage.`;
+    }
+  }
+}
+
+/** Misspellings are compared without the dashes, which would make all short flags look similar. */
+function intendedFlag(given: string, flags: readonly string[]): string | null {
+  const withoutDashes = (flag: string) => flag.replace(/^-+/, '');
+  const name = intendedName(withoutDashes(given), flags.map(withoutDashes));
+  return equivalentName(given, flags) ?? (name === null ? null : `--${name}`);
+}
+
+/** The words that run a command, such as `ringlet replay carts`. */
+function pathOf(command: Command): string {
+  return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
+}

@@ -1,0 +1,37 @@
+/** Messages between a program that is tested and the thread of its server. */
+import type { MessagePort } from 'node:worker_threads';
+import type { ErrorCode } from '../core/errors.ts';
+import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
+import type { OpenedTests } from '../try/trial/tried-tests.ts';
+
+export interface TestThreadData {
+  /** Gets {@link TestAddresses}, or a text that says why there are none. */
+  readonly answers: MessagePort;
+  /** The program sleeps on this number (`Atomics.wait`) until it is 1: then there is an answer, or a report. */
+  readonly isAnswered: Int32Array<SharedArrayBuffer>;
+  /** `null` for tests that run by themselves. */
+  readonly tried: OpenedTests | null;
+}
+
+export interface TestAddresses {
+  readonly url: string;
+  readonly redisUrl: string;
+  /** Nobody closes the cluster, so the program removes this folder. */
+  readonly dataDir: string;
+}
+
+export interface TestCall {
+  /** `reset` heals all faults, and then does what `clear` does. `report` tells `ringlet try` what requests met. */
+  readonly name: 'setFaults' | 'clear' | 'reset' | 'faultsMet' | 'report';
+  readonly faults?: FaultOptions;
+  /** Gets {@link FaultsMet}, or a {@link TestCallError}. */
+  readonly port?: MessagePort;
+}
+
+export interface TestCallError {
+  readonly code: ErrorCode;
+  readonly problem: string;
+  readonly advice: string | undefined;
+}
+
+export type TestCallResult = { readonly met: FaultsMet } | TestCallError;

@@ -1,0 +1,94 @@
+/**
+ * The thread of `ringlet/testing`: a cluster with its servers. It tells their addresses once, and then
+ * does what the program asks for. It ends with the program, which may be killed at any time.
+ */
+import { parentPort, workerData } from 'node:worker_threads';
+import { adviceOf, isRingletError, messageOf, problemOf } from '../core/errors.ts';
+import {
+  type FaultOptions,
+  openOwnCluster,
+  openServed,
+  type ServedCluster,
+} from '../serve/own-cluster.ts';
+import { NOTHING, writeReport } from '../try/trial/met-reports.ts';
+import { Trial } from '../try/trial/trial.ts';
+import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
+
+/** Each page of this memory takes time when it is first used, and tests have few items. */
+const SHARED_BYTES = 4 * 1024 * 1024;
+
+const { answers, isAnswered, tried } = workerData as TestThreadData;
+const trial = tried === null ? null : new Trial(tried.trial);
+/** Names the notes of what requests met, which begin anew when faults are set. */
+let noteCount = 0;
+/** Names the reports of what was asked for, each with what is new. */
+let askedCount = 0;
+
+/** Tells `ringlet try` what requests have met, if it has started the tests. */
+function report(server: ServedCluster): void {
+  if (tried === null) return;
+  try {
+    writeReport(tried, noteCount, { ...NOTHING, met: server.faultsMet() });
+    const { asked, events } = trial!.report();
+    if (asked.length > 0) writeReport(tried, --askedCount, { ...NOTHING, asked, events });
+  } catch (error) {
+    // Failing here would skip the reset after a test, and `ringlet try` would blame the test.
+    process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`);
+  }
+}
+
+/** Tests that set no faults have those of `ringlet try`, and each has them from the start. */
+async function setFaults(server: ServedCluster, faults: FaultOptions = {}): Promise<void> {
+  const isOwn = Object.keys(faults).length > 0;
+  if (trial !== null) trial.isPaused = isOwn;
+  const all = isOwn ? faults : (tried?.faults ?? {});
+  await server.setFaults(all);
+  // To heal begins no new notes.
+  if (Object.keys(all).length > 0) noteCount++;
+}
+
+function tellAnswer(): void {
+  Atomics.store(isAnswered, 0, 1);
+  Atomics.notify(isAnswered, 0);
+}
+
+async function run(server: ServedCluster, { name, faults, port }: TestCall): Promise<void> {
+  if (name === 'report') {
+    report(server);
+    tellAnswer();
+    return;
+  }
+  try {
+    // Runners call this after each test, and may kill the process after the last one.
+    report(server);
+    if (name === 'setFaults' || name === 'reset') await setFaults(server, faults);
+    if (name === 'clear' || name === 'reset') await server.clear();
+    port!.postMessage({ met: server.faultsMet() } satisfies TestCallResult);
+  } catch (error) {
+    const code = isRingletError(error) ? error.code : 'RINGLET_NODE_STOPPED';
+    port!.postMessage({
+      code,
+      problem: problemOf(error),
+      advice: adviceOf(error),
+    } satisfies TestCallResult);
+  }
+}
+
+async function answer(): Promise<TestAddresses | string> {
+  try {
+    const cluster = await openOwnCluster({
+      isInMemory: true,
+      seed: 1,
+      sharedBytesMax: SHARED_BYTES,
+    });
+    const given = tried === null ? {} : { seed: tried.seed, faults: tried.faults };
+    const server = await openServed(cluster, { port: 0, ...given }, trial);
+    parentPort!.on('message', (call: TestCall) => run(server, call));
+    return { url: server.url, redisUrl: server.redisUrl, dataDir: cluster.dataDir };
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+answers.postMessage(await answer());
+tellAnswer();

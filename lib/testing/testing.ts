@@ -1,0 +1,47 @@
+/**
+ * The `ringlet/testing` entry point: gives each test process its own DynamoDB and Redis server, and
+ * deletes its data after each test. Load it with one line of configuration:
+ *
+ * | Runner | Configuration |
+ * | --- | --- |
+ * | Vitest | `setupFiles: ['ringlet/testing']` |
+ * | Jest | `setupFilesAfterEnv: ['ringlet/testing']`, which loads only `lib/testing/test-server.ts` |
+ * | node:test | `node --import ringlet/testing --test` |
+ */
+import { testRuns } from './test-server.ts';
+import type { Runner, Vitest } from './vitest.ts';
+
+export type { FaultName, FaultOptions } from '../serve/fault-options.ts';
+export { server } from './test-server.ts';
+
+if (process.env.VITEST !== undefined) {
+  // By default Vitest has no global functions. Vite finds the module by reading this line.
+  const vitest = (await import('vitest')) as unknown as Vitest;
+  hook(vitest);
+  if (!testRuns.knowsLaterFiles) hookLaterFiles(vitest, vitest.TestRunner ?? (await olderRunner()));
+}
+
+function hook({ beforeEach, afterEach, afterAll }: Vitest): void {
+  beforeEach(({ task }) => testRuns.begin(task.id));
+  afterEach(({ task }) => testRuns.end(task.id));
+  afterAll(() => testRuns.endFile());
+}
+
+/**
+ * Hooks belong to one test file. With `isolate: false` the files of a process share this module, so it
+ * is not loaded again for the next one.
+ */
+function hookLaterFiles(vitest: Vitest, { prototype }: Runner): void {
+  const { importFile } = prototype;
+  prototype.importFile = function (file, source) {
+    if (source === 'collect') hook(vitest);
+    return importFile.call(this, file, source);
+  };
+  testRuns.knowsLaterFiles = true;
+}
+
+/** Before Vitest 4.1 the class is elsewhere. */
+async function olderRunner(): Promise<Runner> {
+  const name = 'vitest/runners';
+  return ((await import(name)) as { readonly VitestTestRunner: Runner }).VitestTestRunner;
+}

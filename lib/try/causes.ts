@@ -1,0 +1,238 @@
+/**
+ * Finds out which faults at which places make a test fail, by further runs in which each failed test meets only some of
+ * those that it has met before.
+ *
+ * Invariants:
+ * 1. A cause was seen alone: the test fails when nothing else goes wrong.
+ * 2. A cause is confirmed by {@link RUN_COUNT} runs with it, and as many without it.
+ */
+import { type Asked, keyOf, type Suspect, type TestSuspect } from './trial/trial.ts';
+
+/** Runs with a fault, and runs without it, until a cause is confirmed. */
+export const RUN_COUNT = 3;
+
+/** The name of a test that stands for the whole run, because the output names none. */
+export const WHOLE_RUN = '';
+
+export interface Tally {
+  runs: number;
+  failed: number;
+}
+
+export interface Cause {
+  readonly suspect: Suspect;
+  /** The names of the tests that fail, as their runner prints them. */
+  readonly tests: string[];
+  readonly withFault: Tally;
+  readonly without: Tally;
+}
+
+/** The faults that failed tests meet in a run. */
+export interface Round {
+  readonly only: readonly TestSuspect[];
+  /** The tests that have to run. */
+  readonly tests: readonly string[];
+}
+
+/** The suspects that a case meets in each of the two runs of a step. */
+type Probes = readonly [readonly Suspect[], readonly Suspect[]];
+
+/** A test that has failed; several if nobody knows which of them a request belongs to. */
+interface Case {
+  readonly tests: readonly string[];
+  /** The names by which its requests know the test; {@link EVERY_TEST} if they know none. */
+  readonly askedIn: readonly string[];
+  /** Suspects that are not judged yet, in groups that are tried as a whole, the likeliest first. */
+  open: readonly (readonly Suspect[])[];
+  /** Those that were found here. */
+  readonly causes: Cause[];
+  /** Runs in which it met none of its causes. */
+  readonly without: Tally;
+}
+
+const EVERY_TEST: readonly string[] = [''];
+
+export function isConfirmed({ withFault, without }: Cause): boolean {
+  const isSure = withFault.failed === withFault.runs && without.failed === 0;
+  return isSure && withFault.runs >= RUN_COUNT && without.runs >= RUN_COUNT;
+}
+
+export class CauseSearch {
+  readonly causes: Cause[] = [];
+  private readonly cases: readonly Case[];
+  /** The suspects that were met when the tests failed first. */
+  private readonly metFirst: ReadonlySet<string>;
+  private present = new Map<Case, Probes>();
+
+  /**
+   * @param met What requests met in the run in which the tests failed.
+   * @param able What they could meet if no earlier fault ended their test.
+   * @param isLikely Whether the output of a failed test speaks of a place.
+   */
+  constructor(
+    failed: readonly string[],
+    met: readonly Asked[],
+    able: readonly Asked[],
+    isLikely: (test: string, suspect: Suspect) => boolean,
+  ) {
+    const all = [...met, ...able].filter((one) => Object.keys(one.met).length > 0);
+    this.metFirst = new Set(suspectsOf(met).map(keyOf));
+    const caseOf = (
+      tests: readonly string[],
+      own: readonly Asked[],
+      askedIn: readonly string[],
+    ) => {
+      const suspects = suspectsOf(own);
+      const likely = suspects.find((one) => tests.some((test) => isLikely(test, one)));
+      const first = likely ?? suspects[0];
+      const others = suspects.filter((one) => one !== first);
+      return {
+        tests,
+        askedIn,
+        open: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
+        causes: [],
+        // It passed without faults.
+        without: { runs: 1, failed: 0 },
+      };
+    };
+    const named = failed.flatMap((test) => {
+      const own = all.filter((one) => test !== WHOLE_RUN && isPartOf(one.test, test));
+      if (own.every((one) => one.test === '')) return [];
+      return caseOf([test], own, [...new Set(own.map((one) => one.test))]);
+    });
+    const unnamed = failed.filter((test) => !named.some(({ tests }) => tests.includes(test)));
+    this.cases = [...named, ...(unnamed.length > 0 ? [caseOf(unnamed, all, EVERY_TEST)] : [])];
+  }
+
+  /** A test failed without any fault, as it did not when all tests ran. */
+  get needsOtherTests(): boolean {
+    return this.cases.some(({ without }) => without.failed > 0);
+  }
+
+  /** Decides what the next two runs try. They do not depend on each other. `null`: there is nothing left to find out. */
+  next(): readonly Round[] | null {
+    const probed = this.cases.flatMap((one) => {
+      const probes = this.probesOf(one);
+      return probes === null ? [] : [[one, probes] as const];
+    });
+    // Suspects that all tests meet would disturb the search for others.
+    const named = probed.filter(([{ askedIn }]) => askedIn !== EVERY_TEST);
+    this.present = new Map(named.length > 0 ? named : probed);
+    if (this.present.size === 0) return null;
+    return [0, 1].map((index) => ({
+      tests: [...this.present.keys()].flatMap(({ tests }) => tests),
+      only: [...this.present].flatMap(([{ askedIn }, probes]) =>
+        askedIn.flatMap((test) => probes[index]!.map((suspect) => ({ ...suspect, test }))),
+      ),
+    }));
+  }
+
+  private probesOf({ open, causes, without }: Case): Probes | null {
+    if (open.length > 0) return [open[0]!, open[1] ?? []];
+    const next = causes.find(({ withFault }) => withFault.runs < RUN_COUNT);
+    if (next !== undefined) return [[next.suspect], []];
+    return causes.length > 0 && without.runs < RUN_COUNT ? [[], []] : null;
+  }
+
+  /** @param failed The tests that failed in each of the runs that {@link next} has asked for. */
+  note(failed: readonly ReadonlySet<string>[]): void {
+    for (const [one, probes] of this.present) {
+      const isSearch = one.open.length > 0;
+      for (const [index, suspects] of probes.entries()) {
+        const tests = one.tests.filter((test) => failed[index]!.has(test));
+        if (suspects.length === 0) count(one.without, tests);
+        else if (isSearch) this.judge(one, suspects, tests);
+        else count(this.causeOf(suspects[0]!)!.withFault, tests);
+      }
+    }
+  }
+
+  /** @param tests Those that failed while they met nothing but the suspects. */
+  private judge(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
+    one.open = one.open.filter((group) => group !== suspects);
+    if (tests.length === 0) {
+      // None of them is a cause, so this was a run without any.
+      one.without.runs++;
+      return;
+    }
+    if (suspects.length > 1) {
+      one.open = [...this.parted(suspects), ...one.open];
+      return;
+    }
+    const [suspect] = suspects as [Suspect];
+    const known = this.causeOf(suspect);
+    if (known !== undefined) {
+      known.tests.push(...tests.filter((test) => !known.tests.includes(test)));
+      return;
+    }
+    const runs = this.metFirst.has(keyOf(suspect)) ? 2 : 1;
+    const withFault = { runs, failed: runs };
+    const cause = { suspect, tests: [...tests], withFault, without: one.without };
+    this.causes.push(cause);
+    one.causes.push(cause);
+  }
+
+  /** Divides a group. Suspects that explain another test are the likeliest, and are tried alone. */
+  private parted(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
+    const known = suspects.filter((suspect) => this.causeOf(suspect) !== undefined);
+    const others = suspects.filter((suspect) => !known.includes(suspect));
+    if (known.length > 0) return [...known.map((one) => [one]), others].filter((one) => one.length);
+    const half = Math.ceil(others.length / 2);
+    return [others.slice(0, half), others.slice(half)];
+  }
+
+  private causeOf(suspect: Suspect): Cause | undefined {
+    return this.causes.find((cause) => keyOf(cause.suspect) === keyOf(suspect));
+  }
+}
+
+function count(tally: Tally, failed: readonly string[]): void {
+  tally.runs++;
+  if (failed.length > 0) tally.failed++;
+}
+
+/** The faults that requests have met, the last one first: what a test does not bear often ends it. */
+function suspectsOf(asked: readonly Asked[]): Suspect[] {
+  const suspects = new Map<string, Suspect>();
+  for (const { request, place, met } of asked.toSorted((a, b) => b.timeMs - a.timeMs)) {
+    for (const fault of Object.keys(met) as (keyof typeof met)[]) {
+      const suspect = { fault, request, place };
+      suspects.set(keyOf(suspect), suspects.get(keyOf(suspect)) ?? suspect);
+    }
+  }
+  const found = [...suspects.values()];
+  const isKnown = ({ fault, request }: Suspect) =>
+    found.some((one) => one.fault === fault && one.request === request && one.place !== '');
+  return found.filter((suspect) => suspect.place !== '' || !isKnown(suspect));
+}
+
+/** Whether the first test of a cause met its fault and no other. */
+export function hasMetAlone(
+  asked: readonly Asked[],
+  { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
+): boolean {
+  const own = asked.filter(({ test }) => first === WHOLE_RUN || isPartOf(test, first));
+  const met = new Set(suspectsOf(own).map(keyOf));
+  return met.size === 1 && met.has(keyOf(suspect));
+}
+
+/**
+ * Whether a request belongs to a test, or to a group of it. Runners join the names of groups and tests in ways of their
+ * own when they print them, and some leave out the groups.
+ */
+export function isPartOf(askedIn: string, printed: string): boolean {
+  // Outside of tests a request may belong to any.
+  if (askedIn === '') return true;
+  const [asked, shown] = [` ${wordsOf(askedIn)} `, ` ${wordsOf(printed)} `];
+  return shown.includes(asked) || asked.includes(shown);
+}
+
+/** Whether a test has the name by which a request knows it. */
+export function isSameTest(askedIn: string, printed: string): boolean {
+  const [asked, shown] = [` ${wordsOf(askedIn)}`, ` ${wordsOf(printed)}`];
+  return shown.endsWith(asked) || asked.endsWith(shown);
+}
+
+function wordsOf(name: string): string {
+  return name.replace(/[\s›>»:/\\|-]+/g, ' ').trim();
+}

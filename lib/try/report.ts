@@ -1,0 +1,149 @@
+/** What `ringlet try` prints for people. */
+import path from 'node:path';
+import { shorten } from '../core/base/check.ts';
+import { formatCount, plural } from '../terminal/output.ts';
+import { WHOLE_RUN } from './causes.ts';
+import { formatCommand } from './command-line.ts';
+import { metCountOf, resultOf, unexplainedIn } from './described-runs.ts';
+import { MIXED, type Plan } from './plans.ts';
+import type { Run } from './run.ts';
+import type { Asked } from './trial/trial.ts';
+import type { Finding, Tried } from './trial-runs.ts';
+
+/** Tests that are named. */
+export const NAMED_COUNT_MAX = 5;
+
+/**
+ * The faults that hide earlier writes from a read, each with the requests that it can affect. A
+ * request on an index is named like `Query orders/byState`, and `read` is a Redis read. The name of
+ * a PartiQL request does not show what it reads.
+ */
+const oldReads: Readonly<Record<string, RegExp>> = {
+  'late-indexes': /^(?:(?:Query|Scan) \S+\/|(?:Batch)?ExecuteStatement )/,
+  'stale-reads': /^(?:(?:Batch)?(?:GetItem|ExecuteStatement)|Query|Scan|read) /,
+};
+
+/** The story has all of it. */
+const ERROR_LENGTH_MAX = 100;
+
+/** The name by which users know the fault of a finding. */
+export function nameOfFault({ plan, suspect }: Finding): string {
+  if (plan.name.startsWith(MIXED)) return plan.name;
+  return plan.kinds.find(({ fault }) => fault === suspect.fault)?.name ?? plan.name;
+}
+
+export function linesOfFirst(command: readonly string[], run: Run, folder: string): string[] {
+  const { durationMs, met, failed } = run;
+  const seconds = (durationMs / 1000).toFixed(1);
+  const requests = plural(met.requestCount, 'request');
+  const fails = `without faults and ${failed.length === 1 ? 'is' : 'are'} ignored:`;
+  return [
+    `Baseline run without faults: ${formatCommand(command)} (${seconds} s, ${requests})`,
+    `Logs: ${folder}`,
+    ...(failed.length === 0 ? [] : [`${plural(failed.length, 'test')} failed ${fails}`]),
+    ...firstOf(failed),
+    '',
+  ];
+}
+
+export function lineOfFinding(finding: Finding): string {
+  const { suspect, error, withFault, without } = finding;
+  const { place, request } = suspect;
+  const where = [place || (request === '' ? '' : 'unknown call site'), request].filter(Boolean);
+  const tally = `failed ${withFault.failed}/${withFault.runs} runs with the fault, ${without.failed}/${without.runs} without`;
+  return `${[...where, nameOfFault(finding)].join('  ')}: ${shorten(error, ERROR_LENGTH_MAX)} (${tally})`;
+}
+
+/**
+ * @param wanted Also those that were not tried, because no request could meet their faults.
+ * @param missesEarlierCalls See `TrialOptions`.
+ * @param asked The requests of the baseline run.
+ */
+export function linesOfEnd(
+  wanted: readonly Plan[],
+  tried: readonly Tried[],
+  stories: readonly string[],
+  missesEarlierCalls: boolean,
+  asked: readonly Pick<Asked, 'request'>[],
+): string[] {
+  const [story] = stories;
+  const files = stories.length === 1 ? story : `${path.dirname(story ?? '')}/*.md`;
+  return [
+    ...(story === undefined ? [] : ['']),
+    ...tried.flatMap(linesOfUnexplained),
+    ...(story === undefined
+      ? []
+      : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
+    ...linesOfMet(wanted, tried, missesEarlierCalls, asked),
+    ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
+      ? ['No test failed because of an injected fault.']
+      : []),
+  ];
+}
+
+function linesOfUnexplained(result: Tried): string[] {
+  const { outcome, logFile } = result.run;
+  const unexplained = unexplainedIn(result);
+  const otherCount = result.failed.length - result.searched.length;
+  const others =
+    otherCount === 0
+      ? []
+      : [
+          `${plural(otherCount, 'other test')} also failed with faults. Only the first ${formatCount(result.searched.length)} failures were analyzed.`,
+        ];
+  if (unexplained.includes(WHOLE_RUN)) {
+    const end = outcome === 'timeout' ? 'timed out' : 'failed';
+    return [
+      `The test command ${end} with faults injected, but the failure could not be traced to a single fault. See ${logFile}`,
+    ];
+  }
+  if (unexplained.length === 0) return others;
+  return [
+    `${plural(unexplained.length, 'test')} failed with faults injected, but not reproducibly (possibly flaky):`,
+    ...firstOf(unexplained),
+    ...others,
+  ];
+}
+
+/** Which faults requests have met, and which they could not meet: the tests say nothing of those. */
+function linesOfMet(
+  wanted: readonly Plan[],
+  tried: readonly Tried[],
+  missesEarlierCalls: boolean,
+  asked: readonly Pick<Asked, 'request'>[],
+): string[] {
+  const counts = wanted.flatMap((plan) =>
+    (plan.isByRequest ? plan.kinds : [null]).map((kind) => {
+      const result = resultOf(tried, plan, kind);
+      return { name: kind?.name ?? plan.name, count: result ? metCountOf(result, kind) : 0 };
+    }),
+  );
+  const met = counts.filter(({ count }) => count > 0);
+  const unmet = counts.filter(({ count }) => count === 0);
+  const old = unmet
+    .map(({ name }) => name)
+    .filter((name) => asked.some(({ request }) => oldReads[name]?.test(request)));
+  const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
+  return [
+    ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),
+    ...(unmet.length > 0
+      ? [
+          `Faults not tested, because they applied to no request: ${unmet.map(({ name }) => name).join(', ')}.`,
+        ]
+      : []),
+    ...(old.length > 0 && !missesEarlierCalls
+      ? [
+          `By default, a read can only miss writes from the same call into your application. To let it miss earlier writes too, run with --only ${old.join(',')}.`,
+        ]
+      : []),
+  ];
+}
+
+/** @param mark Begins each line. */
+export function firstOf(names: readonly string[], mark = ' '): string[] {
+  const others = names.length - NAMED_COUNT_MAX;
+  return [
+    ...names.slice(0, NAMED_COUNT_MAX).map((name) => `${mark} ${name}`),
+    ...(others > 0 ? [`${mark} and ${plural(others, 'other')}`] : []),
+  ];
+}

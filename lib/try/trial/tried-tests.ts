@@ -1,0 +1,41 @@
+/** What `ringlet try` tells the processes that it starts: a file, which an environment variable names. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { FaultOptions } from '../../serve/fault-options.ts';
+import type { TrialOptions } from './trial.ts';
+
+/** Names the folder of the run. What the file has would be too long for a variable. */
+const VARIABLE = 'RINGLET_TRY';
+const FILE = 'tried';
+
+export interface TriedTests {
+  /** What requests may meet in all tests that set no faults themselves. */
+  readonly faults: FaultOptions;
+  readonly seed: number;
+  readonly trial: TrialOptions;
+  /** The files whose tests shall run, for runners that can choose; `null` for all. */
+  readonly files: readonly string[] | null;
+}
+
+export interface OpenedTests extends TriedTests {
+  /** Gets files of JSON from the server of each process that has one: see `met-reports.ts`. */
+  readonly folder: string;
+}
+
+/** @returns the variables that lead to it */
+export function writeTried(folder: string, tried: TriedTests): Readonly<Record<string, string>> {
+  fs.writeFileSync(path.join(folder, FILE), JSON.stringify(tried));
+  return { [VARIABLE]: folder };
+}
+
+/** `null` for tests that run by themselves, also if a process has outlived the run that started it. */
+export function readTried(env: Readonly<Record<string, string | undefined>>): OpenedTests | null {
+  const { [VARIABLE]: folder } = env;
+  if (!folder) return null;
+  try {
+    const text = fs.readFileSync(path.join(folder, FILE), 'utf8');
+    return { ...(JSON.parse(text) as TriedTests), folder };
+  } catch {
+    return null;
+  }
+}
