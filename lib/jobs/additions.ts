@@ -103,7 +103,7 @@ export class Additions<Task> {
    */
   complete({ id, fields }: Draft, task: Task): { job: Job<Task>; byteCount: number } {
     const bytes = encodeItem(this.store.jobs, id, { task, ...fields });
-    const bytesMax = this.store.surroundings.limits.valueBytesMax - GROWTH_BYTES;
+    const bytesMax = this.store.environment.limits.valueBytesMax - GROWTH_BYTES;
     if (bytes.length > bytesMax) {
       const problem = `The job is too large: with its task it takes ${bytes.length} bytes, and the limit is ${bytesMax}`;
       const advice = 'Store the data in a map, and put only its key in the task.';
@@ -155,7 +155,7 @@ export class Additions<Task> {
   }
 
   private async storeWaiting(): Promise<void> {
-    const { stepCountMax = COUNT_MAX } = this.store.surroundings;
+    const { stepCountMax = COUNT_MAX } = this.store.environment;
     const parts = partsOf(this.waiting, stepCountMax).reverse();
     this.waiting = [];
     try {

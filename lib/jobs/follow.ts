@@ -3,7 +3,7 @@
  * without `initial` receives only the changes of its own store, and must poll for the others.
  */
 
-import { queueWatcherOf, surroundingsOf } from '../api/map/internal.ts';
+import { environmentOf, queueWatcherOf } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
 import { isClosed, isFatal, TROUBLE_MS } from './waiter.ts';
@@ -30,7 +30,7 @@ export async function follow<T>(
       if (isFatal(error)) throw error;
       if (isClosed(error) || options.signal.aborted) return;
       if (!isRingletError(error, 'RINGLET_WATCH_BEHIND'))
-        await surroundingsOf(map).time.sleep(TROUBLE_MS);
+        await environmentOf(map).time.sleep(TROUBLE_MS);
     }
   }
 }

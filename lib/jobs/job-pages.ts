@@ -3,7 +3,7 @@
  * a job that moves between the queue's maps keeps its position.
  */
 
-import { pageOptionNames, readPage, surroundingsOf } from '../api/map/internal.ts';
+import { environmentOf, pageOptionNames, readPage } from '../api/map/internal.ts';
 import { bytesOfBinaryString } from '../core/base/bytes.ts';
 import { checkOneOf, readOptions } from '../core/base/check.ts';
 import { binaryKey } from '../core/base/key.ts';
@@ -43,7 +43,7 @@ export async function readJobPage<Task>(
 ): Promise<Page<ListedJob<Task>>> {
   const given = readOptions('page option', options, { ...pageOptionNames, state: true });
   const state = given.state === undefined ? null : checkOneOf('state', given.state, jobStates);
-  const { keyBytesMax } = surroundingsOf(store.jobs).limits;
+  const { keyBytesMax } = environmentOf(store.jobs).limits;
   return readPage(
     {
       scope: {

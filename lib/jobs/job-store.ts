@@ -9,10 +9,10 @@
  */
 
 import {
+  type Environment,
   encodeItem,
+  environmentOf,
   registerQueueMap,
-  type Surroundings,
-  surroundingsOf,
 } from '../api/map/internal.ts';
 import { backoffMs } from '../core/base/backoff.ts';
 import { invalidOption } from '../core/base/check.ts';
@@ -93,7 +93,7 @@ export class JobStore<Task> {
   readonly done: ClusterMap<DoneJob<Task>>;
   readonly held: ClusterMap<Hold>;
   readonly settings: QueueSettings;
-  readonly surroundings: Surroundings;
+  readonly environment: Environment;
 
   constructor(source: JobSource, name: string, settings: QueueSettings) {
     if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
@@ -114,11 +114,11 @@ export class JobStore<Task> {
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
     this.jobs = source.map(name, { indexes: { [LINE_INDEX]: ['priority', 'place'] } });
-    this.surroundings = surroundingsOf(this.jobs);
+    this.environment = environmentOf(this.jobs);
   }
 
   get wallMs(): number {
-    return this.surroundings.time.wallMs;
+    return this.environment.time.wallMs;
   }
 
   get rules(): GateRules {
@@ -127,12 +127,12 @@ export class JobStore<Task> {
 
   /** @param dueMs `null`: now. */
   newPlace(dueMs: number | null): string {
-    return newPlace(this.surroundings.time, this.surroundings.random, dueMs);
+    return newPlace(this.environment.time, this.environment.random, dueMs);
   }
 
   /** For a worker. */
   newName(): string {
-    const { random } = this.surroundings;
+    const { random } = this.environment;
     return random.uint32().toString(36) + random.uint32().toString(36);
   }
 
@@ -275,7 +275,7 @@ export class JobStore<Task> {
   /** The end of the backoff, or the next scheduled time of a recurring job if that is sooner. */
   private retryTimeOf(job: Job<Task>, wallMs: number): number {
     const { retryMs: firstMs, retryMsMax: maxMs, retryJitter: jitter } = this.settings;
-    const { random } = this.surroundings;
+    const { random } = this.environment;
     const delayMs = backoffMs({ firstMs, maxMs, jitter }, job.attempts - 1, random);
     return Math.min(
       wallMs + Math.ceil(delayMs),
@@ -287,7 +287,7 @@ export class JobStore<Task> {
   private fitted(id: string, job: Job<Task>, failure: Failure): Failure {
     try {
       const { length } = encodeItem(this.jobs, id, failed(job, failure));
-      if (length + GROWTH_BYTES <= this.surroundings.limits.valueBytesMax) return failure;
+      if (length + GROWTH_BYTES <= this.environment.limits.valueBytesMax) return failure;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_VALUE_TOO_LARGE')) throw error;
     }

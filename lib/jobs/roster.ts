@@ -74,7 +74,7 @@ export class Roster<Task> {
     this.store = store;
     this.onChanged = onChanged;
     this.worker = store.newName();
-    this.waiter = new Waiter(store.surroundings.time);
+    this.waiter = new Waiter(store.environment.time);
   }
 
   /** Others would take the jobs of this worker as long as this is false. */
@@ -146,7 +146,7 @@ export class Roster<Task> {
       const isAbandoned = value.holders.some(([, worker]) => !this.has(workerName(worker)));
       if (isAbandoned || isRevokedBarrier(name)) this.waiter.wake();
     } else {
-      const countedMs = this.store.surroundings.time.nowMs;
+      const countedMs = this.store.environment.time.nowMs;
       this.workers.set(name, { record: value, version, silentMs: 0, countedMs });
       this.renewAt(this.renewedMs + this.periodMs);
     }
@@ -175,7 +175,7 @@ export class Roster<Task> {
   }
 
   private async keep(isOver: () => boolean): Promise<void> {
-    const { time } = this.store.surroundings;
+    const { time } = this.store.environment;
     while (!isOver()) {
       try {
         if (time.nowMs >= this.renewMs) await this.renew();
@@ -194,15 +194,15 @@ export class Roster<Task> {
   }
 
   private async renew(): Promise<void> {
-    const { held, settings, surroundings } = this.store;
+    const { held, settings, environment } = this.store;
     const key = keyOfHold(workerName(this.worker));
     // A change that is told meanwhile may set it again.
     this.renewMs = Number.POSITIVE_INFINITY;
-    this.renewedMs = surroundings.time.nowMs;
+    this.renewedMs = environment.time.nowMs;
     const keeper = await tie(held, key, true);
     await held.set(key, { leaseMs: settings.leaseMs, ...keeper, process: ownProcessName() });
     this.term = keeper.term;
-    const { nowMs } = surroundings.time;
+    const { nowMs } = environment.time;
     const { periodMs } = this;
     for (const colleague of this.workers.values()) {
       colleague.silentMs += Math.min(periodMs, nowMs - colleague.countedMs);

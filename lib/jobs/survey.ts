@@ -5,7 +5,7 @@
  * limit says so.
  */
 
-import { surroundingsOf } from '../api/map/internal.ts';
+import { environmentOf } from '../api/map/internal.ts';
 import { shorten } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
 import { parseJob } from './find-queues.ts';
@@ -53,7 +53,7 @@ export async function surveyQueue(
   { countMax, bytesMax } = surveyLimits,
 ): Promise<Survey> {
   const mapOf = (suffix: string) => source.map(name + suffix, { codec: bytes });
-  const { time } = surroundingsOf(mapOf(''));
+  const { time } = environmentOf(mapOf(''));
   const counts = { waiting: 0, delayed: 0, running: 0, failed: 0, dead: 0, done: 0 };
   const ages = { waitingMsMax: 0, runningMsMax: 0 };
   const cutStates: JobState[] = [];

@@ -34,7 +34,7 @@ async function waitFor<Task>(
   wait: Wait<Task>,
 ): Promise<void> {
   const given = checkSignal(readOptions(`${wait.name} option`, options, { signal: true }).signal);
-  const { time, queues } = store.surroundings;
+  const { time, queues } = store.environment;
   const waiter = new Waiter(time);
   const over = new AbortController();
   const signal = given === null ? over.signal : AbortSignal.any([given, over.signal]);
@@ -77,7 +77,7 @@ async function waitFor<Task>(
 
 /** See `JobQueue.drain`. */
 export function untilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): Promise<void> {
-  const { queues } = store.surroundings;
+  const { queues } = store.environment;
   const awaited = new Set<string>();
   /** While the jobs are listed: those that have gone meanwhile. */
   let gone: Set<string> | null = null;
@@ -149,7 +149,7 @@ export async function resultOf<Task>(
       cause,
     });
   const look = async () => {
-    if (first !== undefined && store.surroundings.queues !== undefined) {
+    if (first !== undefined && store.environment.queues !== undefined) {
       // Most polls find the job unfinished, and a plain read costs a sixth of the transaction.
       const current = await jobs.get(id);
       if (current !== undefined && isSameJob(id, current, first)) return false;

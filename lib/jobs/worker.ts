@@ -96,11 +96,11 @@ export class Worker<Task> {
   private offsetMs: number;
 
   constructor(store: JobStore<Task>, options: WorkerOptions<Task>) {
-    const { time } = store.surroundings;
+    const { time } = store.environment;
     this.store = store;
     this.options = options;
     this.waiter = new Waiter(time);
-    this.polls = new PollSchedule(time, store.surroundings.queues?.pollMs);
+    this.polls = new PollSchedule(time, store.environment.queues?.pollMs);
     this.line = new Line(options.limits);
     this.attempts = new Attempts(time, store.settings);
     this.offsetMs = time.wallMs - time.nowMs;
@@ -180,7 +180,7 @@ export class Worker<Task> {
   /** Runs {@link takeDue}, after looking for the changes of other processes if a poll is due. */
   private async pollAndTake(): Promise<number> {
     const { polls } = this;
-    const startMs = this.store.surroundings.time.nowMs;
+    const startMs = this.store.environment.time.nowMs;
     if (polls.waitMs <= 0) {
       for (const id of this.runs.keys()) this.doubt(id);
       if (polls.takeAdoption()) this.adopt();
@@ -232,13 +232,13 @@ export class Worker<Task> {
 
   /** `null` unless another worker was quicker a moment ago. */
   private get share(): Share | null {
-    if (this.store.surroundings.time.nowMs >= this.crowdedMs) return null;
+    if (this.store.environment.time.nowMs >= this.crowdedMs) return null;
     const { index, count } = this.roster.seat;
     return { index, count, reach: count * (2 * this.options.concurrency + SPARE_REACH) };
   }
 
   private async takeAll(): Promise<void> {
-    const { time } = this.store.surroundings;
+    const { time } = this.store.environment;
     while (!this.attempts.isStopping) {
       try {
         const dueMs = await this.pollAndTake();
@@ -280,7 +280,7 @@ export class Worker<Task> {
 
   /** Reads all moments anew if the clock was set back. Gives records another try that have refused a job. */
   private lookAtClock(): void {
-    const { nowMs, wallMs } = this.store.surroundings.time;
+    const { nowMs, wallMs } = this.store.environment.time;
     if (wallMs - nowMs < this.offsetMs - LOOK_MS) this.forgetLine();
     this.offsetMs = wallMs - nowMs;
     if (nowMs - this.refusedMs < LOOK_MS) return;
@@ -394,11 +394,11 @@ export class Worker<Task> {
     if (taking === null) line.putBack(entry, store.wallMs + DAMAGED_MS);
     if (taking?.type === 'changed' && isJob(taking.job))
       line.suggest(entry.id, taking.job, store.wallMs);
-    if (taking?.type === 'changed') this.crowdedMs = store.surroundings.time.nowMs + CROWDED_MS;
+    if (taking?.type === 'changed') this.crowdedMs = store.environment.time.nowMs + CROWDED_MS;
     if (taking?.type === 'held') {
       line.putBack(entry, 0);
       if (roster.changeCount === changeCount) this.refusing.add(taking.name);
-      this.refusedMs = store.surroundings.time.nowMs;
+      this.refusedMs = store.environment.time.nowMs;
     }
     return null;
   }
@@ -408,7 +408,7 @@ export class Worker<Task> {
     step: () => Promise<T>,
     isOver = () => this.over.signal.aborted,
   ): Promise<T | null> {
-    const { time, random } = this.store.surroundings;
+    const { time, random } = this.store.environment;
     for (let retryCount = 0; ; retryCount++) {
       try {
         return await step();

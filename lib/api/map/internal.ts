@@ -9,10 +9,10 @@ import { MapFormat } from './map-format.ts';
 
 export { pageOptionNames, readPage } from '../bucket/page.ts';
 
-export type Surroundings = Pick<MapParts, 'time' | 'random' | 'limits' | 'stepCountMax' | 'queues'>;
+export type Environment = Pick<MapParts, 'time' | 'random' | 'limits' | 'stepCountMax' | 'queues'>;
 
 /** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
-export function surroundingsOf<T>(map: ClusterMap<T>): Surroundings {
+export function environmentOf<T>(map: ClusterMap<T>): Environment {
   return environmentOfMap(map);
 }
 

@@ -4,7 +4,7 @@
  * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
  */
 
-import { surroundingsOf } from '../../api/map/internal.ts';
+import { environmentOf } from '../../api/map/internal.ts';
 import { shorten } from '../../core/base/check.ts';
 import { intendedName } from '../../core/base/suggestion.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -78,7 +78,7 @@ export async function showQueue(source: QueueSource, name: string): Promise<Answ
 export async function showState(source: QueueSource, name: string, word: string): Promise<Answer> {
   const queue = await openQueue(source, name);
   const state = checkState(word);
-  const { time } = surroundingsOf(queue.jobs);
+  const { time } = environmentOf(queue.jobs);
   const found: JobSummary[] = [];
   for await (const job of queue.list({ state, limit: MANY_COUNT + 1 })) {
     found.push(summarize(job, time.wallMs));
@@ -98,7 +98,7 @@ export async function showJob(source: QueueSource, name: string, id: string): Pr
       `The queue ${quoted(name)} has no job ${quoted(id)}. A job that has succeeded is deleted after its keepMs. Use \`jobs ${wordOf(name)}\` to list the jobs.`,
     );
   }
-  const { wallMs } = surroundingsOf(queue.jobs).time;
+  const { wallMs } = environmentOf(queue.jobs).time;
   // A job that repeats goes on after its last attempt, and leaves a dead one of the same id.
   const letter = job.state === 'dead' ? undefined : await queue.dead.get(id);
   const dead = letter && listedJob(id, letter, wallMs);
