@@ -12,7 +12,7 @@
  *    decides anything. Nobody finds an item that later was never there.
  * 3. What a reader is told is held by more than half of the owners. So later readers find it too, or
  *    something newer.
- * 4. What an item is changes by writes of this process alone: see {@link Leftovers}.
+ * 4. What an item is changes by writes of this process alone: see {@link InDoubtWrites}.
  */
 import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
@@ -27,13 +27,13 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import type { Expiry } from './expiry.ts';
+import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
 import { type FoundItem, type Item, type ItemWrite, itemAt, removalWith } from './item.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
-import { Leftovers } from './leftovers.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
@@ -106,7 +106,7 @@ export class ItemKeeper {
   private readonly removals = new Set<ItemLocation>();
   private isFinishing = false;
   private readonly latest: LatestWrites;
-  private readonly leftovers: Leftovers;
+  private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
   readonly indexes: ItemIndexes;
   /** For values that somebody writes as bytes. */
@@ -134,7 +134,7 @@ export class ItemKeeper {
       retry: (location, complete) => this.completeLater({ location, complete }),
     });
     const takeTicket = (above: number, settings: TimedSettings) => this.takeTicket(above, settings);
-    this.leftovers = new Leftovers({
+    this.inDoubtWrites = new InDoubtWrites({
       client,
       requests,
       time,
@@ -159,7 +159,7 @@ export class ItemKeeper {
       indexes: this.indexes,
       tickets: this.tickets,
       intents: this.intents,
-      leftovers: this.leftovers,
+      inDoubtWrites: this.inDoubtWrites,
       settings,
     });
   }
@@ -171,8 +171,8 @@ export class ItemKeeper {
     if (!this.unfinished.has(location.recordKey)) {
       const latest = this.latest.peek(location.recordKey);
       if (latest !== null && (yield* this.recall(location, timed))) return this.itemOf(latest);
-      const found = this.leftovers.mayBeIn(location.partition)
-        ? yield* this.leftovers.look(location, timed)
+      const found = this.inDoubtWrites.mayBeIn(location.partition)
+        ? yield* this.inDoubtWrites.look(location, timed)
         : yield* this.requests.ask(location, timed);
       if (found?.isAgreed === true) return this.itemOf(found);
     }
@@ -416,7 +416,7 @@ export class ItemKeeper {
 
   /** False as long as what nodes hold of an item may not be what {@link read} returns. */
   get isSettled(): boolean {
-    return this.recovery.isDone && !this.leftovers.mayExist;
+    return this.recovery.isDone && !this.inDoubtWrites.mayExist;
   }
 
   /**
@@ -428,7 +428,7 @@ export class ItemKeeper {
   end(): boolean {
     const isFirst = !this.isClosed;
     this.isClosed = true;
-    this.leftovers.end();
+    this.inDoubtWrites.end();
     this.spent.removeAll();
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
@@ -477,10 +477,10 @@ export class ItemKeeper {
     const latest = this.latest.take(recordKey);
     if (latest !== null) return latest;
     yield* this.finishFirst(recordKey, settings);
-    if (!this.leftovers.mayBeIn(location.partition))
+    if (!this.inDoubtWrites.mayBeIn(location.partition))
       return yield* this.requests.ask(location, settings);
     try {
-      return yield* this.leftovers.settle(location, settings);
+      return yield* this.inDoubtWrites.settle(location, settings);
     } catch (error) {
       throw asDefinite(error);
     }

@@ -1,7 +1,7 @@
 /**
  * Lists the items of maps.
  *
- * What an earlier process has left may be at a single node (`leftovers.ts`). As long as there may be
+ * What an earlier process has left may be at a single node (`in-doubt-writes.ts`). As long as there may be
  * any, all owners are asked which keys there are, and each item is read by itself. If an owner is
  * down, a majority is enough: it has every acknowledged write.
  */

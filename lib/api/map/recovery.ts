@@ -7,11 +7,11 @@
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
 import { isTransient } from '../client/retry.ts';
+import type { InDoubtWrites } from './in-doubt-writes.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
 import { type ItemWrite, removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
-import type { Leftovers } from './leftovers.ts';
 import { run, type Steps, sleep, wait } from './steps.ts';
 import type { Tickets } from './tickets.ts';
 import { type Intent, Transaction } from './transaction.ts';
@@ -22,7 +22,7 @@ interface RecoveryOptions {
   readonly tickets: Tickets;
   readonly intents: IntentRecords;
   readonly indexes: Pick<ItemIndexes, 'load'>;
-  readonly leftovers: Leftovers;
+  readonly inDoubtWrites: InDoubtWrites;
   /** The settings of requests that no caller waits for. */
   readonly settings: () => TimedSettings;
 }
@@ -86,7 +86,7 @@ export class Recovery {
   }
 
   private *carryOut(change: TimedSettings): Steps<void> {
-    const { time, tickets, intents, indexes, leftovers, settings } = this.options;
+    const { time, tickets, intents, indexes, inDoubtWrites, settings } = this.options;
     yield* sleep(time, 0);
     this.pausedMs ||= time.nowMs;
     const { caller, timeoutMs, endMs } = this.sincePause(change);
@@ -96,7 +96,7 @@ export class Recovery {
     for (const location of left.indexed) yield* indexes.load(location, own);
     for (const location of left.intents) yield* this.carryOutOne(location, own);
     yield* tickets.endEarlier(own);
-    if (!tickets.isClean) leftovers.begin(tickets.earlierTicket);
+    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierTicket);
   }
 
   private *carryOutOne(location: ItemLocation, settings: TimedSettings): Steps<void> {

@@ -3,7 +3,7 @@ import { type Mutant, threeCopies } from '../mutant.ts';
 
 const keeper = 'lib/api/map/item-keeper.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
-const leftovers = 'lib/api/map/leftovers.ts';
+const leftovers = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
 const queue = 'lib/core/base/key-queue.ts';
 const recovery = 'lib/api/map/recovery.ts';
@@ -206,7 +206,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: recovery,
-        replace: '    if (!tickets.isClean) leftovers.begin(tickets.earlierTicket);\n',
+        replace: '    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierTicket);\n',
         by: '',
       },
     ],

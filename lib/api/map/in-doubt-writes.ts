@@ -46,7 +46,7 @@ const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 10_000;
 const COMPARISON_TIMEOUT_MS = 30_000;
 
-export class Leftovers {
+export class InDoubtWrites {
   private readonly options: LeftoversOptions;
   /** The partitions that may have any. */
   private readonly partitions = new Set<PartitionId>();
