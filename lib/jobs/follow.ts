@@ -6,7 +6,7 @@
 import { environmentOf, queueWatcherOf } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
-import { isClosed, isFatal, TROUBLE_MS } from './waiter.ts';
+import { isClosed, isFatal, RETRY_DELAY_MS } from './waiter.ts';
 
 export interface Follower<T> {
   /** Called at once, and again whenever changes may have been missed. */
@@ -30,7 +30,7 @@ export async function follow<T>(
       if (isFatal(error)) throw error;
       if (isClosed(error) || options.signal.aborted) return;
       if (!isRingletError(error, 'RINGLET_WATCH_BEHIND'))
-        await environmentOf(map).time.sleep(TROUBLE_MS);
+        await environmentOf(map).time.sleep(RETRY_DELAY_MS);
     }
   }
 }

@@ -28,7 +28,7 @@ import {
   workerName,
 } from './holds.ts';
 import type { JobStore } from './job-store.ts';
-import { isClosed, isFatal, TROUBLE_MS, Waiter } from './waiter.ts';
+import { isClosed, isFatal, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 interface Colleague {
   readonly record: WorkerRecord;
@@ -164,7 +164,7 @@ export class Roster<Task> {
     const periodMs = Math.min(this.store.settings.leaseMs, ...leases) / RENEWAL_COUNT;
     const isAnyMissed = records.some(({ term }) => term < this.term);
     // The process of a worker that has not come back may end, and no keeper would notice.
-    return isAnyMissed ? Math.min(periodMs, TROUBLE_MS) : periodMs;
+    return isAnyMissed ? Math.min(periodMs, RETRY_DELAY_MS) : periodMs;
   }
 
   private leaseOf({ term, isBeside, process, leaseMs }: WorkerRecord): number {
@@ -185,7 +185,7 @@ export class Roster<Task> {
         if (isClosed(error)) return;
         // The others may not get through either.
         for (const colleague of this.workers.values()) colleague.silentMs = 0;
-        const pauseMs = Math.min(TROUBLE_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
+        const pauseMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
         this.renewMs = time.nowMs + pauseMs;
         await time.sleep(pauseMs);
       }

@@ -4,7 +4,7 @@ import type { HostTime } from '../core/base/time.ts';
 import { isRingletError, type RingletError } from '../core/errors.ts';
 
 /** The pause after nodes have not answered. */
-export const TROUBLE_MS = 1000;
+export const RETRY_DELAY_MS = 1000;
 
 /** A loop that waits for a moment looks at the clock so often: the machine may sleep, or its clock be set. */
 export const LOOK_MS = 1000;

@@ -7,7 +7,7 @@ import { follow } from './follow.ts';
 import { isJob, isSameJob, type Job } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import type { WaitOptions } from './options.ts';
-import { isPassing, TROUBLE_MS, Waiter } from './waiter.ts';
+import { isPassing, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 /** Jobs for which {@link untilEmpty} waits before it looks for more. */
 const AWAITED_COUNT = 1000;
@@ -62,7 +62,7 @@ async function waitFor<Task>(
         if (await wait.look()) return;
       } catch (error) {
         if (!isPassing(error)) throw error;
-        await time.sleep(TROUBLE_MS);
+        await time.sleep(RETRY_DELAY_MS);
         waiter.wake();
       }
     }

@@ -35,7 +35,15 @@ import {
 } from './line.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import { Roster } from './roster.ts';
-import { isClosed, isFatal, isOfItem, isPassing, LOOK_MS, TROUBLE_MS, Waiter } from './waiter.ts';
+import {
+  isClosed,
+  isFatal,
+  isOfItem,
+  isPassing,
+  LOOK_MS,
+  RETRY_DELAY_MS,
+  Waiter,
+} from './waiter.ts';
 
 export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
@@ -53,7 +61,7 @@ interface Run<Task> {
 }
 
 /** The delays before a failed step is retried. */
-const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: TROUBLE_MS, jitter: 0 };
+const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS, jitter: 0 };
 /** A step that finds its job taken costs as much as one that gets it. A job may be passed for so long to avoid them. */
 const CROWDED_MS = 200;
 /** For each worker, since shares are uneven. */
@@ -251,7 +259,7 @@ export class Worker<Task> {
         );
       } catch (error) {
         if (isFatal(error) || isClosed(error)) throw error;
-        if (!this.attempts.isStopping) await time.sleep(TROUBLE_MS);
+        if (!this.attempts.isStopping) await time.sleep(RETRY_DELAY_MS);
       }
     }
   }
