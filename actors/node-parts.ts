@@ -6,7 +6,7 @@
  * built tell the others.
  */
 import type { ActorAddress } from '../lib/core/base/address.ts';
-import type { ClusterConfig } from '../lib/core/config/config.ts';
+import type { ClusterConfig } from '../lib/core/config/cluster-config.ts';
 import type { MembershipRecord } from '../lib/core/ring/membership.ts';
 import type { RingCache, RingView } from '../lib/core/ring/ring-view.ts';
 import type { Context } from '../lib/core/runtime/actor.ts';

@@ -6,7 +6,7 @@
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../lib/core/base/address.ts';
-import { THREAD_COUNT_MAX } from '../lib/core/config/config.ts';
+import { THREAD_COUNT_MAX } from '../lib/core/config/cluster-config.ts';
 import { ExitStatus, InputError } from '../lib/terminal/exit.ts';
 import { exitStatuses } from '../lib/terminal/help-format.ts';
 import { whole } from '../lib/terminal/options.ts';

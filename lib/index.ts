@@ -17,7 +17,8 @@ import type { NodeStats, ThreadStats } from '../workers/transport/thread-message
 import { RunningCluster } from './api/cluster/cluster.ts';
 import { checkWhole, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
-import { type ClusterOptions, resolveConfig } from './core/config/config.ts';
+import type { ClusterOptions } from './core/config/cluster-options.ts';
+import { resolveConfig } from './core/config/resolve-config.ts';
 import { RingletError } from './core/errors.ts';
 import type { DiskReport } from './core/runtime/host.ts';
 
@@ -123,16 +124,13 @@ export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
 export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
-export type {
-  Background,
-  ClusterConfig,
-  ClusterOptions,
-  Durability,
-  Limits,
-  NodeConfig,
-  NodeOptions,
-  Replication,
-} from './core/config/config.ts';
+export type { Background } from './core/config/background.ts';
+export type { ClusterConfig } from './core/config/cluster-config.ts';
+export type { ClusterOptions } from './core/config/cluster-options.ts';
+export type { Durability } from './core/config/durability.ts';
+export type { Limits } from './core/config/limits.ts';
+export type { NodeConfig, NodeOptions } from './core/config/node-options.ts';
+export type { Replication } from './core/config/replication.ts';
 export { type ErrorCode, errorCodes, isRingletError, RingletError } from './core/errors.ts';
 export type { DropReason } from './core/network/link.ts';
 export type { Verdict } from './core/network/observers.ts';

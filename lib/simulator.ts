@@ -53,15 +53,13 @@ export { bytes, string } from './core/base/codecs.ts';
 export { json } from './core/base/json.ts';
 export type { Key } from './core/base/key.ts';
 export { Prng } from './core/base/prng.ts';
-export type {
-  Background,
-  ClusterConfig,
-  ClusterOptions,
-  Durability,
-  Limits,
-  NodeOptions,
-  Replication,
-} from './core/config/config.ts';
+export type { Background } from './core/config/background.ts';
+export type { ClusterConfig } from './core/config/cluster-config.ts';
+export type { ClusterOptions } from './core/config/cluster-options.ts';
+export type { Durability } from './core/config/durability.ts';
+export type { Limits } from './core/config/limits.ts';
+export type { NodeOptions } from './core/config/node-options.ts';
+export type { Replication } from './core/config/replication.ts';
 export { type ErrorCode, errorCodes, isRingletError, RingletError } from './core/errors.ts';
 export type { LinkSettings, RuleVerdict } from './core/network/rules.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';

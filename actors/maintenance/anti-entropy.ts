@@ -24,7 +24,8 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { intervalOf, wholePartition } from '../../lib/core/base/key-interval.ts';
-import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type RangeRoot,
   type RangeState,

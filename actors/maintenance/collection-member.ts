@@ -11,7 +11,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet, expiryOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type Collect,
   type CollectCheck,

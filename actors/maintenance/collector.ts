@@ -60,7 +60,7 @@
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
-import type { Background } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
 import {
   type Collect,
   type CollectCheck,

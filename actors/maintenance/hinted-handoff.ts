@@ -28,7 +28,8 @@ import {
 import { unreachable } from '../../lib/core/base/assert.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type ReplicaPutReply,
   rangeOwed,

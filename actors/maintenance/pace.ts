@@ -8,7 +8,7 @@
  *
  * Invariant: once started, a node has exactly one timer for its next look.
  */
-import type { Background } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
 import { backgroundTimeout } from '../../lib/core/protocol/messages.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 

@@ -23,7 +23,7 @@ import type { ActorAddress, RecordKey, RequestId } from '../../lib/core/base/add
 import { assert, unreachable } from '../../lib/core/base/assert.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type Message,
   MessageKind,

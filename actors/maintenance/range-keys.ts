@@ -15,7 +15,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import { type RangeName, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';

@@ -13,7 +13,8 @@
  * 2. A damaged hint is dropped, because it cannot be delivered.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';

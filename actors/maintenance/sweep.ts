@@ -13,7 +13,7 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';

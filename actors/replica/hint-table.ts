@@ -19,7 +19,7 @@ import type {
 } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DotFloor } from './dot-floor.ts';

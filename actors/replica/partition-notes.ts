@@ -28,7 +28,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/contract.ts';

@@ -22,7 +22,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';

@@ -22,7 +22,8 @@ import {
   unusedEntryCount,
   type VersionSet,
 } from '../../lib/core/clock/version-set.ts';
-import type { Background, Limits } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { Admission } from './admission.ts';

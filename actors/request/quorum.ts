@@ -12,7 +12,7 @@
  * 3. A node that was given up still counts if it replies.
  */
 import { assert } from '../../lib/core/base/assert.ts';
-import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 
 /** While the ring changes a record has the owners of two rings. */
 const OWNER_COUNT_MAX = 2 * REPLICATION_FACTOR_MAX;

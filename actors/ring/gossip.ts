@@ -8,7 +8,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
-import type { Background } from '../../lib/core/config/config.ts';
+import type { Background } from '../../lib/core/config/background.ts';
 import {
   type ChangeRing,
   changeRingReply,

@@ -20,7 +20,7 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import {
   type ReplicaPutReply,
   rangeOwed,

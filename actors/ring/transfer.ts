@@ -25,7 +25,8 @@ import type {
   RequestId,
 } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { type Limits, REPLICATION_FACTOR_MAX } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
+import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import {
   emptyPage,
   type TransferRead,

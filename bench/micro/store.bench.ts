@@ -7,7 +7,8 @@ import os from 'node:os';
 import path from 'node:path';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { type Durability, defaultLimits } from '../../lib/core/config/config.ts';
+import type { Durability } from '../../lib/core/config/durability.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { type NodeStore, openNodeStore } from '../../workers/store/open-store.ts';
 import { measure } from './harness.ts';
 

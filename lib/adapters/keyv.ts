@@ -5,7 +5,7 @@
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../core/base/check.ts';
 import { string } from '../core/base/codecs.ts';
 import { requestEach } from '../core/base/lists.ts';
-import { TTL_MS_MAX } from '../core/config/config.ts';
+import { TTL_MS_MAX } from '../core/config/durations.ts';
 import { indefinite, RingletError } from '../core/errors.ts';
 import type { MapStore } from '../index.ts';
 import { type BucketSource, deleteRange, lastValues } from './last-values.ts';

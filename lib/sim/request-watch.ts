@@ -19,7 +19,7 @@ import type {
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../core/base/address.ts';
 import { contextOf, decodeVersionSet, NO_EXPIRY } from '../core/clock/version-set.ts';
 import type { VersionVector } from '../core/clock/version-vector.ts';
-import type { Replication } from '../core/config/config.ts';
+import type { Replication } from '../core/config/replication.ts';
 import type { RingletError } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { mergedCopies } from './checkers/convergence.ts';

@@ -12,7 +12,7 @@ import type { Bucket } from '../api/bucket/bucket.ts';
 import type { BucketOptions } from '../api/bucket/options.ts';
 import { checkBoolean, checkFunction, checkNumber, checkWhole } from '../core/base/check.ts';
 import { Prng } from '../core/base/prng.ts';
-import { resolveConfig } from '../core/config/config.ts';
+import { resolveConfig } from '../core/config/resolve-config.ts';
 import { isRingletError, messageOf } from '../core/errors.ts';
 import type { LinkSettings } from '../core/network/rules.ts';
 import { drawPlan } from './plan/draw-plan.ts';

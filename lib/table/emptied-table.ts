@@ -15,7 +15,7 @@ import { type DeclaredIndexes, type MapIndex, withIndexes } from '../api/map/ind
 import { MapFormat } from '../api/map/map-format.ts';
 import { splitRecordKey } from '../core/base/address.ts';
 import { publicKey } from '../core/base/key.ts';
-import { defaultLimits } from '../core/config/config.ts';
+import { defaultLimits } from '../core/config/limits.ts';
 import { type Attributes, createTableRing, isRecord, itemLocationOf } from './table-format.ts';
 
 /** The partition key of a map's record, or one that starts with a map's name and a partition. */

@@ -2,7 +2,9 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../core/base/address.ts';
 import { isNumber, isWhole } from '../core/base/check.ts';
-import { durabilities, REPLICATION_FACTOR_MAX, THREAD_COUNT_MAX } from '../core/config/config.ts';
+import { THREAD_COUNT_MAX } from '../core/config/cluster-config.ts';
+import { durabilities } from '../core/config/durability.ts';
+import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
 import { plural } from './output.ts';
 

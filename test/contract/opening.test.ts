@@ -8,7 +8,7 @@ import path from 'node:path';
 import { fc, testProp } from '@fast-check/ava';
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { defaultLimits } from '../../lib/core/config/config.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { PartitionStore } from '../../lib/core/store/contract.ts';
 import type { HighWaterMark, OpenReport } from '../../lib/core/store/opening.ts';

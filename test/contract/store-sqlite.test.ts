@@ -5,7 +5,8 @@
 import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { type Durability, defaultLimits } from '../../lib/core/config/config.ts';
+import type { Durability } from '../../lib/core/config/durability.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import type { SpaceName } from '../../lib/core/store/place.ts';
 import { openNodeStore } from '../../workers/store/open-store.ts';
 import { PackedRows } from '../../workers/store/packed-rows.ts';

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { createHashSeed } from '../../lib/core/base/hash.ts';
-import type { NodeConfig } from '../../lib/core/config/config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { codeOf } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import {

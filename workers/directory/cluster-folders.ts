@@ -7,7 +7,7 @@
  * Invariant: a folder of a cluster that has been open is made only when a node joins in it, or when the
  * user empties one of its nodes.
  */
-import type { NodeConfig } from '../../lib/core/config/config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import type { FolderReport, FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { hostTime } from '../system/host-time.ts';
 import {

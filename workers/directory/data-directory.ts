@@ -11,7 +11,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { checkNodeId } from '../../lib/core/config/config.ts';
+import { checkNodeId } from '../../lib/core/config/node-options.ts';
 import { isRingletError, quote, RingletError } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';

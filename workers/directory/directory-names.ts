@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { checkNodeId } from '../../lib/core/config/config.ts';
+import { checkNodeId } from '../../lib/core/config/node-options.ts';
 import { codeOf } from '../../lib/core/errors.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';

@@ -5,7 +5,7 @@
  * disk, because the numbers of devices change from one boot to the next.
  */
 import path from 'node:path';
-import type { NodeConfig } from '../../lib/core/config/config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { randomBytes } from '../system/random.ts';

@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { NodeConfig } from '../../lib/core/config/config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { isRingletError, problemOf, quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { FolderTrouble } from '../../lib/core/runtime/host.ts';

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { defaultLimits } from '../../lib/core/config/config.ts';
+import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
 import { removeCutLog } from '../store/copied-log.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';

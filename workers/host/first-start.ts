@@ -6,7 +6,7 @@
  * damaged file is set aside, and no missing one is replaced.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
-import { defaultReplication, type Replication } from '../../lib/core/config/config.ts';
+import { defaultReplication, type Replication } from '../../lib/core/config/replication.ts';
 import {
   adviceOf,
   asSentence,

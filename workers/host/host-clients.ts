@@ -14,7 +14,7 @@ import {
   clientAddress,
 } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { randomNumber } from '../system/random.ts';

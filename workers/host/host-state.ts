@@ -5,7 +5,7 @@
 
 import type { HostMemory } from '../../lib/api/client/host-memory.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
 import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';

@@ -12,13 +12,10 @@ import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/clu
 import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import {
-  type ClusterConfig,
-  type ClusterOptions,
-  defaultReplication,
-  resolveConfig,
-  resolveReplication,
-} from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
+import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import { foundMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';

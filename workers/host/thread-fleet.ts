@@ -14,7 +14,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import {
   adviceOf,
   codeOf,

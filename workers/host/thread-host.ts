@@ -22,12 +22,9 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostMemory } from '../../lib/api/client/host-memory.ts';
 import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import {
-  type ClusterConfig,
-  checkFolders,
-  type NodeConfig,
-  threadCountOf,
-} from '../../lib/core/config/config.ts';
+import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
+import { checkFolders } from '../../lib/core/config/resolve-config.ts';
 import { decodeError, isRingletError, RingletError } from '../../lib/core/errors.ts';
 import type { LinkCounters } from '../../lib/core/network/link.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';

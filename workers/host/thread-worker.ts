@@ -8,11 +8,9 @@
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import {
-  type ClusterConfig,
-  type ClusterOptions,
-  resolveConfig,
-} from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
 

@@ -10,7 +10,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { type ClusterRingChange, describeRing } from '../../lib/api/cluster/ring/ring-status.ts';
 import type { PartitionId } from '../../lib/core/base/address.ts';
-import type { Durability } from '../../lib/core/config/config.ts';
+import type { Durability } from '../../lib/core/config/durability.ts';
 import { isRingletError, messageOf, quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import { createMembers, preferenceList } from '../../lib/core/ring/ring.ts';

@@ -13,11 +13,9 @@ import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { NOTHING } from '../../lib/core/clock/version-vector.ts';
-import {
-  type ClusterConfig,
-  type ClusterOptions,
-  resolveConfig,
-} from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
+import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import {
   abortError,
   adviceOf,

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
-import type { ClusterOptions } from '../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { awaitDepartures } from '../directory/hold-cluster.ts';

@@ -1,6 +1,6 @@
 /** The host of a shared cluster, whichever process runs the nodes now. */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
-import type { NodeConfig } from '../../lib/core/config/config.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { HostHandle } from '../host/open-host.ts';

@@ -1,5 +1,6 @@
 /** The store of a node on a thread: how it is opened, and what it offers beyond the contract of all stores. */
-import type { Durability, Limits } from '../../lib/core/config/config.ts';
+import type { Durability } from '../../lib/core/config/durability.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { PartitionStore } from '../../lib/core/store/contract.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';

@@ -9,7 +9,7 @@ import { Client, type ClientLink } from '../../lib/api/client/client.ts';
 import { DirectReads } from '../../lib/api/client/direct-reads.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import type { ClusterConfig } from '../../lib/core/config/config.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
 import {
   clearTimeout,

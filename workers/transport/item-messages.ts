@@ -12,7 +12,7 @@ import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
 import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
 import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
-import type { Replication } from '../../lib/core/config/config.ts';
+import type { Replication } from '../../lib/core/config/replication.ts';
 import type { ErrorData } from '../../lib/core/errors.ts';
 
 export interface ItemRequest {

@@ -18,7 +18,7 @@ import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/api/map/many-writes.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import { callName } from '../../lib/core/base/check.ts';
-import type { Limits } from '../../lib/core/config/config.ts';
+import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';

@@ -27,13 +27,13 @@ import {
   withoutExpired,
 } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
+import { checkTtl } from '../../core/config/durations.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import {
-  checkTtl,
-  type Limits,
   type Replication,
   replicationPaths,
   resolveReplication,
-} from '../../core/config/config.ts';
+} from '../../core/config/replication.ts';
 import { renameGet, withCaller } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client, GetResult } from '../client/client.ts';

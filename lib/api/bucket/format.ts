@@ -11,7 +11,7 @@ import { binaryStringOf } from '../../core/base/bytes.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { hashKey, type KeyHash } from '../../core/base/hash.ts';
 import { binaryKey, type Key, publicKey } from '../../core/base/key.ts';
-import type { Limits } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 
 /** A key with all that is derived from it. */

@@ -6,12 +6,9 @@ import { checkSignal, invalidOption } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import type { Key } from '../../core/base/key.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
-import {
-  checkTimeout,
-  type Given,
-  type Replication,
-  resolveReplication,
-} from '../../core/config/config.ts';
+import { checkTimeout } from '../../core/config/durations.ts';
+import type { Given } from '../../core/config/option-group.ts';
+import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { RequestSettings } from '../client/client.ts';

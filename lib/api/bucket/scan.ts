@@ -26,12 +26,9 @@ import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
-import {
-  checkTimeout,
-  type Given,
-  type Replication,
-  resolveReplication,
-} from '../../core/config/config.ts';
+import { checkTimeout } from '../../core/config/durations.ts';
+import type { Given } from '../../core/config/option-group.ts';
+import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';

@@ -18,7 +18,7 @@
  */
 import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import type { Replication } from '../../core/config/config.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { PreferenceLists } from '../../core/ring/ring.ts';

@@ -6,7 +6,7 @@
 import { isBucketKey, type RecordKey } from '../../core/base/address.ts';
 import { callName, show } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
-import type { Replication } from '../../core/config/config.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { type ErrorCode, RingletError } from '../../core/errors.ts';
 import type {
   ClientGetReply,

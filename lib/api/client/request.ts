@@ -9,7 +9,7 @@ import { assert } from '../../core/base/assert.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { VersionVector, VersionVectorEntry } from '../../core/clock/version-vector.ts';
-import type { Replication } from '../../core/config/config.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import {
   type ChangeRing,

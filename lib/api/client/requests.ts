@@ -23,7 +23,7 @@
 import { type ActorAddress, NODE_COUNT_MAX, type RequestId } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import { callName } from '../../core/base/check.ts';
-import type { Limits } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { abortError, RingletError } from '../../core/errors.ts';
 import {
   type ClientPutReply,

@@ -31,7 +31,7 @@ import {
   type VersionVectorEntry,
   writeVector,
 } from '../../core/clock/version-vector.ts';
-import type { Limits } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 

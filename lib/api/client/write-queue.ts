@@ -9,7 +9,7 @@
 import type { RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { Timing } from '../../core/base/time.ts';
-import { defaultLimits } from '../../core/config/config.ts';
+import { defaultLimits } from '../../core/config/limits.ts';
 import { isTransient } from './retry.ts';
 
 /** The settings of a write that may have to wait. */

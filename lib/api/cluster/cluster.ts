@@ -9,7 +9,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import { checkWhole, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
-import type { ClusterConfig } from '../../core/config/config.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { isRingletError } from '../../core/errors.ts';
 import { PreferenceLists, preferenceList } from '../../core/ring/ring.ts';
 import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';

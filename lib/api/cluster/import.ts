@@ -21,13 +21,13 @@ import type { Key } from '../../core/base/key.ts';
 import { Slots } from '../../core/base/parallel.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
+import { checkTimeout } from '../../core/config/durations.ts';
+import { defaultLimits } from '../../core/config/limits.ts';
 import {
-  checkTimeout,
-  defaultLimits,
   defaultReplication,
   type Replication,
   resolveReplication,
-} from '../../core/config/config.ts';
+} from '../../core/config/replication.ts';
 import {
   adviceOf,
   checkAborted,

@@ -19,7 +19,8 @@ import {
 } from '../../core/base/check.ts';
 import { type ItemKey, type Key, publicNames } from '../../core/base/key.ts';
 import type { StepTiming } from '../../core/base/time.ts';
-import { type ClusterConfig, checkTimeout } from '../../core/config/config.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
+import { checkTimeout } from '../../core/config/durations.ts';
 import { checkAborted } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import type { Client, ClientRepair } from '../client/client.ts';

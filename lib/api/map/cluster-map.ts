@@ -23,7 +23,7 @@ import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
 import { inParallel, partsOf } from '../../core/base/parallel.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import { checkTtl } from '../../core/config/config.ts';
+import { checkTtl } from '../../core/config/durations.ts';
 import {
   indefinite,
   isRingletError,

@@ -1,7 +1,7 @@
 /** When values of maps expire: after some time, or at a moment. */
 import { conflictingOptions, invalidOption, isNumber, readOptions } from '../../core/base/check.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import { checkTtl } from '../../core/config/config.ts';
+import { checkTtl } from '../../core/config/durations.ts';
 
 /** The options that set when a map item expires. Pass at most one of them. */
 export interface ExpiryOptions {

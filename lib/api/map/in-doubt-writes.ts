@@ -15,7 +15,7 @@
  */
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import type { StepTime } from '../../core/base/time.ts';
-import type { Replication } from '../../core/config/config.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';

@@ -1,7 +1,8 @@
 /** The parts of a store that its maps use. */
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import type { Limits, Replication } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';

@@ -26,7 +26,7 @@ import {
   type Key,
   publicItemKey,
 } from '../../core/base/key.ts';
-import type { Limits } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { RingletError } from '../../core/errors.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { mapKeyPrefix } from '../bucket/format.ts';

@@ -5,7 +5,7 @@ import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts'
 import { requestEach } from '../../core/base/lists.ts';
 import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
-import { checkTimeout } from '../../core/config/config.ts';
+import { checkTimeout } from '../../core/config/durations.ts';
 import { withCaller } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { checkCoordinator } from '../bucket/options.ts';

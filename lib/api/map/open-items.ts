@@ -1,6 +1,6 @@
 /** Opens the items of a cluster, with promises, and errors that lead to the caller. */
 import type { HostTime } from '../../core/base/time.ts';
-import type { Limits } from '../../core/config/config.ts';
+import type { Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';

@@ -1,5 +1,5 @@
 /** The quorums of maps: more than half of the owners, so that any two have a node in common. */
-import { type Replication, resolveReplication } from '../../core/config/config.ts';
+import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 
 /** @param replication Of the cluster. Its N may be greater than the number of nodes. */

@@ -6,7 +6,7 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/addre
 import { copyBytes } from '../../core/base/bytes.ts';
 import { checkOneOf } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { type Replication, resolveReplication } from '../../core/config/config.ts';
+import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
 import { PreferenceLists } from '../../core/ring/ring.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../client/client.ts';

@@ -3,7 +3,7 @@
  * boundary between the public API and the runtime.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
-import type { NodeConfig } from '../config/config.ts';
+import type { NodeConfig } from '../config/node-options.ts';
 import type { LinkCounters } from '../network/link.ts';
 import type { VerdictEvent, VerdictFilter } from '../network/observers.ts';
 import type { NetworkCommand } from '../network/rules.ts';

@@ -5,7 +5,7 @@
  * Invariant: a store that may have lost a commit begins a new incarnation. Otherwise it could give
  * a new write the dot of a lost one (Dynamo §4.4).
  */
-import type { Durability } from '../config/config.ts';
+import type { Durability } from '../config/durability.ts';
 import { RingletError } from '../errors.ts';
 import { isSameBoot } from './boot.ts';
 

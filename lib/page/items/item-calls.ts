@@ -3,7 +3,7 @@
 import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import type { Clocks } from '../../core/base/time.ts';
-import { checkTtl } from '../../core/config/config.ts';
+import { checkTtl } from '../../core/config/durations.ts';
 import type {
   Bucket,
   BucketOptions,

@@ -21,7 +21,7 @@
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import type { Durability } from '../../core/config/config.ts';
+import type { Durability } from '../../core/config/durability.ts';
 import { RingletError } from '../../core/errors.ts';
 import { CORRUPT } from '../../core/store/contract.ts';
 import {

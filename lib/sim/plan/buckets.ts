@@ -15,7 +15,7 @@ import {
 } from '../../core/base/address.ts';
 import type { KeyHash } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
-import type { Replication } from '../../core/config/config.ts';
+import type { Replication } from '../../core/config/replication.ts';
 import { drawPrimaries, drawSynced } from './draw-plan.ts';
 import type { Plan } from './plan.ts';
 

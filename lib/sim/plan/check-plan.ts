@@ -9,7 +9,7 @@ import {
   checkWhole,
   invalidOption,
 } from '../../core/base/check.ts';
-import { resolveConfig } from '../../core/config/config.ts';
+import { resolveConfig } from '../../core/config/resolve-config.ts';
 import { clusterOptionsOf, faultKinds, type Plan } from './plan.ts';
 
 type Check = (name: string, value: unknown) => unknown;

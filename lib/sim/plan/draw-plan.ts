@@ -13,7 +13,7 @@
  */
 import { checkWhole, readOptions } from '../../core/base/check.ts';
 import { Prng } from '../../core/base/prng.ts';
-import { REPLICATION_FACTOR_MAX } from '../../core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../core/config/replication.ts';
 import { checkPlan } from './check-plan.ts';
 import { type FaultKind, faultKinds, fitPlan, type Plan } from './plan.ts';
 

@@ -5,14 +5,11 @@
  *
  * How a seed becomes a plan is in `lib/sim/plan/draw-plan.ts`.
  */
-import {
-  type Background,
-  type ClusterConfig,
-  type ClusterOptions,
-  defaultBackground,
-  type Limits,
-  type Replication,
-} from '../../core/config/config.ts';
+import { type Background, defaultBackground } from '../../core/config/background.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
+import type { ClusterOptions } from '../../core/config/cluster-options.ts';
+import type { Limits } from '../../core/config/limits.ts';
+import type { Replication } from '../../core/config/replication.ts';
 
 /** The names of all kinds of faults that the simulator can inject. */
 export const faultKinds = [

@@ -11,7 +11,7 @@
  * 1. The smaller plan breaks the same invariant as the first one.
  * 2. The result depends only on the plan, on the results of `run`, and on the budget.
  */
-import { defaultLimits } from '../../core/config/config.ts';
+import { defaultLimits } from '../../core/config/limits.ts';
 import { faultKinds, fitPlan, type Plan } from '../plan/plan.ts';
 import type { Violation } from './run-seed.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import type { Prng } from '../../core/base/prng.ts';
-import type { Durability } from '../../core/config/config.ts';
+import type { Durability } from '../../core/config/durability.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { SimulatedDisk } from '../disk/disk.ts';
 import type { StartSync } from '../disk/simulated-store.ts';

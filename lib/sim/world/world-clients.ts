@@ -5,7 +5,7 @@ import type { DirectReads } from '../../api/client/direct-reads.ts';
 import type { NodeStatus } from '../../api/client/node-choice.ts';
 import { type ActorAddress, CLIENT_ADDRESS_MIN, clientAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import type { ClusterConfig } from '../../core/config/config.ts';
+import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { memberStatus } from '../../core/protocol/messages.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';

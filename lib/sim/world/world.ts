@@ -36,13 +36,10 @@ import { assert } from '../../core/base/assert.ts';
 import { DelayQueue } from '../../core/base/delay-queue.ts';
 import { createHashSeed } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
-import {
-  type ClusterConfig,
-  type ClusterOptions,
-  type Durability,
-  resolveConfig,
-  threadCountOf,
-} from '../../core/config/config.ts';
+import { type ClusterConfig, threadCountOf } from '../../core/config/cluster-config.ts';
+import type { ClusterOptions } from '../../core/config/cluster-options.ts';
+import type { Durability } from '../../core/config/durability.ts';
+import { resolveConfig } from '../../core/config/resolve-config.ts';
 import { Network } from '../../core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
 import {

@@ -12,7 +12,7 @@ import {
 } from '../../../lib/core/base/address.ts';
 import { string } from '../../../lib/core/base/codecs.ts';
 import { hashKey } from '../../../lib/core/base/hash.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { PreferenceLists, partitionOfHash, type Ring } from '../../../lib/core/ring/ring.ts';
 import { openHost } from '../../../workers/host/open-host.ts';

@@ -1,6 +1,6 @@
 /** The settings of a request, for tests that call a client directly. */
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import type { Replication } from '../../../lib/core/config/config.ts';
+import type { Replication } from '../../../lib/core/config/replication.ts';
 
 /** By default a request has one second, no signal and no session, and may use fallbacks. */
 export function settingsOf(

@@ -8,7 +8,7 @@ import {
   siblingsOf,
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { MessageKind, type SentKindName } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';

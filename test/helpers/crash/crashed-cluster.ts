@@ -11,7 +11,7 @@ import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import type { GetOptions } from '../../../lib/api/bucket/options.ts';
 import type { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
 import type { VerifyReport } from '../../../lib/api/cluster/verification.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { type WriteId, writeOf } from './marked-values.ts';
 import { WriteLog } from './write-log.ts';

@@ -14,7 +14,7 @@ import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocumentClient, paginateScan } from '@aws-sdk/lib-dynamodb';
 import { Redis } from 'ioredis';
 import type { Prng } from '../../../lib/core/base/prng.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';

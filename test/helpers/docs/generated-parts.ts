@@ -94,7 +94,7 @@ function errorSections(): string {
   return sections.join('\n\n');
 }
 
-/** A table of the members of an interface in `lib/core/config/config.ts`. */
+/** A table of the members of an interface in `lib/core/config/`. */
 function memberTable(head: string, interfaceName: string): string {
   const rows = configMembers(interfaceName).map(({ name, byDefault, meaning }) => [
     `\`${name}\``,
@@ -105,7 +105,7 @@ function memberTable(head: string, interfaceName: string): string {
   return table([head, 'Default', 'Description'], rows);
 }
 
-/** A member of an interface in `lib/core/config/config.ts`, as its doc comment describes it. */
+/** A member of an interface in `lib/core/config/`, as its doc comment describes it. */
 interface ConfigMember {
   readonly name: string;
   /** Empty if the comment gives no default. */
@@ -113,15 +113,18 @@ interface ConfigMember {
   readonly meaning: string;
 }
 
-/** The members of an interface of `lib/core/config/config.ts`, in order. */
+const configFiles = ['background', 'cluster-options', 'limits', 'replication'].map(
+  (name) => `lib/core/config/${name}.ts`,
+);
+
+/** The members of an interface of `lib/core/config/`, in order. */
 export function configMembers(interfaceName: string): ConfigMember[] {
-  const { tree } = parseSource('lib/core/config/config.ts', readText('lib/core/config/config.ts'));
-  const types = tree.statements.filter(
-    (node) => ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node),
-  );
+  const types = configFiles
+    .flatMap((file) => [...parseSource(file, readText(file)).tree.statements])
+    .filter((node) => ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node));
   const declared = types.find(({ name }) => name.text === interfaceName);
   if (declared === undefined || !ts.isInterfaceDeclaration(declared)) {
-    throw new Error(`lib/core/config/config.ts has no interface ${interfaceName}`);
+    throw new Error(`lib/core/config/ has no interface ${interfaceName}`);
   }
   return declared.members.filter(ts.isPropertySignature).map((member) => {
     const typeText = member.type?.getText().replace(/ \| undefined$/, '') ?? '';

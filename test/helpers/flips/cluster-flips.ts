@@ -10,7 +10,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
 import { openThreads, type ThreadCluster } from '../cluster/cluster-threads.ts';

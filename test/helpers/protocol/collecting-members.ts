@@ -11,7 +11,7 @@ import {
   NO_EXPIRY,
   siblingsOf,
 } from '../../../lib/core/clock/version-set.ts';
-import type { Limits } from '../../../lib/core/config/config.ts';
+import type { Limits } from '../../../lib/core/config/limits.ts';
 import {
   type CollectionEpoch,
   MessageKind,

@@ -10,13 +10,11 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/bas
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { decodeVersionSet, type VersionSet } from '../../../lib/core/clock/version-set.ts';
-import {
-  type Background,
-  type ClusterConfig,
-  type Limits,
-  REPLICATION_FACTOR_MAX,
-  resolveConfig,
-} from '../../../lib/core/config/config.ts';
+import type { Background } from '../../../lib/core/config/background.ts';
+import type { ClusterConfig } from '../../../lib/core/config/cluster-config.ts';
+import type { Limits } from '../../../lib/core/config/limits.ts';
+import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/replication.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import type { RingView } from '../../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';

@@ -5,7 +5,8 @@
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { suggestion } from '../../../lib/core/base/suggestion.ts';
-import { defaultBackground, defaultLimits } from '../../../lib/core/config/config.ts';
+import { defaultBackground } from '../../../lib/core/config/background.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { createTraceFilter } from '../../../lib/sim/world/trace.ts';
 import type { RequestWords, Scenario } from './scenario.ts';
 import { faultCommands } from './scenario-faults.ts';

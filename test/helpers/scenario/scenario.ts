@@ -22,11 +22,8 @@ import {
   withoutExpired,
 } from '../../../lib/core/clock/version-set.ts';
 import type { VersionVector } from '../../../lib/core/clock/version-vector.ts';
-import {
-  type Given,
-  type Replication,
-  resolveReplication,
-} from '../../../lib/core/config/config.ts';
+import type { Given } from '../../../lib/core/config/option-group.ts';
+import { type Replication, resolveReplication } from '../../../lib/core/config/replication.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import {
   describeAddress,

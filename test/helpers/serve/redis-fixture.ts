@@ -1,7 +1,7 @@
 /** A cluster with a server for Redis's clients, and a raw connection to it. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { Cluster } from '../../../lib/index.ts';
 import { RedisServer } from '../../../lib/serve/redis/server.ts';
 

@@ -27,7 +27,7 @@ import {
   updateVersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
-import type { Durability } from '../../../lib/core/config/config.ts';
+import type { Durability } from '../../../lib/core/config/durability.ts';
 import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import {
   type DataDirectory,

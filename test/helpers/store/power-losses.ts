@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { Durability } from '../../../lib/core/config/config.ts';
+import type { Durability } from '../../../lib/core/config/durability.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
 import { ThreadSyncs } from '../../../workers/wal/commit-log.ts';

@@ -1,5 +1,5 @@
 /** Limits so small that tests reach each of them at once. */
-import { defaultLimits, type Limits } from '../../../lib/core/config/config.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 
 export const smallLimits: Limits = Object.freeze({
   ...defaultLimits,

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { string } from '../../../lib/index.ts';
 import {
   type DirectoryReport,

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import type { Durability } from '../../../lib/core/config/config.ts';
+import type { Durability } from '../../../lib/core/config/durability.ts';
 import { spaceNames } from '../../../lib/core/store/place.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import {

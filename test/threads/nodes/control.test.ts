@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import { clientAddress } from '../../../lib/core/base/address.ts';
-import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { isRingletError, RingletError } from '../../../lib/core/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
 import type { ThreadBody } from '../../../workers/host/thread-worker.ts';

@@ -2,16 +2,13 @@
 import test from 'ava';
 import { readOptions, show } from '../../../lib/core/base/check.ts';
 import { nearestName } from '../../../lib/core/base/suggestion.ts';
-import {
-  type ClusterOptions,
-  checkTimeout,
-  type Durability,
-  defaultBackground,
-  defaultLimits,
-  type Limits,
-  resolveConfig,
-  resolveReplication,
-} from '../../../lib/core/config/config.ts';
+import { defaultBackground } from '../../../lib/core/config/background.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
+import type { Durability } from '../../../lib/core/config/durability.ts';
+import { checkTimeout } from '../../../lib/core/config/durations.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
+import { resolveReplication } from '../../../lib/core/config/replication.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { type ErrorCode, isRingletError } from '../../../lib/core/errors.ts';
 import type {
   BackupOptions,

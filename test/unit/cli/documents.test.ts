@@ -4,7 +4,7 @@
  */
 import path from 'node:path';
 import test from 'ava';
-import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { type ErrorCode, errorCodes, RingletError } from '../../../lib/core/errors.ts';
 import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';

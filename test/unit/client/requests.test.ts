@@ -19,7 +19,7 @@ import {
 } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
-import { defaultLimits, type Limits } from '../../../lib/core/config/config.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import {
   type ClientPut,

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { NodeCounters } from '../../../actors/node.ts';
 import { SHARE_MIN } from '../../../actors/replica/admission.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
-import type { Background } from '../../../lib/core/config/config.ts';
+import type { Background } from '../../../lib/core/config/background.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const keys = Array.from({ length: 10 }, (_, index) => `k${index}`);

@@ -18,7 +18,7 @@ import {
   updateVersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
-import type { Limits } from '../../../lib/core/config/config.ts';
+import type { Limits } from '../../../lib/core/config/limits.ts';
 import {
   type CollectionEpoch,
   type Message,

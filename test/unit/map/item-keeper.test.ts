@@ -16,7 +16,7 @@ import { binaryKey } from '../../../lib/core/base/key.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { encodeVersionSet, NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
-import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';

@@ -5,7 +5,7 @@ import { SingleCopies } from '../../../lib/api/map/single-copies.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { defaultReplication } from '../../../lib/core/config/config.ts';
+import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { createRing, reviseRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 

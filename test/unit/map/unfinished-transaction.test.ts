@@ -6,7 +6,7 @@ import { run } from '../../../lib/api/map/steps.ts';
 import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';

@@ -3,7 +3,7 @@
  */
 import test from 'ava';
 import fc from 'fast-check';
-import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/config.ts';
+import { REPLICATION_FACTOR_MAX } from '../../../lib/core/config/replication.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { isQuorumRead, planKeys } from '../../../lib/sim/plan/buckets.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';

@@ -3,7 +3,7 @@
  */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
-import type { ClusterOptions } from '../../../lib/core/config/config.ts';
+import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { isHeartbeat } from '../../../lib/core/protocol/heartbeat.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { storeError, untilRefused } from '../../../workers/store/store-errors.ts';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';

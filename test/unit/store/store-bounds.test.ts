@@ -1,7 +1,7 @@
 /** The memory and the files of a store stay bounded, and its background work comes to an end. */
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { defaultLimits } from '../../../lib/core/config/config.ts';
+import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import type { StoredRecord } from '../../../lib/core/store/contract.ts';
 import { createFile, fill, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import {

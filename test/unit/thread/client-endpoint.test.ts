@@ -9,7 +9,7 @@ import {
   type PartitionId,
   recordKey,
 } from '../../../lib/core/base/address.ts';
-import { resolveConfig } from '../../../lib/core/config/config.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { refusalOf } from '../../../lib/core/protocol/refusals.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { ClientEndpoint } from '../../../workers/transport/client-endpoint.ts';

@@ -3,7 +3,7 @@
  * for the changes. A {@link RingTransition} follows what comes of them.
  */
 import type { ActorAddress } from '../../../core/base/address.ts';
-import type { NodeConfig } from '../../../core/config/config.ts';
+import type { NodeConfig } from '../../../core/config/node-options.ts';
 import { isRingletError, type RingletError } from '../../../core/errors.ts';
 import type { ChangeRequest } from '../../../core/ring/ring-change.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';

@@ -11,14 +11,14 @@
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
+import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import {
-  type ClusterConfig,
   checkRack,
   checkWeight,
   type NodeConfig,
   type NodeOptions,
   resolveNode,
-} from '../../../core/config/config.ts';
+} from '../../../core/config/node-options.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';

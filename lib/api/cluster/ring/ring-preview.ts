@@ -4,7 +4,7 @@
  * rings and of what the nodes hold.
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
-import type { Replication } from '../../../core/config/config.ts';
+import type { Replication } from '../../../core/config/replication.ts';
 import { PreferenceLists, type Ring, ringBalance } from '../../../core/ring/ring.ts';
 
 /** Describes one replica of a partition that moves to another node. */

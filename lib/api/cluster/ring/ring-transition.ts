@@ -7,7 +7,7 @@
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
-import type { ClusterConfig } from '../../../core/config/config.ts';
+import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';

@@ -8,7 +8,7 @@
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import type { Limits } from '../../../core/config/config.ts';
+import type { Limits } from '../../../core/config/limits.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { type Scan, scanRecords } from '../../bucket/scan.ts';

@@ -1,0 +1,69 @@
+/**
+ * The resolved configuration of a cluster. The rest of the code reads this configuration, never the
+ * options that the application passed.
+ */
+
+import type { Steward } from '../ring/steward.ts';
+import type { Background } from './background.ts';
+import type { Durability } from './durability.ts';
+import type { Limits } from './limits.ts';
+import type { NodeConfig } from './node-options.ts';
+import type { Replication } from './replication.ts';
+
+/**
+ * The resolved configuration of a cluster: its {@link ClusterOptions}, validated and with all
+ * defaults applied, as frozen plain data.
+ */
+export interface ClusterConfig {
+  /** The path of the data directory, or `null` if the cluster uses a temporary one. */
+  readonly dataDir: string | null;
+  /** The cluster's nodes. There is at least one, and their IDs are unique. */
+  readonly nodes: readonly NodeConfig[];
+  /** The number of worker threads, or 0 if the nodes run on the application's thread. */
+  readonly threads: number;
+  /** The number of ring partitions. */
+  readonly partitions: number;
+  /** The replication factor, and the quorums of buckets that do not set their own. */
+  readonly replication: Replication;
+  /** The durability level, which determines what a crash can lose. */
+  readonly durability: Durability;
+  /** The default request timeout in milliseconds. */
+  readonly requestTimeoutMs: number;
+  /** The timeout in milliseconds for a worker thread that starts, stops or reconfigures nodes. */
+  readonly controlTimeoutMs: number;
+  /** The time in milliseconds to wait for a data directory that is open elsewhere. */
+  readonly lockTimeoutMs: number;
+  /** Whether a new cluster is created if the data directory does not contain one. */
+  readonly create: boolean;
+  /** Whether multiple processes can open the data directory at the same time. */
+  readonly shared: boolean;
+  /** Whether this process may run the nodes of a shared data directory. */
+  readonly host: boolean;
+  /** The random seed for key placement, coordinator selection and injected network faults. */
+  readonly seed: number;
+  /** Whether nodes are restarted automatically after their worker thread crashes. */
+  readonly restartNodes: boolean;
+  /** The fraction of reads that query all replicas for read repair. */
+  readonly readRepairSample: number;
+  /**
+   * The delay in milliseconds before a slow read is sent to another replica, or -1 for `'auto'`.
+   */
+  readonly hedgeAfterMs: number;
+  /**
+   * Which node announces membership changes to all other nodes: the first node that is up (`auto`),
+   * always the first node (`pinned`), or none (`off`), which leaves it to gossip.
+   */
+  readonly steward: Steward;
+  /** The timing of background tasks. */
+  readonly background: Background;
+  /** The limits on sizes, memory use and queue lengths. */
+  readonly limits: Limits;
+}
+
+/** The most worker threads that a cluster can have. */
+export const THREAD_COUNT_MAX = 64;
+
+/** The threads that run nodes: the one that has opened the cluster counts if there are no others. */
+export function threadCountOf({ threads }: Pick<ClusterConfig, 'threads'>): number {
+  return Math.max(1, threads);
+}

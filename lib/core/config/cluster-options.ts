@@ -1,0 +1,176 @@
+/**
+ * The public options of `Cluster.open()`. `resolve-config.ts` validates them and applies the
+ * defaults.
+ */
+
+import type { Steward } from '../ring/steward.ts';
+import type { Background } from './background.ts';
+import type { Durability } from './durability.ts';
+import type { Limits } from './limits.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { Given } from './option-group.ts';
+import type { Replication } from './replication.ts';
+
+export type { Steward } from '../ring/steward.ts';
+
+/** The options of `Cluster.open()`. All of them are optional, and an unknown option is an error. */
+export interface ClusterOptions {
+  /**
+   * The path of the data directory, which holds the files of all nodes that have no `folder`. It is
+   * created if it does not exist. If every node has a `folder`, it defaults to that of the first
+   * node.
+   *
+   * @default a temporary directory that is deleted on close
+   */
+  readonly dataDir?: string | undefined;
+  /**
+   * The number of nodes, from 1 to 1024, or an array of node options such as
+   * `[{ id: 'x' }, { id: 'y', weight: 2 }]`. With a number, the nodes are named `a`, `b`, `c` and
+   * so on. An existing data directory keeps its nodes: use `cluster.plan()` to
+   * [add or remove nodes](membership.md).
+   *
+   * @default 5
+   */
+  readonly nodes?: number | readonly NodeOptions[] | undefined;
+  /**
+   * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With
+   * `durability: 'normal'`, two threads give higher write throughput than one, but use more memory,
+   * and more CPU time per write at low load. With 0, the nodes run on the application's thread: the
+   * cluster opens faster, but nodes cannot respond while the application is busy.
+   *
+   * @default 1 per 8 nodes (at least 2 with durability `memory`), capped at 8 and at the number of
+   * cores and nodes
+   */
+  readonly threads?: number | undefined;
+  /**
+   * The number of ring partitions (Q): a power of two from 8 to 65536, and at least the replication
+   * factor. More partitions spread data more evenly. Fewer partitions make scans faster, because a
+   * scan queries every partition. An existing data directory keeps its partition count.
+   *
+   * @default 32 for up to 8 nodes, otherwise 4 per node rounded up to a power of two, at most 256
+   */
+  readonly partitions?: number | undefined;
+  /**
+   * The [replication factor and quorums](replication.md). Buckets use them unless they are opened
+   * with their own. Maps use the replication factor `n`, and always read and write a majority.
+   *
+   * @default { n: 3, r: 2, w: 2 }
+   */
+  readonly replication?: Given<Replication> | undefined;
+  /**
+   * The [durability level](replication.md). `'full'` fsyncs writes before acknowledging them, so
+   * they survive a power loss. `'normal'` survives a process crash, but a power loss can lose the
+   * latest writes. `'memory'` writes nothing to disk.
+   *
+   * @default 'full'
+   */
+  readonly durability?: Durability | undefined;
+  /**
+   * The default [request timeout](timeouts.md) in milliseconds, greater than 0 and at most one
+   * hour. A request that gets no response this long after it was sent fails with RINGLET_TIMEOUT.
+   *
+   * @default 5000
+   */
+  readonly requestTimeoutMs?: number | undefined;
+  /**
+   * The time in milliseconds that a worker thread may go without progress while it starts, stops or
+   * reconfigures its nodes, after which it is terminated. It must be greater than 0 and at most one
+   * hour. Increase it for very slow disks. While a thread is loading on a busy machine, the timeout
+   * counts the process's CPU time, and waits up to ten times this value in real time.
+   * With `shared: true`, it also limits the wait for the host process to accept a connection.
+   *
+   * @default 20000
+   */
+  readonly controlTimeoutMs?: number | undefined;
+  /**
+   * The time in milliseconds to wait for a data directory that is still open elsewhere, for example
+   * in a previous process that is shutting down. It can be at most one hour. After that,
+   * `Cluster.open()` fails with RINGLET_DATADIR_LOCKED.
+   *
+   * @default 0
+   */
+  readonly lockTimeoutMs?: number | undefined;
+  /**
+   * Whether to create a new cluster if the data directory does not contain one. Set it to `false`
+   * where data must already exist, so that an unmounted disk causes an error instead of an empty
+   * cluster.
+   *
+   * @default true
+   */
+  readonly create?: boolean | undefined;
+  /**
+   * Whether [multiple processes](multiple-processes.md) of the same operating system user can open
+   * the data directory at the same time. Every process must set it.
+   *
+   * @default false
+   */
+  readonly shared?: boolean | undefined;
+  /**
+   * Whether this process may become the host process, which runs the nodes of a shared data
+   * directory. With `false`, it is always a client process and waits for a host. `false` requires
+   * `shared: true`.
+   *
+   * @default true
+   */
+  readonly host?: boolean | undefined;
+  /**
+   * The random seed for key placement, coordinator selection and injected network faults, as a
+   * non-negative integer. An existing data directory keeps its seed.
+   *
+   * @default random
+   */
+  readonly seed?: number | undefined;
+  /** Whether to restart nodes automatically after their worker thread crashes. @default true */
+  readonly restartNodes?: boolean | undefined;
+  /**
+   * The fraction of reads, from 0 to 1, that query all N replicas instead of R, so that read repair
+   * finds stale replicas. Reads that are served from the shared-memory cache query no replicas.
+   *
+   * @default 0.01
+   */
+  readonly readRepairSample?: number | undefined;
+  /**
+   * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
+   * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time.
+   *
+   * @default 'auto'
+   */
+  readonly hedgeAfterMs?: number | 'auto' | undefined;
+  /**
+   * Selects the steward, the node that immediately broadcasts ring changes to all others. `'auto'`
+   * uses the first node that is up. `'pinned'` always uses the first node, even while it is down.
+   * `'off'` uses none, so that changes spread only by gossip.
+   *
+   * @default 'auto'
+   */
+  readonly steward?: Steward | undefined;
+  /**
+   * The timing of background tasks such as failure detection, hinted handoff, anti-entropy and
+   * gossip.
+   */
+  readonly background?: Given<Background> | undefined;
+  /** Limits on the sizes of keys and values, on memory use and on queue lengths. */
+  readonly limits?: Given<Limits> | undefined;
+}
+
+export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
+  dataDir: true,
+  nodes: true,
+  threads: true,
+  partitions: true,
+  replication: true,
+  durability: true,
+  requestTimeoutMs: true,
+  controlTimeoutMs: true,
+  lockTimeoutMs: true,
+  create: true,
+  shared: true,
+  host: true,
+  seed: true,
+  restartNodes: true,
+  readRepairSample: true,
+  hedgeAfterMs: true,
+  steward: true,
+  background: true,
+  limits: true,
+};

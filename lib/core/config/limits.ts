@@ -1,0 +1,247 @@
+/**
+ * The limits on sizes, memory use and queue lengths, with their defaults and valid ranges.
+ */
+
+/**
+ * Limits on the sizes of keys and values, on memory use and on queue lengths. Each is an integer of
+ * at least 1, unless its description gives another range.
+ */
+export interface Limits {
+  /**
+   * The maximum size of a key in bytes, up to 65536. String keys are measured as UTF-8.
+   *
+   * @default 1024
+   */
+  readonly keyBytesMax: number;
+  /** The maximum size of an encoded value in bytes, up to 1 GiB. @default 8388608 (8 MiB) */
+  readonly valueBytesMax: number;
+  /**
+   * The maximum number of siblings (concurrent values) of one key in a bucket. A write that would
+   * add another fails with RINGLET_TOO_MANY_SIBLINGS.
+   *
+   * @default 100
+   */
+  readonly siblingCountMax: number;
+  /** The maximum size in bytes of the `context` that is passed to a bucket write. @default 16384 */
+  readonly contextBytesMax: number;
+  /**
+   * The maximum number of messages in each of a node's queues of incoming messages. The queue for
+   * internal control messages is exempt. Keep it well above the replication factor, or requests
+   * that need a response from every replica can never succeed.
+   *
+   * @default 10000
+   */
+  readonly mailboxCountMax: number;
+  /**
+   * The maximum total size in bytes of the values and records in each of a node's mailbox queues,
+   * except the control queue.
+   *
+   * @default 33554432 (32 MiB)
+   */
+  readonly mailboxBytesMax: number;
+  /**
+   * The maximum number of control messages, such as health probes and gossip, that can be queued at
+   * a node.
+   *
+   * @default 1000
+   */
+  readonly controlCountMax: number;
+  /**
+   * The maximum number of messages that the nodes of one thread process in one batch (a turn),
+   * although each node may always process 32. A higher value increases both throughput and latency.
+   *
+   * @default 512
+   */
+  readonly turnCountMax: number;
+  /**
+   * The maximum number of requests that one node coordinates concurrently. The node rejects further
+   * requests as overloaded.
+   *
+   * @default 10000
+   */
+  readonly coordinatorCountMax: number;
+  /**
+   * The maximum number of pending requests of one client, both in flight and queued. Further
+   * requests fail with RINGLET_OVERLOADED.
+   *
+   * @default 524288
+   */
+  readonly clientCountMax: number;
+  /**
+   * The maximum number of requests that one client has in flight. Further requests wait in the
+   * client's queue (backpressure). The client sends fewer while nodes are overloaded.
+   *
+   * @default 1024
+   */
+  readonly clientSentCountMax: number;
+  /**
+   * The maximum number of requests in one client's queue. Further requests fail with
+   * RINGLET_OVERLOADED. With 0, a request fails immediately if the nodes have no capacity for it.
+   *
+   * @default 262144
+   */
+  readonly clientHeldCountMax: number;
+  /**
+   * The maximum total size in bytes of the values in one client's queued requests.
+   *
+   * @default 268435456 (256 MiB)
+   */
+  readonly clientHeldBytesMax: number;
+  /**
+   * The flow control window between threads: the number of bytes that one thread can send to
+   * another before it must wait for an acknowledgment.
+   *
+   * @default 8388608 (8 MiB)
+   */
+  readonly linkCreditBytes: number;
+  /**
+   * The maximum number of bytes that a thread queues while flow control stops it from sending to
+   * another thread. Further messages are rejected.
+   *
+   * @default 33554432 (32 MiB)
+   */
+  readonly linkBacklogBytes: number;
+  /**
+   * The maximum number of messages per thread that injected network faults can hold or delay.
+   * Beyond this limit, the newest messages are dropped.
+   *
+   * @default 100000
+   */
+  readonly networkHeldCountMax: number;
+  /**
+   * The maximum number of records in a node's in-memory write buffer, which is flushed to disk in
+   * key order. A larger buffer makes writes cheaper.
+   *
+   * @default 262144
+   */
+  readonly bufferCountMax: number;
+  /**
+   * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
+   * node's two log files grows to about this size, however little data the node holds, which adds
+   * up to 640 MiB for five nodes by default. A smaller value makes writes more expensive.
+   *
+   * @default 67108864 (64 MiB)
+   */
+  readonly bufferBytesMax: number;
+  /**
+   * The maximum JavaScript heap size of each worker thread in bytes, at least 32 MiB. A thread that
+   * exceeds it is restarted. The Node.js flag `--max-old-space-size` overrides this limit.
+   *
+   * @default 4294967296 (4 GiB)
+   */
+  readonly threadHeapBytesMax: number;
+  /**
+   * The maximum number of records that a node's store writes in the background after each batch of
+   * messages. A higher value increases request latency.
+   *
+   * @default 64
+   */
+  readonly maintainCountMax: number;
+  /**
+   * The maximum number of hints (writes kept for an unreachable node) that one node stores. A node
+   * at this limit does not act as a fallback for additional keys.
+   *
+   * @default 1000000
+   */
+  readonly hintCountMax: number;
+  /**
+   * The maximum total size in bytes of the hints that a node stores for each partition.
+   *
+   * @default 67108864 (64 MiB)
+   */
+  readonly hintBytesMax: number;
+  /**
+   * The maximum number of writes that a node has in flight while it forwards them to nodes that
+   * missed them (hinted handoff).
+   *
+   * @default 64
+   */
+  readonly handoffCountMax: number;
+  /**
+   * The maximum number of keys in one message when two replicas compare their data in the
+   * background (anti-entropy).
+   *
+   * @default 256
+   */
+  readonly syncCountMax: number;
+  /**
+   * The maximum number of deleted keys that a node removes permanently in one round of tombstone
+   * garbage collection.
+   *
+   * @default 256
+   */
+  readonly collectCountMax: number;
+  /**
+   * The number of obsolete entries that a record's version vector (the metadata that tracks which
+   * writes it has seen) can accumulate before they are removed. Each entry adds up to 16 bytes to
+   * the record and to its contexts.
+   *
+   * @default 32
+   */
+  readonly spentCountMax: number;
+  /**
+   * The maximum size in bytes of the unread changes that are buffered for one `map.watch()`
+   * iterator. An iterator that falls further behind fails with RINGLET_WATCH_BEHIND.
+   *
+   * @default 67108864 (64 MiB)
+   */
+  readonly watchBytesMax: number;
+  /**
+   * The maximum number of keys that one session tracks. A request for another key fails with
+   * RINGLET_SESSION_FULL.
+   *
+   * @default 1024
+   */
+  readonly sessionKeyCountMax: number;
+  /**
+   * The total size in bytes of the shared-memory cache of recently read records, across all nodes,
+   * up to 64 GiB. Clients read cached records without sending a message. 0 disables the cache.
+   *
+   * @default 134217728 (128 MiB)
+   */
+  readonly sharedBytesMax: number;
+}
+
+export const defaultLimits: Limits = Object.freeze({
+  keyBytesMax: 1024,
+  valueBytesMax: 8 * 1024 * 1024,
+  siblingCountMax: 100,
+  contextBytesMax: 16 * 1024,
+  mailboxCountMax: 10_000,
+  mailboxBytesMax: 32 * 1024 * 1024,
+  controlCountMax: 1000,
+  turnCountMax: 512,
+  coordinatorCountMax: 10_000,
+  clientCountMax: 524_288,
+  clientSentCountMax: 1024,
+  clientHeldCountMax: 262_144,
+  clientHeldBytesMax: 256 * 1024 * 1024,
+  linkCreditBytes: 8 * 1024 * 1024,
+  linkBacklogBytes: 32 * 1024 * 1024,
+  networkHeldCountMax: 100_000,
+  bufferCountMax: 262_144,
+  bufferBytesMax: 64 * 1024 * 1024,
+  threadHeapBytesMax: 4 * 1024 * 1024 * 1024,
+  maintainCountMax: 64,
+  hintCountMax: 1_000_000,
+  hintBytesMax: 64 * 1024 * 1024,
+  handoffCountMax: 64,
+  syncCountMax: 256,
+  collectCountMax: 256,
+  spentCountMax: 32,
+  watchBytesMax: 64 * 1024 * 1024,
+  sessionKeyCountMax: 1024,
+  sharedBytesMax: 128 * 1024 * 1024,
+});
+
+/** Ranges of limits. Those that are not here may be any whole number from 1. */
+export const limitRanges: {
+  readonly [Name in keyof Limits]?: readonly [min: number, max: number];
+} = {
+  keyBytesMax: [1, 65_536],
+  valueBytesMax: [1, 2 ** 30],
+  // With much less no thread can start: the whole process would end.
+  threadHeapBytesMax: [32 * 1024 * 1024, Number.MAX_SAFE_INTEGER],
+  sharedBytesMax: [0, 2 ** 36],
+  clientHeldCountMax: [0, Number.MAX_SAFE_INTEGER],
+};

@@ -1,0 +1,228 @@
+/**
+ * Resolves the {@link ClusterOptions} that an application passes into a {@link ClusterConfig}, which
+ * is validated, complete and frozen.
+ *
+ * Invariant: all defaults and limits of a cluster are in this directory, and each option is
+ * validated once, by {@link resolveConfig}.
+ */
+
+import {
+  checkBoolean,
+  checkNumber,
+  checkOneOf,
+  checkWhole,
+  invalidOption,
+  isNumber,
+  isWhole,
+  readOptions,
+  show,
+} from '../base/check.ts';
+import { RingletError } from '../errors.ts';
+import { BACKGROUND_MS_MAX, type Background, defaultBackground } from './background.ts';
+import { type ClusterConfig, THREAD_COUNT_MAX } from './cluster-config.ts';
+import { type ClusterOptions, clusterOptionNames } from './cluster-options.ts';
+import { type Durability, durabilities } from './durability.ts';
+import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from './durations.ts';
+import { defaultLimits, type Limits, limitRanges } from './limits.ts';
+import { type NodeConfig, resolveNodes } from './node-options.ts';
+import { type Given, pathsOf } from './option-group.ts';
+import { defaultReplication, replicationPaths, resolveReplication } from './replication.ts';
+
+/**
+ * The facts that the defaults depend on. The host provides it: this file asks neither machine nor
+ * chance.
+ */
+interface ConfigEnvironment {
+  readonly coreCount: number;
+  /** A random whole number below 2^32, for the default seed. */
+  readonly randomSeed: number;
+}
+
+/** The paths of the options at all levels, suggested for an option that is at the wrong level. */
+const optionPaths = [
+  ...Object.keys(clusterOptionNames),
+  ...replicationPaths,
+  ...pathsOf('background', defaultBackground),
+  ...pathsOf('limits', defaultLimits),
+];
+
+/**
+ * Checks options and fills in the defaults.
+ *
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_OPTION_N,
+ * RINGLET_QUORUM_IMPOSSIBLE, RINGLET_OPTION_DEADLINE, RINGLET_NODE_ID, RINGLET_RING_SIZE
+ */
+export function resolveConfig(
+  options: ClusterOptions,
+  environment: ConfigEnvironment,
+): ClusterConfig {
+  if (typeof options === 'string') {
+    const problem = `Invalid options: got ${show(options)}, expected a plain object`;
+    const advice = 'To open a data directory, pass its path as `{ dataDir: path }`.';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+  }
+  const given = readOptions('option', options, clusterOptionNames, optionPaths);
+  const nodes = resolveNodes(given.nodes);
+  const {
+    dataDir = nodes.every(({ folder }) => folder !== undefined) ? nodes[0]!.folder : undefined,
+    partitions = defaultPartitionCount(nodes.length),
+    replication = {},
+    durability = 'full',
+    threads = defaultThreadCount(nodes.length, durability, environment.coreCount),
+    requestTimeoutMs = 5000,
+    controlTimeoutMs = 20_000,
+    lockTimeoutMs = 0,
+    create = true,
+    shared = false,
+    host = true,
+    seed = environment.randomSeed,
+    restartNodes = true,
+    readRepairSample = 0.01,
+    hedgeAfterMs = 'auto',
+    steward = 'auto',
+    background = {},
+    limits = {},
+  } = given;
+  if (dataDir !== undefined && typeof dataDir !== 'string') {
+    throw invalidOption('dataDir', dataDir, 'a path');
+  }
+  const config: ClusterConfig = {
+    dataDir: dataDir ?? null,
+    nodes,
+    threads: checkWhole('threads', threads, 0, THREAD_COUNT_MAX),
+    partitions: checkPartitionCount('partitions', partitions),
+    replication: resolveReplication(replication, defaultReplication(nodes.length)),
+    durability: checkOneOf('durability', durability, durabilities),
+    requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
+    controlTimeoutMs: checkTimeout('controlTimeoutMs', controlTimeoutMs),
+    lockTimeoutMs: checkNumber('lockTimeoutMs', lockTimeoutMs, 0, REQUEST_TIMEOUT_MS_MAX),
+    create: checkBoolean('create', create),
+    shared: checkBoolean('shared', shared),
+    host: checkBoolean('host', host),
+    seed: checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER),
+    restartNodes: checkBoolean('restartNodes', restartNodes),
+    readRepairSample: checkNumber('readRepairSample', readRepairSample, 0, 1),
+    hedgeAfterMs: resolveHedge(hedgeAfterMs),
+    steward: checkOneOf('steward', steward, ['off', 'auto', 'pinned']),
+    background: resolveBackground(background),
+    limits: resolveLimits(limits),
+  };
+  checkFolders(config, nodes);
+  if (!config.create && config.dataDir === null) {
+    const problem = '`create: false` needs an existing data directory, but `dataDir` is not set';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Set `dataDir`, or omit `create` to use a new temporary directory.',
+    });
+  }
+  if (!config.host && !config.shared) {
+    const problem =
+      '`host: false` needs a shared data directory, so that another process can run the nodes';
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: 'Set `shared: true` as well, or omit `host`.',
+    });
+  }
+  const { r, w } = config.replication;
+  if (Math.max(r, w) > nodes.length) {
+    const problem = `The quorums r=${r} and w=${w} cannot both be met, because the number of nodes is ${nodes.length}`;
+    throw new RingletError('RINGLET_QUORUM_IMPOSSIBLE', problem, {
+      advice: `Add nodes, or set \`replication.r\` and \`replication.w\` to at most ${nodes.length}.`,
+    });
+  }
+  if (config.threads > nodes.length) {
+    const problem = `Invalid threads: got ${config.threads}, but a cluster cannot have more worker threads than nodes`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice: `Set \`threads\` to at most ${nodes.length}, or add nodes.`,
+    });
+  }
+  return Object.freeze(config);
+}
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID if these nodes have folders that the cluster cannot use */
+export function checkFolders(
+  { dataDir, durability }: Pick<ClusterConfig, 'dataDir' | 'durability'>,
+  nodes: readonly NodeConfig[],
+): void {
+  if (nodes.every(({ folder }) => folder === undefined)) return;
+  if (dataDir !== null && durability !== 'memory') return;
+  const [problem, advice] =
+    durability === 'memory'
+      ? [
+          "A node has a `folder`, but with `durability: 'memory'` nodes have no files",
+          'Omit `folder`, or choose another durability.',
+        ]
+      : [
+          'Only some nodes have a `folder`, so the others would keep their data in a temporary directory',
+          'Give every node a `folder`, or set `dataDir`.',
+        ];
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
+}
+
+/**
+ * With N=3 each node has a dozen copies, enough to even out the nodes' shares. More would slow down
+ * scans, which ask every partition.
+ */
+const PARTITIONS_PER_NODE = 4;
+const DEFAULT_PARTITIONS_MIN = 32;
+const DEFAULT_PARTITIONS_MAX = 256;
+
+/** @throws {RingletError} RINGLET_RING_SIZE */
+export function checkPartitionCount(name: string, count: unknown): number {
+  if (isWhole(count, 8, 65_536) && (count & (count - 1)) === 0) return count;
+  throw invalidOption(name, count, 'a power of two from 8 to 65536', 'RINGLET_RING_SIZE');
+}
+
+/**
+ * One thread is enough for most programs. With five nodes on two threads a put at 2,000 a second takes a
+ * third more processor time, and with a thread for each more than twice as much, because copies wake other
+ * threads. Nodes that lose everything with their thread need another one.
+ */
+function defaultThreadCount(nodeCount: number, durability: Durability, coreCount: number): number {
+  const wanted = Math.max(durability === 'memory' ? 2 : 1, Math.ceil(nodeCount / 8));
+  return Math.max(1, Math.min(wanted, coreCount, nodeCount, 8));
+}
+
+function defaultPartitionCount(nodeCount: number): number {
+  let count = DEFAULT_PARTITIONS_MIN;
+  while (count < Math.min(DEFAULT_PARTITIONS_MAX, PARTITIONS_PER_NODE * nodeCount)) count *= 2;
+  return count;
+}
+
+function resolveLimits(limits: Given<Limits>): Limits {
+  return resolveNumbers('limit', limits, defaultLimits, (name, value) => {
+    const [min, max] = limitRanges[name] ?? [1, Number.MAX_SAFE_INTEGER];
+    return checkWhole(`limits.${name}`, value, min, max);
+  });
+}
+
+function resolveBackground(background: Given<Background>): Background {
+  return resolveNumbers('background option', background, defaultBackground, (name, value) =>
+    checkNumber(`background.${name}`, value, 1, BACKGROUND_MS_MAX),
+  );
+}
+
+/** Checks options that are all numbers, and fills in those that are absent. */
+function resolveNumbers<T extends { readonly [Name in keyof T]: number }>(
+  what: string,
+  options: Given<T>,
+  defaults: T,
+  check: (name: keyof T & string, value: unknown) => number,
+): T {
+  const names = Object.keys(defaults) as (keyof T & string)[];
+  const known = Object.fromEntries(names.map((name) => [name, true])) as Record<keyof T, true>;
+  const given = readOptions<Given<T>>(what, options, known, optionPaths);
+  const resolved = names.map((name) => {
+    const { [name]: value = defaults[name] } = given;
+    return [name, check(name, value)];
+  });
+  return Object.freeze(Object.fromEntries(resolved));
+}
+
+function resolveHedge(hedge: number | 'auto'): number {
+  if (hedge === 'auto') return -1;
+  if (isNumber(hedge, 0.1, REQUEST_TIMEOUT_MS_MAX)) return hedge;
+  throw invalidOption(
+    'hedgeAfterMs',
+    hedge,
+    `'auto' or a number from 0.1 to ${REQUEST_TIMEOUT_MS_MAX}`,
+  );
+}
