@@ -14,7 +14,8 @@ import {
 } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
-import { encodeError, RingletError } from '../../lib/core/errors.ts';
+import { encodeError } from '../../lib/core/error-serialization.ts';
+import { RingletError } from '../../lib/core/errors.ts';
 import { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';

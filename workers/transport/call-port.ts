@@ -11,7 +11,7 @@
  *    {@link PendingCalls.noteProgress}.
  * 3. A method learns by its signal that nobody waits for it any more.
  */
-import { decodeError, type ErrorData, encodeError } from '../../lib/core/errors.ts';
+import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import { clearTimeout, performance, setDeadline } from '../system/host-time.ts';
 import type { MessageLink } from './message-link.ts';
 

@@ -11,13 +11,8 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { type Endpoint, expose, type Remote, releaseProxy, transfer, wrap } from 'comlink';
-import {
-  decodeError,
-  type ErrorData,
-  encodeError,
-  isRingletError,
-  RingletError,
-} from '../../lib/core/errors.ts';
+import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
+import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import { type CallEnd, PendingCalls } from './call-port.ts';
 
 /** The methods that a thread offers to its host. They take and return plain data. */

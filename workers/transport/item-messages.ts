@@ -13,7 +13,7 @@ import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
 import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
 import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
-import type { ErrorData } from '../../lib/core/errors.ts';
+import type { ErrorData } from '../../lib/core/error-serialization.ts';
 
 export interface ItemRequest {
   /** Names the request in errors. */

@@ -12,7 +12,7 @@ import type { Item } from '../../lib/api/map/item.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
-import { decodeError, encodeError } from '../../lib/core/errors.ts';
+import { decodeError, encodeError } from '../../lib/core/error-serialization.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { ReadEnds } from './item-messages.ts';
 

@@ -11,7 +11,7 @@ import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
-import type { ErrorData } from '../../lib/core/errors.ts';
+import type { ErrorData } from '../../lib/core/error-serialization.ts';
 import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';

@@ -3,7 +3,8 @@
  * layers. Each part is enclosed in `<!-- begin: name -->` and `<!-- end: name -->`.
  */
 import ts from 'typescript';
-import { type ErrorCode, errorCodes } from '../../../lib/core/errors.ts';
+import { errorCodes } from '../../../lib/core/error-codes.ts';
+import type { ErrorCode } from '../../../lib/core/errors.ts';
 import { runBriefly } from '../command/command.ts';
 import { readText } from '../project/project-files.ts';
 import { layerTable } from '../project/tidy-layers.ts';
@@ -79,7 +80,8 @@ function textBlock(text: string): string {
 
 /** A section for each error code, which `error.help` points to. */
 function errorSections(): string {
-  const { tree, text } = parseSource('lib/core/errors.ts', readText('lib/core/errors.ts'));
+  const file = 'lib/core/error-codes.ts';
+  const { tree, text } = parseSource(file, readText(file));
   const sections: string[] = [];
   walk(tree, (node) => {
     if (!ts.isPropertyAssignment(node) || !Object.hasOwn(errorCodes, node.name.getText())) return;

@@ -15,7 +15,9 @@ interface Layer {
 
 /** Layers by rank, from the lowest. Those of one rank do not import each other. */
 const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
+  [['lib/core/error-codes.ts', 'The table of error codes']],
   [['lib/core/errors.ts', 'The error class and its codes']],
+  [['lib/core/error-serialization.ts', 'Errors as plain data, for other threads and processes']],
   [['lib/core/base/', 'Addresses, keys, codecs, hashes, random numbers and option checks']],
   [
     ['lib/core/clock/', 'Version vectors, dots and causal contexts'],
@@ -225,7 +227,9 @@ const guestImports = [
   'lib/simulator.ts',
   'lib/table/table-store.ts',
   'lib/core/config/',
+  'lib/core/error-codes.ts',
   'lib/core/errors.ts',
+  'lib/core/error-serialization.ts',
   'lib/core/base/',
   // Inner entries, which the package does not export.
   'lib/api/map/internal.ts',
@@ -271,9 +275,13 @@ export function isWithin(file: string, path: string): boolean {
 /** Each has a row in the table. The layers in it have none: their names say enough. */
 const unlisted = ['lib/cli/', 'lib/move/', 'lib/page/', 'lib/sim/'];
 
+/** The row of `lib/core/errors.ts` also stands for these files. */
+const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];
+
 /** The layers as a table in Markdown. */
 export function layerTable(): string {
   const rows = layers
+    .filter(({ path }) => !unlistedFiles.includes(path))
     .filter(({ path }) => !unlisted.some((folder) => path !== folder && isWithin(path, folder)))
     .map(({ path, what }) => `| ${code(path)} | ${what} |`);
   return [

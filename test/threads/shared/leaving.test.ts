@@ -6,7 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { queryObjects } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import { MalformedError } from '../../../lib/core/base/bytes.ts';
-import { encodeError } from '../../../lib/core/errors.ts';
+import { encodeError } from '../../../lib/core/error-serialization.ts';
 import { Cluster } from '../../../lib/index.ts';
 import {
   type HeldDirectory,

@@ -1,13 +1,8 @@
 /** The cause of an error reaches the user: in messages, in stack traces and across threads. */
 import fs from 'node:fs';
 import test from 'ava';
-import {
-  decodeError,
-  encodeError,
-  messageOf,
-  RingletError,
-  stacksOf,
-} from '../../../lib/core/errors.ts';
+import { decodeError, encodeError } from '../../../lib/core/error-serialization.ts';
+import { messageOf, RingletError, stacksOf } from '../../../lib/core/errors.ts';
 import { errorLine } from '../../../lib/terminal/exit.ts';
 
 const sent = (error: unknown) => decodeError(structuredClone(encodeError(error)));

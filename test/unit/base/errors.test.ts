@@ -1,12 +1,11 @@
 /** Errors: codes, advice, whether they are definite, and how they cross threads. */
 import test from 'ava';
+import { errorCodes } from '../../../lib/core/error-codes.ts';
+import { decodeError, encodeError } from '../../../lib/core/error-serialization.ts';
 import {
   adviceOf,
   asDefinite,
-  decodeError,
   type ErrorCode,
-  encodeError,
-  errorCodes,
   indefinite,
   isRingletError,
   messageOf,

@@ -8,13 +8,8 @@ import { checkSignal } from '../../../lib/core/base/check.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import {
-  codeOf,
-  encodeError,
-  isRingletError,
-  messageOf,
-  RingletError,
-} from '../../../lib/core/errors.ts';
+import { encodeError } from '../../../lib/core/error-serialization.ts';
+import { codeOf, isRingletError, messageOf, RingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 
 const context = createContext({ URL });

@@ -5,7 +5,8 @@
 import path from 'node:path';
 import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import { type ErrorCode, errorCodes, RingletError } from '../../../lib/core/errors.ts';
+import { errorCodes } from '../../../lib/core/error-codes.ts';
+import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
 import { configMembers, regenerate } from '../../helpers/docs/generated-parts.ts';
 import { anchorsOf, codeBlocks, documents } from '../../helpers/docs/markdown.ts';
 import { isThere, readText } from '../../helpers/project/project-files.ts';
