@@ -54,7 +54,7 @@ const fileRules: readonly FileRule[] = [
     title: 'a file imports from its own layer or a lower rank',
     check: checkRanks,
     bad: [
-      ['lib/core/errors.ts', "import { resolveConfig } from './config/config.ts';"],
+      ['lib/core/errors.ts', "import { resolveConfig } from './config/resolve-config.ts';"],
       ['lib/core/clock/dot.ts', "import { createRing } from '../ring/ring.ts';"],
       ['lib/core/network/network.ts', "import { Turn } from '../runtime/turn.ts';"],
       ['lib/cli/workload/ledger.ts', "import type { Turn } from '../runtime/turn.ts';"],
