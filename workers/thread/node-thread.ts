@@ -1,26 +1,17 @@
 /**
- * A thread that runs nodes. This file routes messages between its nodes, other threads and clients,
- * runs the turns, and carries out the control calls of the host.
- *
- * Invariant: a message to a node of the same thread is input of the next turn, never of the turn
- * that sent it.
+ * A thread that runs nodes. This file runs the turns, and carries out the control calls of the host.
  */
 import type { MessagePort } from 'node:worker_threads';
-import {
-  type ActorAddress,
-  isClientAddress,
-  type PartitionId,
-  type RecordKey,
-} from '../../lib/core/base/address.ts';
+import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import { Network } from '../../lib/core/network/network.ts';
+import type { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
-import { type FrameSink, messageBytes } from '../../lib/core/protocol/frame.ts';
-import { type Message, memberStatus } from '../../lib/core/protocol/messages.ts';
+import { messageBytes } from '../../lib/core/protocol/frame.ts';
+import { memberStatus } from '../../lib/core/protocol/messages.ts';
 import { RingCache } from '../../lib/core/ring/ring-view.ts';
 import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/core/runtime/host.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
@@ -38,7 +29,6 @@ import {
   setTimeout,
 } from '../system/host-time.ts';
 import { exposeControl } from '../transport/control.ts';
-import { FramePort } from '../transport/frame-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import {
   type BackupProgress,
@@ -53,6 +43,7 @@ import {
   type ThreadTask,
 } from '../transport/thread-messages.ts';
 import { ThreadSyncs } from '../wal/commit-log.ts';
+import { MailboxRouter } from './mailbox-router.ts';
 import { listCopies, RingNews, stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
 import { StoreBackups } from './store-backups.ts';
@@ -80,19 +71,16 @@ export type ThreadApi = Omit<NodeThread, never>;
 export class NodeThread {
   private readonly task: ThreadTask;
   private readonly storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions>;
-  private readonly threadOf: number[];
   private readonly ringNews: RingNews;
   private readonly rings = new RingCache();
   protected readonly runner: TurnRunner;
-  private readonly network: Network;
+  private readonly router: MailboxRouter;
   private readonly random: Prng;
   /**
    * The number that the host gave to the last start of each node. Notices carry it, so that the
    * host can ignore outdated ones.
    */
   private readonly lives = new Map<ActorAddress, number>();
-  private readonly threads = new Map<number, FramePort>();
-  private readonly clients = new Map<ActorAddress, FramePort>();
   private readonly verdicts: VerdictCollector;
   private readonly backups = new StoreBackups();
   private readonly syncs = new ThreadSyncs();
@@ -101,11 +89,8 @@ export class NodeThread {
   private isTurnScheduled = false;
   /** The last turn had few messages. */
   private isLight = true;
-  /** When the first message since the last turn arrived; `null` if none has. */
-  private arrivalMs: number | null = null;
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
-  private droppedCount = 0;
 
   /** What nodes in memory keep when they are killed. Those in a worker lose it, as programs expect of them. */
   private readonly images = new Map<ActorAddress, MemoryImage>();
@@ -118,20 +103,17 @@ export class NodeThread {
     const { config } = task;
     this.task = task;
     this.storeOptionsOf = storeOptionsOf;
-    this.threadOf = [...task.threadOf];
     this.random = new Prng(task.randomSeed);
-    this.network = new Network({
-      seed: config.seed,
-      heldCountMax: config.limits.networkHeldCountMax,
-    });
+    this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
-      route: this.route,
+      route: this.router.route,
       // Frames are sent at the end of a turn, so one is needed even if there is no message to
       // handle.
-      onReleased: () => this.scheduleTurn(),
+      onReleased: this.scheduleTurn,
       onCellFailed: this.onCellFailed,
     });
-    this.verdicts = new VerdictCollector(this.network);
+    this.router.attachMailboxes(this.runner);
+    this.verdicts = new VerdictCollector(this.router.network);
     this.ringNews = new RingNews((address, state, isAtRest) =>
       this.notify({ type: 'ring', address, life: this.lives.get(address)!, state, isAtRest }),
     );
@@ -157,7 +139,7 @@ export class NodeThread {
     const { store, actor } = openNode(start, random, {
       task: this.task,
       rings: this.rings,
-      needsOtherThread: (other) => this.threadOf[other] !== this.task.threadIndex,
+      needsOtherThread: (other) => !this.router.isLocal(other),
       syncs: this.syncs,
       onProgress: this.tellProgress,
       storeOptions: {
@@ -214,14 +196,14 @@ export class NodeThread {
     for (const { self } of this.runner.all()) {
       if (self === member) continue;
       const message = memberStatus({ member, status });
-      this.accept(member, self, message, messageBytes(message));
+      this.router.enqueue(member, self, message, messageBytes(message));
     }
   }
 
   private readonly onCellFailed = ({ self }: NodeCell, error: unknown): void => {
     // The node's last replies must leave before the news: a client that hears first that the node
     // is down gives up its requests.
-    this.flush();
+    this.router.flush();
     this.notify({
       type: 'node-failed',
       address: self,
@@ -243,78 +225,24 @@ export class NodeThread {
 
   /** Tells the thread on which thread a node runs. */
   assignNode(address: ActorAddress, threadIndex: number): void {
-    this.threadOf[address] = threadIndex;
+    this.router.assignNode(address, threadIndex);
   }
 
   attachThread(threadIndex: number, port: MessagePort): void {
-    this.threads.set(threadIndex, this.openFramePort(port));
+    this.router.attachThread(threadIndex, port);
   }
 
   detachThread(threadIndex: number): void {
-    this.threads.get(threadIndex)?.close();
-    this.threads.delete(threadIndex);
+    this.router.detachThread(threadIndex);
   }
 
   attachClient(address: ActorAddress, port: MessageLink): void {
-    // Time on the way counts as waiting in the mailbox, so requests that are late are refused. Clients
-    // have given them up, and such a write could replace a newer one.
-    const clientPort: FramePort = this.openFramePort(port, (source, target, message, size) =>
-      this.accept(source, target, message, size, clientPort.delayMs),
-    );
-    this.clients.set(address, clientPort);
+    this.router.attachClient(address, port);
   }
 
   detachClient(address: ActorAddress): void {
-    this.clients.get(address)?.close();
-    this.clients.delete(address);
+    this.router.detachClient(address);
   }
-
-  private openFramePort(port: MessageLink, deliver: FrameSink['deliver'] = this.accept): FramePort {
-    return new FramePort(port, this.task.config.limits, {
-      deliver,
-      malformed: () => {
-        this.droppedCount++;
-      },
-    });
-  }
-
-  /** Sends a message that may leave. Only links between nodes have simulated faults. */
-  private readonly route = (source: ActorAddress, target: ActorAddress, message: Message): void => {
-    if (isClientAddress(target)) {
-      if (this.clients.get(target)?.send(source, target, message) !== true) this.droppedCount++;
-    } else if (this.network.isQuiet) this.forward(source, target, message);
-    else this.network.admit(performance.now(), source, target, message, this.forward);
-  };
-
-  /** Sends a message past the simulated links. */
-  private readonly forward = (
-    source: ActorAddress,
-    target: ActorAddress,
-    message: Message,
-  ): void => {
-    const threadIndex = this.threadOf[target];
-    if (threadIndex === this.task.threadIndex) {
-      this.accept(source, target, message, messageBytes(message));
-    } else if (this.threads.get(threadIndex!)?.send(source, target, message) !== true) {
-      this.droppedCount++;
-    }
-  };
-
-  /** Puts a message into the mailbox of a node of this thread. */
-  private readonly accept = (
-    source: ActorAddress,
-    target: ActorAddress,
-    message: Message,
-    size: number,
-    delayMs = 0,
-  ): void => {
-    // All messages between two turns get the arrival time of the first. It saves reading the clock
-    // for each of them.
-    this.arrivalMs ??= performance.now();
-    const nowMs = this.arrivalMs;
-    if (!this.runner.deliver(source, target, message, size, nowMs - delayMs)) this.droppedCount++;
-    this.scheduleTurn();
-  };
 
   // ---------------------------------------------------------------------------------- turns
 
@@ -322,35 +250,35 @@ export class NodeThread {
    * Runs the next turn after the event loop has read the frames that have arrived. They make up its
    * batch.
    */
-  private scheduleTurn(): void {
+  private readonly scheduleTurn = (): void => {
     if (this.isTurnScheduled) return;
     this.isTurnScheduled = true;
     setImmediate(this.runTurn);
-  }
+  };
 
   private readonly runTurn = (): void => {
     if (this.hold !== null) {
       this.isTurnScheduled = false;
       return;
     }
-    const { runner, network, ringNews } = this;
+    const { runner, router, ringNews } = this;
     let nowMs = 0;
     for (let count = 0; count < TURN_COUNT_MAX; count++) {
       const { messageCount } = runner;
       nowMs = performance.now();
-      this.arrivalMs = null;
+      router.arrivalMs = null;
       if (nowMs >= ringNews.dueMs) ringNews.send(nowMs, runner.all());
-      if (!network.isQuiet) network.releaseDue(nowMs, this.forward);
+      router.releaseDue(nowMs);
       if (this.isLight) this.syncs.isGathering = true;
       runner.run(nowMs, hostTime.wallMs);
-      this.flush();
+      router.flush();
       // A quiet network has no observers.
-      if (!network.isQuiet) this.verdicts.send(this.tellVerdicts);
+      if (!router.network.isQuiet) this.verdicts.send(this.tellVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
       // Otherwise what the next turn stores is synced with this one's changes.
-      if (runner.isSyncing || this.arrivalMs === null) this.runSyncs();
-      if (this.arrivalMs === null || !this.hasRequests) break;
+      if (runner.isSyncing || router.arrivalMs === null) this.runSyncs();
+      if (router.arrivalMs === null || !this.hasRequests) break;
     }
     this.runSyncs();
     this.isTurnScheduled = false;
@@ -360,7 +288,7 @@ export class NodeThread {
 
   /** Syncs what the turn has stored, and sends what has waited for it. */
   private runSyncs(): void {
-    if (this.syncs.run(this.isLight)) this.flush();
+    if (this.syncs.run(this.isLight)) this.router.flush();
   }
 
   /** Clients wait for nodes of this thread. */
@@ -369,16 +297,8 @@ export class NodeThread {
     return false;
   }
 
-  private flush(): void {
-    for (const port of this.threads.values()) port.flush();
-    for (const port of this.clients.values()) port.flush();
-  }
-
   private setTimer(nowMs: number): void {
-    const { runner, network } = this;
-    let { dueMs } = runner;
-    if (!network.isQuiet) dueMs = Math.min(dueMs, network.dueMs());
-    for (const port of this.threads.values()) dueMs = Math.min(dueMs, port.dueMs);
+    const dueMs = Math.min(this.runner.dueMs, this.router.dueMs);
     if (this.timer !== null) {
       if (this.timerDueMs <= dueMs && this.timerDueMs > nowMs) return;
       clearTimeout(this.timer);
@@ -399,12 +319,12 @@ export class NodeThread {
   // ---------------------------------------------------------------------------------- network and statistics
 
   applyNetwork(command: NetworkCommand): void {
-    this.network.apply(command, performance.now(), this.forward);
+    this.router.applyNetwork(command);
     this.scheduleTurn();
   }
 
   networkCounters(): ReturnType<Network['counters']> {
-    return this.network.counters();
+    return this.router.network.counters();
   }
 
   observeNetwork(id: number, filter: VerdictFilter): void {
@@ -419,7 +339,7 @@ export class NodeThread {
     const { threadIndex } = this.task;
     const { turnCount, messageCount } = this.runner;
     const nodes = [...this.runner.all()].map(statsOf);
-    return { threadIndex, turnCount, messageCount, droppedCount: this.droppedCount, nodes };
+    return { threadIndex, turnCount, messageCount, droppedCount: this.router.droppedCount, nodes };
   }
 
   nodeStates(): NodeState[] {
@@ -546,7 +466,7 @@ export class NodeThread {
     if (this.timer !== null) clearTimeout(this.timer);
     // The answer to this call must leave before its port is closed, and a host in this thread must have read it.
     const closePorts = () => {
-      for (const port of [...this.threads.values(), ...this.clients.values()]) port.close();
+      this.router.close();
       this.task.controlPort.close();
       this.task.noticePort.close();
     };
