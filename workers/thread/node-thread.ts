@@ -44,8 +44,10 @@ import {
 } from '../transport/thread-messages.ts';
 import { ThreadSyncs } from '../wal/commit-log.ts';
 import { MailboxRouter } from './mailbox-router.ts';
-import { listCopies, RingNews, stateOf, statsOf } from './node-reports.ts';
+import { stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
+import { listCopies } from './replica-listing.ts';
+import { RingNews } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
