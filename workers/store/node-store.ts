@@ -6,7 +6,7 @@ import type { PartitionStore } from '../../lib/core/store/contract.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
-import type { ThreadSyncs } from '../wal/commit-log.ts';
+import type { ThreadSyncs } from '../wal/fsync-scheduler.ts';
 
 export interface NodeStoreOptions {
   /** The file. Files beside it have its name and a suffix. */

@@ -42,7 +42,7 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
-import { ThreadSyncs } from '../wal/commit-log.ts';
+import { ThreadSyncs } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';

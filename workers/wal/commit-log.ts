@@ -18,7 +18,9 @@ import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
 import { type FollowerWishes, NO_WISHES, readWishes } from './follower-notes.ts';
+import { ThreadSyncs } from './fsync-scheduler.ts';
 import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from './log-file.ts';
+import { LogSync, type LogSyncListener } from './wal-syncer.ts';
 
 /** Room that a session must find on the disk before it takes writes. */
 const ROOM_BYTES = 64 * 1024;
@@ -28,21 +30,6 @@ const LOOK_MS = 100;
 
 /** How long a file may get that is kept for a backup or a follower. A cluster that opens the copy has all of it in memory. */
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
-
-/** The default limit for the time in which a thread stands still for its syncs. */
-const STALL_MS_MAX = 2;
-
-/** The share of the last sync in {@link ThreadSyncs.usualMs}. */
-const LAST_SHARE = 1 / 8;
-
-/** A sync that takes longer counts as this long. A disk that hangs once is not slow for ever. */
-const COUNTED_MS_MAX = 5;
-
-/**
- * While the disk is too slow, each run takes this part off the estimate, until the thread tries again.
- * Syncs in the background tell nothing: they wait for each other, and for this thread.
- */
-const FADING = 1 / 256;
 
 /** A commit, as it is read from a journal. */
 export interface JournalRow {
@@ -304,170 +291,4 @@ export class CommitLog implements LogSyncListener {
  */
 export function syncFailure(error: unknown): Error {
   return new Error(messageOf(error), { cause: error });
-}
-
-/** Told how the syncs end. */
-interface LogSyncListener {
-  /** All commits up to this number are on the disk. */
-  onSynced(commitNumber: number): void;
-  /** The sync failed; there will be no other. */
-  onFailed(error: unknown): void;
-}
-
-/**
- * Has a store's log synced to the disk. A sync costs more than a turn, and one covers all turns
- * that were committed before it began. {@link ThreadSyncs} decides when it begins, and on which
- * thread.
- */
-class LogSync implements AskedSync {
-  private readonly syncs: ThreadSyncs;
-  private readonly listener: LogSyncListener;
-  /** Files with commits that no sync covers yet. */
-  private descriptors: number[] = [];
-  private wantedNumber = 0;
-  /** The last commit that the present sync covers. */
-  private coveredNumber = 0;
-  private state: 'idle' | 'asked' | 'syncing' | 'failed' = 'idle';
-  /** Called once the files may be closed; `null` until {@link close}. */
-  private onIdle: (() => void) | null = null;
-
-  constructor(syncs: ThreadSyncs, listener: LogSyncListener) {
-    this.syncs = syncs;
-    this.listener = listener;
-  }
-
-  /** Asks for a sync of everything up to a commit, which has been written to this file. */
-  request(descriptor: number, commitNumber: number): void {
-    if (!this.descriptors.includes(descriptor)) this.descriptors.push(descriptor);
-    this.wantedNumber = commitNumber;
-    if (this.state === 'idle') this.ask();
-  }
-
-  /** Calls `onIdle` once no sync is under way. The listener does not hear how the last one ends. */
-  close(onIdle: () => void): void {
-    this.onIdle = onIdle;
-    if (this.state !== 'syncing') onIdle();
-  }
-
-  private ask(): void {
-    this.state = 'asked';
-    this.syncs.add(this);
-  }
-
-  /** The sync begins. @returns the files; none if they are closed */
-  begin(): readonly number[] {
-    if (this.onIdle !== null) return [];
-    const { descriptors } = this;
-    this.descriptors = [];
-    this.coveredNumber = this.wantedNumber;
-    this.state = 'syncing';
-    return descriptors;
-  }
-
-  end(error: Error | null): void {
-    this.state = error === null ? 'idle' : 'failed';
-    if (this.onIdle !== null) {
-      this.onIdle();
-    } else if (error !== null) {
-      this.listener.onFailed(error);
-    } else {
-      const { coveredNumber } = this;
-      if (this.descriptors.length > 0) this.ask();
-      this.listener.onSynced(coveredNumber);
-    }
-  }
-}
-
-export interface AskedSync {
-  /** The sync begins. @returns the files to sync; none if that is no longer wanted */
-  begin(): readonly number[];
-  /** They are synced, or one of them has failed. Not called if there were none. */
-  end(error: Error | null): void;
-}
-
-/**
- * Syncs the log files of a thread's stores, in one of two ways:
- *
- * - In the background: the threads of Node.js's pool sync all files at the same time, and this thread
- *   goes on.
- * - In the thread itself, one file after the other. That takes half of the processor time, because no
- *   thread is woken for each file, nor this one for each answer. But the thread stands still. With many
- *   requests under way less than half as many writes get done, and on a busy machine each sync waits
- *   for its turn at the processor.
- *
- * So a thread with little to do has the syncs of its turns gathered. Once the messages of the turn have
- * left, and other threads work on them, it syncs itself if that is quick.
- */
-export class ThreadSyncs {
-  private readonly stallMsMax: number;
-  private gathered: AskedSync[] = [];
-  /** Syncs wait for the next {@link run}, which sets this back. */
-  isGathering = false;
-  /** How long a store's sync has taken lately. */
-  private usualMs = 0;
-
-  /** @param stallMsMax Syncs that usually take longer than this together run in the background. */
-  constructor(stallMsMax = STALL_MS_MAX) {
-    this.stallMsMax = stallMsMax;
-  }
-
-  /** Begins a sync, at once or with the next {@link run}. */
-  add(sync: AskedSync): void {
-    if (this.isGathering) this.gathered.push(sync);
-    else this.syncInBackground(sync);
-  }
-
-  /**
-   * Begins all syncs that have waited.
-   *
-   * @param mayStall The thread has little else to do.
-   * @returns `true` if some have ended already
-   */
-  run(mayStall: boolean): boolean {
-    this.isGathering = false;
-    const { gathered } = this;
-    if (gathered.length === 0) return false;
-    this.gathered = [];
-    const isQuick = gathered.length * this.usualMs <= this.stallMsMax;
-    if (mayStall && !isQuick) this.usualMs *= 1 - FADING;
-    for (const sync of gathered) {
-      if (mayStall && isQuick) this.syncHere(sync);
-      else this.syncInBackground(sync);
-    }
-    return mayStall && isQuick;
-  }
-
-  private syncHere(sync: AskedSync): void {
-    const descriptors = sync.begin();
-    if (descriptors.length === 0) return;
-    const startMs = performance.now();
-    let problem: Error | null = null;
-    try {
-      for (const descriptor of descriptors) fs.fdatasyncSync(descriptor);
-    } catch (error) {
-      problem = error as Error;
-    }
-    this.learn(startMs);
-    sync.end(problem);
-  }
-
-  private syncInBackground(sync: AskedSync): void {
-    const descriptors = sync.begin();
-    if (descriptors.length === 0) return;
-    const syncFrom = (index: number) => {
-      fs.fdatasync(descriptors[index]!, (error) => {
-        if (error === null && index + 1 < descriptors.length) {
-          syncFrom(index + 1);
-          return;
-        }
-        sync.end(error);
-      });
-    };
-    syncFrom(0);
-  }
-
-  private learn(startMs: number): void {
-    const tookMs = Math.min(COUNTED_MS_MAX, performance.now() - startMs);
-    this.usualMs += (tookMs - this.usualMs) * LAST_SHARE;
-  }
 }

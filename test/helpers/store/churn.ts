@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { ThreadSyncs } from '../../../workers/wal/commit-log.ts';
 import { blocksSuffix } from '../../../workers/wal/file-names.ts';
+import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
 

@@ -9,7 +9,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
-import { ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
 import {
   bytesOf,
   keyOf,

@@ -16,6 +16,7 @@ const turn = 'lib/core/runtime/turn.ts';
 const opening = 'lib/core/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
 const commitLog = 'workers/wal/commit-log.ts';
+const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
 const tableWriter = 'workers/store/table-writer.ts';
 
 export const storeMutants: readonly Mutant[] = [
@@ -336,7 +337,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: commitLog,
+        file: 'workers/wal/wal-syncer.ts',
         replace: 'const { coveredNumber } = this;',
         by: 'const coveredNumber = this.wantedNumber;',
       },
@@ -350,7 +351,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: commitLog,
+        file: fsyncScheduler,
         replace: 'let problem: Error | null = null;',
         by: 'let problem: Error | null = null; sync.end(null); sync = { begin: () => [], end: () => {} };',
       },
@@ -364,7 +365,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: commitLog,
+        file: fsyncScheduler,
         replace: 'for (const descriptor of descriptors) fs.fdatasyncSync(descriptor);',
         by: '',
       },

@@ -8,7 +8,8 @@ import { BlockList } from '../../../workers/store/block-list.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
-import { CommitLog, ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { CommitLog } from '../../../workers/wal/commit-log.ts';
+import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
 import {

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
-import { ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
 import { p0, putAndCommit } from '../../helpers/store/filled-store.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';

@@ -1,7 +1,7 @@
 /** Which thread syncs the log files of stores, and when. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { type AskedSync, ThreadSyncs } from '../../../workers/wal/commit-log.ts';
+import { type AskedSync, ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
