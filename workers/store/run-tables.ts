@@ -23,9 +23,10 @@ import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Place } from '../../lib/core/store/place.ts';
 import { hashOf, type JournalBuffer } from '../wal/journal-buffer.ts';
-import { BlockFile, BlockSpace } from './block-file.ts';
+import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { OldBlocks } from './old-blocks.ts';
+import { BlockSpace } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
 import { DamagedBlockError } from './store-errors.ts';
 
