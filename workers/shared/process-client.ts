@@ -12,8 +12,9 @@ import { connectIn } from '../directory/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { randomNumber } from '../system/random.ts';
 import { readVersion } from '../system/version.ts';
-import { type CallEnd, type CallMessage, CallPort, type Wait } from '../transport/call-port.ts';
+import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
+import type { CallEnd, Wait } from '../transport/pending-calls.ts';
 import {
   type BackupProgress,
   type ClientNotice,

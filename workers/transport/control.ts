@@ -13,7 +13,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { type Endpoint, expose, type Remote, releaseProxy, transfer, wrap } from 'comlink';
 import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import { type CallEnd, PendingCalls } from './call-port.ts';
+import { type CallEnd, PendingCalls } from './pending-calls.ts';
 
 /** The methods that a thread offers to its host. They take and return plain data. */
 // biome-ignore lint/suspicious/noExplicitAny: the parameters of an arbitrary method; callers see the exact types.

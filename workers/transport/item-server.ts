@@ -17,7 +17,7 @@ import { callName } from '../../lib/core/base/check.ts';
 import { NOTHING } from '../../lib/core/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
+import { type CallMessage, CallPort } from './call-port.ts';
 import {
   type ChangeRequest,
   type ClientMethods,
@@ -35,6 +35,7 @@ import {
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
+import type { CallEnd, Wait } from './pending-calls.ts';
 import { gatherReads } from './read-batches.ts';
 
 /**

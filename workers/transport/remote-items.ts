@@ -21,7 +21,7 @@ import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallEnd, type CallMessage, CallPort, type Wait } from './call-port.ts';
+import { type CallMessage, CallPort } from './call-port.ts';
 import {
   type ClientMethods,
   type ItemAnswer,
@@ -32,6 +32,7 @@ import {
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
+import type { CallEnd, Wait } from './pending-calls.ts';
 import { ReadBatches } from './read-batches.ts';
 
 interface RemoteItemsOptions {

@@ -1,6 +1,6 @@
 /** The calls of a thread that have no answer yet: each one ends once, and for the right reason. */
 import test from 'ava';
-import { type CallEnd, PendingCalls, type Wait } from '../../../workers/transport/call-port.ts';
+import { type CallEnd, PendingCalls, type Wait } from '../../../workers/transport/pending-calls.ts';
 
 /** Calls that are only noted. `given` has those that ended without an answer. */
 function open() {
