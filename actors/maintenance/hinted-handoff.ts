@@ -18,6 +18,7 @@
  *    refuses or stays silent. So no target holds up the others.
  * 4. If owners have changed, the present owners get the record.
  */
+
 import {
   type ActorAddress,
   NODE_COUNT_MAX,
@@ -26,6 +27,7 @@ import {
   type RequestId,
 } from '../../lib/core/base/address.ts';
 import { unreachable } from '../../lib/core/base/assert.ts';
+import { backoffMs } from '../../lib/core/base/backoff.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Background } from '../../lib/core/config/background.ts';
@@ -110,7 +112,8 @@ interface Sending {
 /** A target that refused or did not answer is sent nothing until its pause ends. */
 interface Pause {
   readonly endMs: number;
-  readonly lengthMs: number;
+  /** The number of backoffs in a row before this one. */
+  readonly retryCount: number;
 }
 
 /** A record is sent again if it has no answer after this time. */
@@ -409,8 +412,8 @@ export class HintedHandoff {
   private pause(context: Context, target: ActorAddress): void {
     const pause = this.pauses.get(target);
     if (pause !== undefined && context.nowMs < pause.endMs) return;
-    const doubledMs = pause === undefined ? this.options.background.handoffMs : pause.lengthMs * 2;
-    const lengthMs = Math.min(PAUSE_MS_MAX, doubledMs);
-    this.pauses.set(target, { endMs: context.nowMs + lengthMs, lengthMs });
+    const retryCount = pause === undefined ? 0 : pause.retryCount + 1;
+    const backoff = { firstMs: this.options.background.handoffMs, maxMs: PAUSE_MS_MAX };
+    this.pauses.set(target, { endMs: context.nowMs + backoffMs(backoff, retryCount), retryCount });
   }
 }

@@ -13,8 +13,10 @@
  *
  * Which partitions have deleted keys is not remembered over a restart: all are read through once.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import { backoffMs } from '../../lib/core/base/backoff.ts';
 import {
   decodeVersionSet,
   expiryOf,
@@ -264,8 +266,9 @@ export class TombstoneSearch {
     this.pauseExpiring(context, scan);
     if (!scan.hasRemainder) return;
     const { partition, failureCount } = scan;
-    const factor = Math.min(RETRY_FACTOR_MAX, 2 ** failureCount);
-    const readyMs = context.nowMs + factor * this.options.background.collectMs;
+    const { collectMs } = this.options.background;
+    const backoff = { firstMs: collectMs, maxMs: RETRY_FACTOR_MAX * collectMs };
+    const readyMs = context.nowMs + backoffMs(backoff, failureCount);
     this.candidates.set(partition, { readyMs, failureCount: failureCount + 1 });
   }
 

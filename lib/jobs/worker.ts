@@ -61,7 +61,7 @@ interface Run<Task> {
 }
 
 /** The delays before a failed step is retried. */
-const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS, jitter: 0 };
+const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
 /** A step that finds its job taken costs as much as one that gets it. A job may be passed for so long to avoid them. */
 const CROWDED_MS = 200;
 /** For each worker, since shares are uneven. */
@@ -416,7 +416,7 @@ export class Worker<Task> {
     step: () => Promise<T>,
     isOver = () => this.over.signal.aborted,
   ): Promise<T | null> {
-    const { time, random } = this.store.environment;
+    const { time } = this.store.environment;
     for (let retryCount = 0; ; retryCount++) {
       try {
         return await step();
@@ -425,7 +425,7 @@ export class Worker<Task> {
         if (isOfItem(error)) this.warn(error);
         if (!isPassing(error) || isOver()) return null;
       }
-      await time.sleep(backoffMs(STEP_BACKOFF, retryCount, random));
+      await time.sleep(backoffMs(STEP_BACKOFF, retryCount));
     }
   }
 

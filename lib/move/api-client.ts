@@ -7,9 +7,10 @@
 
 import { createHmac, hash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
+import { backoffMs, type JitteredBackoff } from '../core/base/backoff.ts';
 
-const PAUSE_MS_MIN = 25;
-const PAUSE_MS_MAX = 5000;
+/** The backoff between retries of a request. */
+const BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 5000, jitter: 0.5 };
 /** A server that fails for longer than this has a problem that waiting does not solve. */
 const PATIENCE_MS = 120_000;
 
@@ -40,7 +41,7 @@ export function isApiError(error: unknown, ...types: readonly string[]): boolean
 
 /** Waits longer each time. */
 export class Pauses {
-  private nextMs = PAUSE_MS_MIN;
+  private retryCount = 0;
   private readonly signal: AbortSignal;
 
   constructor(signal: AbortSignal) {
@@ -48,9 +49,8 @@ export class Pauses {
   }
 
   async wait(): Promise<void> {
-    // Requests that failed together should not come back together.
-    await setTimeout(this.nextMs * (0.5 + Math.random() / 2), undefined, { signal: this.signal });
-    this.nextMs = Math.min(this.nextMs * 2, PAUSE_MS_MAX);
+    const delayMs = backoffMs(BACKOFF, this.retryCount++, { float: Math.random });
+    await setTimeout(delayMs, undefined, { signal: this.signal });
   }
 }
 

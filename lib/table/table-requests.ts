@@ -9,6 +9,7 @@
 
 import { clearTimeout, hostTime, setDeadline } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
+import { backoffMs, type JitteredBackoff } from '../core/base/backoff.ts';
 import { callName } from '../core/base/check.ts';
 import type { Prng } from '../core/base/prng.ts';
 import { abortError, RingletError } from '../core/errors.ts';
@@ -68,8 +69,8 @@ const UNDER_WAY_COUNT_MAX = 48;
 /** A request without an answer is sent again after a third of its time, but no sooner than this. */
 const ATTEMPT_MS_MIN = 1000;
 
-const PAUSE_MS_MIN = 4;
-const PAUSE_MS_MAX = 500;
+/** The backoff between retries of a request, with full jitter. */
+const BACKOFF: JitteredBackoff = { firstMs: 4, maxMs: 500, jitter: 1 };
 
 const CLOCK_ERROR_MS_MAX = 60_000;
 
@@ -158,7 +159,7 @@ export class TableRequests {
       attempts.failure = null;
       try {
         const answer = client.send(command as never, { abortSignal: abort.signal });
-        const waitMs = Math.min(attemptMs * 2 ** count, call.endMs - hostTime.nowMs);
+        const waitMs = backoffMs({ firstMs: attemptMs, maxMs: call.endMs - hostTime.nowMs }, count);
         // The SDK pauses between its attempts. Otherwise one is under way.
         const giveUp = () => {
           failure = attempts.failure ?? failure;
@@ -213,7 +214,7 @@ export class TableRequests {
 
   /** Waits before the next attempt: longer each time, by chance, and not beyond the end of the call. */
   async pause(count: number, call: Call, doubt: Doubt | null = null): Promise<void> {
-    const pauseMs = this.random.float() * Math.min(PAUSE_MS_MIN * 2 ** count, PAUSE_MS_MAX);
+    const pauseMs = backoffMs(BACKOFF, count, this.random);
     await this.wait(null, Math.min(pauseMs, call.endMs - hostTime.nowMs), call, doubt);
   }
 

@@ -10,6 +10,7 @@ import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
@@ -27,12 +28,11 @@ import { isEnd, type Thread } from './thread-fleet.ts';
  */
 const QUICK_COUNT = 5;
 
-/** The pause before the next attempt. It doubles each time. */
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 30_000;
+/** The backoff between restarts of a node whose disk keeps failing. */
+const RESTART_BACKOFF: Backoff = { firstMs: 100, maxMs: 30_000 };
 
 /** After this long without trouble a node begins without pauses again. */
-const PEACE_MS = 3 * PAUSE_MS_MAX;
+const PEACE_MS = 3 * RESTART_BACKOFF.maxMs;
 
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
@@ -381,8 +381,6 @@ export class DiskRetries {
     const before = this.troubles.get(address);
     const count = before === undefined || lastMs > before.lastMs + PEACE_MS ? 1 : before.count + 1;
     this.troubles.set(address, { count, lastMs });
-    return count <= QUICK_COUNT
-      ? 0
-      : Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** (count - QUICK_COUNT - 1));
+    return count <= QUICK_COUNT ? 0 : backoffMs(RESTART_BACKOFF, count - QUICK_COUNT - 1);
   }
 }

@@ -11,6 +11,7 @@ import fs from 'node:fs';
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
+import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { NOTHING } from '../../lib/core/clock/version-vector.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -75,8 +76,8 @@ const LEAVE_PAUSE_MS = 2;
 /** The pause between two attempts to find the process that has the folder. */
 const PAUSE_MS = 10;
 
-/** It doubles up to this while the nodes cannot be started, for example because the disk is full. */
-const TROUBLE_MS_MAX = 1000;
+/** The backoff of a failover while the nodes cannot start, for example on a full disk. */
+const FAILOVER_BACKOFF: Backoff = { firstMs: PAUSE_MS, maxMs: 1000 };
 
 /** A process that has locked the folder listens soon. One that does not share it never does. */
 const LISTEN_MS_MAX = 1000;
@@ -256,7 +257,7 @@ class SharedFolder implements ItemSource {
 
   /** @returns `null` if this was closed */
   private async findAgain(): Promise<Base | null> {
-    for (let pauseMs = PAUSE_MS; !this.isClosed; pauseMs = Math.min(2 * pauseMs, TROUBLE_MS_MAX)) {
+    for (let retryCount = 0; !this.isClosed; retryCount++) {
       try {
         const base = await this.find(hostTime.nowMs + LISTEN_MS_MAX);
         if (!this.isClosed) return base;
@@ -264,7 +265,8 @@ class SharedFolder implements ItemSource {
       } catch (error) {
         const advice = adviceOf(error) ?? AWAIT_FAILOVER;
         this.outage = { problem: problemOf(error), advice, cause: error };
-        if (!this.isClosed) await this.wait(pauseMs, { isIdle: true });
+        if (!this.isClosed)
+          await this.wait(backoffMs(FAILOVER_BACKOFF, retryCount), { isIdle: true });
       }
     }
     return null;

@@ -5,6 +5,7 @@
  * one.
  */
 
+import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { type ErrorCode, isRingletError } from '../../core/errors.ts';
@@ -39,11 +40,8 @@ const transientCodes: readonly ErrorCode[] = [
 
 const REQUESTS_PER_ATTEMPT = 2;
 
-/**
- * Pauses are random. Their limit doubles after each attempt, from the first to the second of these.
- */
-const WAIT_MS_MIN = 10;
-const WAIT_MS_MAX = 1000;
+/** The backoff between attempts, with full jitter. */
+const BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1000, jitter: 1 };
 
 /**
  * Repeats `attempt` until it succeeds or fails for good, or until no time or no attempt is left.
@@ -58,19 +56,17 @@ export async function retry<Result>(
 ): Promise<Result> {
   const endMs = time.nowMs + REQUESTS_PER_ATTEMPT * timeoutMs;
   let uncertain: unknown = null;
-  let waitMsMax = WAIT_MS_MIN;
-  for (let left = retries; ; left--) {
+  for (let retryCount = 0; ; retryCount++) {
     // A late timer may have left no time, and a timeout must be more than 0.
     const leftMs = Math.max(1, endMs - time.nowMs);
     try {
       return await attempt(Math.min(timeoutMs, leftMs / REQUESTS_PER_ATTEMPT));
     } catch (error) {
       if (isRingletError(error) && !error.definite) uncertain ??= error;
-      const waitMs = random.float() * waitMsMax;
-      const isOver = left === 0 || time.nowMs + waitMs >= endMs;
+      const waitMs = backoffMs(BACKOFF, retryCount, random);
+      const isOver = retryCount === retries || time.nowMs + waitMs >= endMs;
       if (isOver || !isTransient(error, idempotent)) throw uncertain ?? error;
       await wait(time, waitMs, signal);
-      waitMsMax = Math.min(2 * waitMsMax, WAIT_MS_MAX);
     }
   }
 }

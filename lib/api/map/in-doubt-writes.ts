@@ -13,7 +13,9 @@
  * Invariant: once a partition is free, no copy of it has a write that most copies lack, unless this
  * process has made it.
  */
+
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -41,9 +43,8 @@ const SILENT_MS = 500;
 /** For this time nobody waits for a silent owner again. */
 const SILENCE_MS = 5000;
 
-/** The pause before partitions that could not be compared are tried again. It doubles each time. */
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 10_000;
+/** The backoff between background passes over the unresolved partitions. */
+const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
 const COMPARISON_TIMEOUT_MS = 30_000;
 
 export class InDoubtWrites {
@@ -117,13 +118,13 @@ export class InDoubtWrites {
   }
 
   private *compareAll(): Steps<void> {
-    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let retryCount = 0; ; retryCount++) {
       for (const partition of [...this.partitions]) {
         if (this.isEnded) return;
         if (yield* this.compare(partition)) this.partitions.delete(partition);
       }
       if (this.partitions.size === 0) return;
-      yield* sleep(this.options.time, pauseMs, true);
+      yield* sleep(this.options.time, backoffMs(BACKOFF, retryCount), true);
     }
   }
 

@@ -5,7 +5,9 @@
  * 1. Writing an item again does no harm, because its ticket says that it is the same write.
  * 2. A write that fails as definite is not stored, and never will be.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
@@ -34,9 +36,8 @@ export interface TimedSettings extends RequestSettings {
   readonly endMs: number;
 }
 
-/** The first pause before a write is tried again. Each further one is twice as long. */
-const PAUSE_MS_MIN = 2;
-const PAUSE_MS_MAX = 250;
+/** The backoff between retries of a failed write. */
+const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };
 
 export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'ring'>;
@@ -147,14 +148,15 @@ export class ItemRequests {
     let newest = write;
     let error = failure;
     let reason: RingletError | null = null;
-    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let retryCount = 0; ; retryCount++) {
+      const delayMs = backoffMs(BACKOFF, retryCount);
       if (!isRingletError(error)) throw error;
       this.coordinators[location.partition] = undefined;
       // After an attempt that may have been stored, a later refusal says nothing about it.
       if (reason === null || reason.definite) reason = error;
       const mayPass = isForgotten(error) || (!reason.definite && isTransient(error, true));
-      if (!mayPass || this.time.nowMs + pauseMs >= settings.endMs) throw reason;
-      yield* sleep(this.time, pauseMs);
+      if (!mayPass || this.time.nowMs + delayMs >= settings.endMs) throw reason;
+      yield* sleep(this.time, delayMs);
       try {
         const found = yield* this.ask(location, settings);
         if (found.ticket >= newest.ticket) {

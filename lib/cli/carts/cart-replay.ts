@@ -11,7 +11,9 @@
  * 3. At most {@link WINDOW_LINES} lines are under way. Otherwise memory grows by a few bytes per line only: its id
  *    and a checksum, for the check.
  */
+
 import { hostTime } from '../../../workers/system/host-time.ts';
+import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import { hashString } from '../../core/base/hash.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import { inParallel } from '../../core/base/parallel.ts';
@@ -31,8 +33,8 @@ const VIEWS_MAX = 512;
 
 /** Attempts at a request before it is given up: with the pauses between them, more than a minute. */
 const ATTEMPT_COUNT_MAX = 150;
-const PAUSE_MS_MIN = 5;
-const PAUSE_MS_MAX = 500;
+/** The backoff between attempts of a request. */
+const BACKOFF: Backoff = { firstMs: 10, maxMs: 500 };
 
 /** The check reads this many carts at a time. */
 const CHECK_WINDOW_CARTS = 256;
@@ -139,7 +141,7 @@ export class CartReplay {
         const isFinal = !isRingletError(error) || error.code === 'RINGLET_CLOSED';
         if (isFinal || this.signal.aborted || attemptCount === ATTEMPT_COUNT_MAX) throw error;
         this.retryCount += 1;
-        await hostTime.sleep(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** attemptCount));
+        await hostTime.sleep(backoffMs(BACKOFF, attemptCount - 1));
       }
     }
   }

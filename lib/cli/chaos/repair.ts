@@ -1,12 +1,13 @@
 /** Waits until a cluster has recovered from faults: all owners of a key hold the same copy, and no hint is left. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import type { Cluster, VerifyReport } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 
-/** The pause between two looks at the nodes' counters grows from the first to the second. */
-const POLL_MS_MIN = 100;
-const POLL_MS_MAX = 2000;
+/** The backoff between polls of the nodes' counters. */
+const POLL_BACKOFF: Backoff = { firstMs: 100, maxMs: 2000 };
 
 /** How long to wait for hints alone. Nodes that are up get theirs sooner; for a node that is down no wait helps. */
 const HINTS_MS_MAX = 10_000;
@@ -41,7 +42,7 @@ export async function waitUntilRepaired(
       `${plural(backlog.behindCount, 'partition')} out of sync`,
     ],
   );
-  for (let pauseMs = POLL_MS_MIN; ; pauseMs = Math.min(POLL_MS_MAX, 2 * pauseMs)) {
+  for (let pollCount = 0; ; pollCount++) {
     signal.throwIfAborted();
     const isLate = elapsedMs() >= timeoutMs;
     // Only comparing all copies proves it, but that takes long: first the nodes' counters must say so.
@@ -49,7 +50,7 @@ export async function waitUntilRepaired(
       const report = await cluster.verify();
       if (isLate || isRepaired(report)) return { report, seconds: elapsedMs() / 1000 };
     }
-    await sleep(pauseMs);
+    await sleep(backoffMs(POLL_BACKOFF, pollCount));
     backlog = await countBacklog(cluster);
   }
 }
@@ -63,7 +64,7 @@ export async function waitForHints(
   for (;;) {
     const { hintCount } = await countBacklog(cluster);
     if (hintCount === 0 || performance.now() >= endMs) return hintCount;
-    await sleep(POLL_MS_MIN, null, { signal });
+    await sleep(POLL_BACKOFF.firstMs, null, { signal });
   }
 }
 
