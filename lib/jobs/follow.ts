@@ -6,7 +6,8 @@
 import { environmentOf, queueWatcherOf } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
-import { isClosed, isFatal, RETRY_DELAY_MS } from './waiter.ts';
+import { isClosed, isFatal } from './error-kinds.ts';
+import { RETRY_DELAY_MS } from './waiter.ts';
 
 export interface Follower<T> {
   /** Called at once, and again whenever changes may have been missed. */

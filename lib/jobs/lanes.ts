@@ -1,9 +1,9 @@
 /** Reads for a worker's {@link Line} what the queue has stored. */
 import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { isItemError } from './error-kinds.ts';
 import { isJob, MADE_END, MADE_PREFIX, PLAIN_PREFIX, placeOf } from './job.ts';
 import { type JobStore, LINE_INDEX } from './job-store.ts';
 import type { PageItem } from './line.ts';
-import { isOfItem } from './waiter.ts';
 
 /** The index of release 0.3.0, which cost each job four more writes. */
 export const FORMER_INDEX = 'due';
@@ -63,7 +63,7 @@ export async function adoptAll<Task>(
   for await (const ids of partsOf(strays(), PARALLEL_COUNT)) {
     await inParallel(ids, PARALLEL_COUNT, (id) =>
       store.adopt(id).catch((error: unknown) => {
-        if (!isOfItem(error)) throw error;
+        if (!isItemError(error)) throw error;
       }),
     );
   }

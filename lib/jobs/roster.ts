@@ -14,6 +14,7 @@ import { isAlive, ownProcessName } from '../../workers/system/processes.ts';
 import { tie } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
+import { isClosed, isFatal } from './error-kinds.ts';
 import { follow } from './follow.ts';
 import {
   type Gate,
@@ -28,7 +29,7 @@ import {
   workerName,
 } from './holds.ts';
 import type { JobStore } from './job-store.ts';
-import { isClosed, isFatal, RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 interface Colleague {
   readonly record: WorkerRecord;

@@ -1,7 +1,6 @@
-/** The pauses of a loop that works until it is ended, and the errors after which it goes on. */
+/** The pauses of a loop that works until it is ended. */
 import { Alarm } from '../core/base/alarm.ts';
 import type { HostTime } from '../core/base/time.ts';
-import { isRingletError, type RingletError } from '../core/errors.ts';
 
 /** The pause after nodes have not answered. */
 export const RETRY_DELAY_MS = 1000;
@@ -43,24 +42,4 @@ export class Waiter {
     this.resume?.();
     this.resume = null;
   };
-}
-
-export function isClosed(error: unknown): boolean {
-  return isRingletError(error, 'RINGLET_CLOSED');
-}
-
-/** True for a bug, and for a table that cannot be used: to wait would only hide these. */
-export function isFatal(error: unknown): boolean {
-  return !isRingletError(error) || /^RINGLET_(TABLE|UNSUPPORTED)$/.test(error.code);
-}
-
-/** True for the error of an outage. */
-export function isPassing(error: unknown): boolean {
-  if (isFatal(error) || isOfItem(error)) return false;
-  return !/^RINGLET_(CLOSED|JOB_|OPTION_)/.test((error as RingletError).code);
-}
-
-/** True for an error that concerns one item, and would come again. */
-export function isOfItem(error: unknown): error is RingletError {
-  return isRingletError(error) && /^RINGLET_(VALUE|KEY|RECORD)_/.test(error.code);
 }

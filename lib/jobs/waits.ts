@@ -2,12 +2,13 @@
 import { checkSignal, readOptions, show } from '../core/base/check.ts';
 import { checkAborted, RingletError } from '../core/errors.ts';
 import type { ItemChange, WatchOptions } from '../index.ts';
+import { isOutage } from './error-kinds.ts';
 import { errorOf } from './failure.ts';
 import { follow } from './follow.ts';
 import { isJob, isSameJob, type Job } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import type { WaitOptions } from './options.ts';
-import { isPassing, RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 /** Jobs for which {@link untilEmpty} waits before it looks for more. */
 const AWAITED_COUNT = 1000;
@@ -61,7 +62,7 @@ async function waitFor<Task>(
         if (queues === undefined) await store.jobs.indexNames();
         if (await wait.look()) return;
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isOutage(error)) throw error;
         await time.sleep(RETRY_DELAY_MS);
         waiter.wake();
       }

@@ -12,6 +12,7 @@ import { show } from '../core/base/check.ts';
 import type { ItemChange } from '../index.ts';
 import type { RunningJob } from './attempt.ts';
 import { Attempts } from './attempts.ts';
+import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { follow } from './follow.ts';
 import {
   gatesOf,
@@ -35,15 +36,7 @@ import {
 } from './line.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import { Roster } from './roster.ts';
-import {
-  isClosed,
-  isFatal,
-  isOfItem,
-  isPassing,
-  LOOK_MS,
-  RETRY_DELAY_MS,
-  Waiter,
-} from './waiter.ts';
+import { LOOK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
@@ -422,8 +415,8 @@ export class Worker<Task> {
         return await step();
       } catch (error) {
         if (isFatal(error)) throw error;
-        if (isOfItem(error)) this.warn(error);
-        if (!isPassing(error) || isOver()) return null;
+        if (isItemError(error)) this.warn(error);
+        if (!isOutage(error) || isOver()) return null;
       }
       await time.sleep(backoffMs(STEP_BACKOFF, retryCount));
     }

@@ -8,19 +8,12 @@
 import { createHmac, hash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../core/base/backoff.ts';
+import { isThrottling } from '../core/base/transient.ts';
 
 /** The backoff between retries of a request. */
 const BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 5000, jitter: 0.5 };
 /** A server that fails for longer than this has a problem that waiting does not solve. */
 const PATIENCE_MS = 120_000;
-
-/** Refusals that pass. All errors with a status from 500 on do too. */
-const passingErrors: ReadonlySet<string> = new Set([
-  'LimitExceededException',
-  'ProvisionedThroughputExceededException',
-  'RequestLimitExceeded',
-  'ThrottlingException',
-]);
 
 /** The server has answered with an error. Its name is the type that DynamoDB gives it. */
 export class ApiError extends Error {
@@ -129,7 +122,7 @@ export class ApiClient implements ApiCaller {
       this.signal.throwIfAborted();
       // An address that has never answered is probably wrong.
       const isHopeless = answer.error instanceof UnreachableError && !this.hasAnswered;
-      if (!answer.mayPass || isHopeless || performance.now() > endMs) throw answer.error;
+      if (!answer.isTransient || isHopeless || performance.now() > endMs) throw answer.error;
       await pauses.wait();
     }
   }
@@ -138,7 +131,7 @@ export class ApiClient implements ApiCaller {
     url: URL,
     target: string,
     body: string,
-  ): Promise<{ readonly body: T } | { readonly error: Error; readonly mayPass: boolean }> {
+  ): Promise<{ readonly body: T } | { readonly error: Error; readonly isTransient: boolean }> {
     const headers = { 'content-type': 'application/x-amz-json-1.0', 'x-amz-target': target };
     try {
       const response = await fetch(url, {
@@ -154,13 +147,13 @@ export class ApiClient implements ApiCaller {
       // Some operations answer without a body, such as TagResource.
       if (response.ok) return { body: JSON.parse(text || '{}') as T };
       const error = errorOf(text, response.status);
-      return { error, mayPass: response.status >= 500 || passingErrors.has(error.name) };
+      return { error, isTransient: response.status >= 500 || isThrottling(error.name) };
     } catch (error) {
       const { cause, message } = error as Error & { readonly cause?: NodeJS.ErrnoException };
       const reason = cause?.code ?? cause?.message ?? message;
       return {
         error: new UnreachableError(`No response from ${url.origin}: ${reason}`),
-        mayPass: true,
+        isTransient: true,
       };
     }
   }

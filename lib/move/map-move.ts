@@ -13,6 +13,7 @@ import { equalBytes } from '../core/base/bytes.ts';
 import { formatItemKey } from '../core/base/json-form.ts';
 import type { ItemKey } from '../core/base/key.ts';
 import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { isTransient } from '../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf } from '../core/errors.ts';
 import {
   bytes,
@@ -46,20 +47,7 @@ const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_VALUE_UNREADABLE',
 ]);
 
-const troubles: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'RINGLET_NODE_STOPPED',
-  'RINGLET_OVERLOADED',
-  'RINGLET_QUORUM_UNMET',
-  'RINGLET_TIMEOUT',
-  'RINGLET_UNAVAILABLE',
-]);
-
 const watchEnds: ReadonlySet<ErrorCode> = new Set(['RINGLET_CLOSED', 'RINGLET_WATCH_BEHIND']);
-
-/** True if the same request may succeed later. */
-export function mayPass(error: unknown): boolean {
-  return isRingletError(error) && troubles.has(error.code);
-}
 
 export interface MapMoveContext {
   /** The stores as they are open now. A folder is opened again when its program has ended. */
@@ -182,7 +170,7 @@ export class MapMove {
     } catch (error) {
       // After these failures the next watch gets further, or the list before it fails too.
       const hasEnded = isRingletError(error) && watchEnds.has(error.code);
-      if (!hasEnded && !mayPass(error)) {
+      if (!hasEnded && !isTransient(error)) {
         if (this.watch === watch) this.context.onUnwatched(problemOf(error));
         return;
       }
@@ -211,7 +199,7 @@ export class MapMove {
         errors.push(error);
       }),
     );
-    const fatal = errors.find((error) => !mayPass(error));
+    const fatal = errors.find((error) => !isTransient(error));
     if (fatal !== undefined || errors.length === items.length) throw fatal ?? errors[0];
   }
 

@@ -4,9 +4,11 @@
  * Invariant: the results are of a comparison after which nothing was left to copy. If a program writes meanwhile, the
  * move follows it again.
  */
+
 import { setTimeout } from 'node:timers/promises';
+import { isTransient } from '../core/base/transient.ts';
 import { problemOf } from '../core/errors.ts';
-import { MapMove, type MapMoveContext, type MapResult, mayPass } from './map-move.ts';
+import { MapMove, type MapMoveContext, type MapResult } from './map-move.ts';
 
 /** The pause between two looks at the changes. */
 const LOOK_MS_MAX = 100;
@@ -115,7 +117,7 @@ class MapsMover implements Disposable {
         return await work();
       } catch (error) {
         failureCount = this.changeCount > before ? 1 : failureCount + 1;
-        if (!mayPass(error) || failureCount === FAILURE_COUNT_MAX) throw error;
+        if (!isTransient(error) || failureCount === FAILURE_COUNT_MAX) throw error;
         if (failureCount === 1) remark(`Retrying after an error: ${problemOf(error)}`);
       }
       await setTimeout(FAILURE_PAUSE_MS, undefined, { signal });

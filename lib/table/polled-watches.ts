@@ -9,13 +9,14 @@
  * Invariant: a watch may skip or briefly reorder the states of an item, but with `isInitial` it
  * converges on the current state within two listings.
  */
+
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { Item } from '../api/map/item.ts';
 import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import type { RecordKey } from '../core/base/address.ts';
-import { isPassing } from './table-errors.ts';
+import { isTransient } from '../core/base/transient.ts';
 import { NO_RECORD } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { RecordWrite } from './table-records.ts';
@@ -82,7 +83,7 @@ export class PolledWatches {
       try {
         if (watch.request.isInitial) await this.compare(watch, settings, isFirst);
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
       await requests.sleep(pollMs, callOf('watch', settings));
     }

@@ -1,4 +1,5 @@
 /** Tells which errors of the SDK pass, and turns the others into errors that say what to do. */
+import { isThrottling } from '../core/base/transient.ts';
 import { codeOf, type ErrorCode, isRingletError, messageOf, RingletError } from '../core/errors.ts';
 
 /** An error of the SDK: a refusal of the server, or trouble on the way to it. */
@@ -6,15 +7,6 @@ export interface ServiceError extends Error {
   readonly $metadata?: { readonly httpStatusCode?: number };
   readonly CancellationReasons?: readonly { readonly Code?: string }[];
 }
-
-const throttlings: ReadonlySet<string> = new Set([
-  'LimitExceededException',
-  'ProvisionedThroughputExceeded',
-  'ProvisionedThroughputExceededException',
-  'RequestLimitExceeded',
-  'ThrottlingError',
-  'ThrottlingException',
-]);
 
 const conflicts: ReadonlySet<string> = new Set([
   'ReplicatedWriteConflictException',
@@ -54,12 +46,12 @@ export function isRefusal(error: ServiceError): boolean {
 }
 
 /** True if the same request may succeed later. */
-export function mayPass(error: ServiceError): boolean {
+export function isTransientServiceError(error: ServiceError): boolean {
   const status = error.$metadata?.httpStatusCode;
   // The SDK also fails if it has no region or credentials.
   if (status === undefined) return codeOf(error) !== null || /Timeout|Abort/.test(error.name);
   if (status < 400 || status >= 500 || status === 429) return true;
-  return reasonsOf(error).every((reason) => throttlings.has(reason) || conflicts.has(reason));
+  return reasonsOf(error).every((reason) => isThrottling(reason) || conflicts.has(reason));
 }
 
 /** True if the client's credentials were fine and may be so again: they are renewed, or a signature has become old. */
@@ -95,8 +87,8 @@ function verdictOn(error: ServiceError | null, table: string): Verdict {
   }
   const reasons = reasonsOf(error);
   const text = `${reasons.join(' ')} ${error.message}`;
-  if (mayPass(error)) {
-    if (reasons.some((reason) => throttlings.has(reason))) {
+  if (isTransientServiceError(error)) {
+    if (reasons.some(isThrottling)) {
       return [
         'RINGLET_OVERLOADED',
         'is throttling requests',
@@ -137,10 +129,4 @@ function verdictOn(error: ServiceError | null, table: string): Verdict {
     'rejected the request',
     'Check the configuration of the table and of the client.',
   ];
-}
-
-/** True for an error of {@link tableError} after which a later call may succeed. */
-export function isPassing(error: unknown): boolean {
-  const codes = ['RINGLET_TIMEOUT', 'RINGLET_UNAVAILABLE', 'RINGLET_OVERLOADED'] as const;
-  return codes.some((code) => isRingletError(error, code));
 }

@@ -11,9 +11,9 @@ import type { IndexAccess } from '../api/map/index/index-access.ts';
 import { withIndexes, withoutIndex, withWholeIndexes } from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { splitRecordKey } from '../core/base/address.ts';
+import { isTransient } from '../core/base/transient.ts';
 import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
-import { isPassing } from './table-errors.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
 
 /** For each item of a fill. One that fails begins anew, and on a busy table would never end. */
@@ -79,7 +79,7 @@ export function openTableIndexes(
             await entries.fill(item, lacking, indexer, callOf('map', settings));
           return;
         } catch (error) {
-          if (!isPassing(error) || count === FILL_ATTEMPT_COUNT_MAX) throw error;
+          if (!isTransient(error) || count === FILL_ATTEMPT_COUNT_MAX) throw error;
         }
       }
     },

@@ -16,7 +16,7 @@ import { abortError, RingletError } from '../core/errors.ts';
 import {
   clockAdvice,
   isRefusal,
-  mayPass,
+  isTransientServiceError,
   mayRenew,
   type ServiceError,
   tableError,
@@ -172,9 +172,9 @@ export class TableRequests {
       } catch (error) {
         if (abort.signal.aborted) throw error;
         failure = error as ServiceError;
-        const isPassing = mayPass(failure);
-        if (!isPassing && !(this.hasAnswered && mayRenew(failure))) break;
-        if (doubt !== null && isPassing && !isRefusal(failure)) doubt.isRaised = true;
+        const isTransient = isTransientServiceError(failure);
+        if (!isTransient && !(this.hasAnswered && mayRenew(failure))) break;
+        if (doubt !== null && isTransient && !isRefusal(failure)) doubt.isRaised = true;
       } finally {
         this.endTurn();
       }

@@ -1,4 +1,5 @@
 /** Finds or makes a table, checks that it is one for maps, and reads the settings that all its stores share. */
+
 import {
   CreateTableCommand,
   DescribeTableCommand,
@@ -14,9 +15,10 @@ import {
   UpdateTimeToLiveCommand,
 } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
+import { isTransient } from '../core/base/transient.ts';
 import { problemOf, RingletError } from '../core/errors.ts';
 import { fitPartitions, isOwnItem } from './emptied-table.ts';
-import { isPassing, refusalOf } from './table-errors.ts';
+import { refusalOf } from './table-errors.ts';
 import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
 import type { Call, TableRequests } from './table-requests.ts';
 
@@ -240,7 +242,7 @@ async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promis
     // The server has none, or it was switched on just now.
     if (refusalOf(error, 'UnknownOperationException', 'ValidationException') !== null) return;
     // The check is advisory, and DynamoDB throttles it when many processes start at once.
-    if (!isPassing(error) && refusalOf(error, 'AccessDeniedException') === null) throw error;
+    if (!isTransient(error) && refusalOf(error, 'AccessDeniedException') === null) throw error;
     detail = problemOf(error);
   }
   process.emitWarning(

@@ -5,6 +5,7 @@
  * Invariant: a watch *begins* when the reader is at the end of the stream, and this store's requests for its items wait
  * for that. So it hears of all that these change or have not yet seen.
  */
+
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { Item } from '../api/map/item.ts';
@@ -13,11 +14,12 @@ import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import { ItemEnds } from '../api/map/watch/item-ends.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { isTransient } from '../core/base/transient.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { problemOf, RingletError } from '../core/errors.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
-import { isPassing, rewatchAdvice } from './table-errors.ts';
+import { rewatchAdvice } from './table-errors.ts';
 import type { TableRecord } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import { type Call, callOf, type TableRequests } from './table-requests.ts';
@@ -153,7 +155,7 @@ export class TableWatches {
       this.failedCount = 0;
       if (!isAtEnd) return false;
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTransient(error)) throw error;
       if (++this.failedCount >= FAILED_COUNT_MAX) {
         const problem = `watch(): reading the table's stream failed ${this.failedCount} times in a row. ${problemOf(error)}`;
         throw new RingletError('RINGLET_WATCH_BEHIND', problem, {
@@ -211,7 +213,7 @@ export class TableWatches {
         if (map.hasEnds) for await (const _ of this.recordsOf(watch, true, settings));
         return;
       } catch (error) {
-        if (isPassing(error)) await hostTime.sleep(PAUSE_MS, true);
+        if (isTransient(error)) await hostTime.sleep(PAUSE_MS, true);
         else watch.queue.close(error);
       }
     }
@@ -260,7 +262,7 @@ export class TableWatches {
       try {
         this.noteEnd(location, await this.options.expire(location), true);
       } catch (error) {
-        if (isPassing(error)) this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS);
+        if (isTransient(error)) this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS);
         else for (const watch of this.begun) if (watch.has(key)) watch.queue.close(error);
       }
     }

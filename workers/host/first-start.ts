@@ -60,7 +60,7 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
     start(address, peers).catch((error: unknown) => ({ error }));
   const outcomes = await Promise.all(addresses.map((address) => attempt(address, peers)));
   const errors = errorsOf(outcomes);
-  for (const error of errors) if (!isStoreLoss(error) && !mayPass(error)) throw error;
+  for (const error of errors) if (!isStoreLoss(error) && !isTransientDiskError(error)) throw error;
   const sound = addresses.filter((_, index) => {
     const outcome = outcomes[index]!;
     return 'open' in outcome && !beginsEmpty(outcome.open);
@@ -75,7 +75,7 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
         : outcome,
     ),
   );
-  for (const error of errorsOf(repeated)) if (!mayPass(error)) throw error;
+  for (const error of errorsOf(repeated)) if (!isTransientDiskError(error)) throw error;
   return repeated;
 }
 
@@ -84,7 +84,7 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
 }
 
 /** True if one node's disk or folder gives trouble. A lack of descriptors would stop the program too. */
-function mayPass(error: unknown): boolean {
+function isTransientDiskError(error: unknown): boolean {
   return (isDiskTrouble(error) && !tellsOfFileLimit(error)) || isFolderTrouble(error);
 }
 

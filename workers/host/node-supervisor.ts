@@ -329,8 +329,8 @@ export class NodeSupervisor {
     const node = nodes.find(address);
     // An application that has killed the node meanwhile wants it to stay down.
     if (node === undefined || node.state === 'killed') return;
-    const mayPass = isDiskTrouble(error) || (isStoreLoss(error) && nodes.count > 1);
-    const willRetry = (mayPass || !this.mayStart(node)) && config.restartNodes;
+    const isTransient = isDiskTrouble(error) || (isStoreLoss(error) && nodes.count > 1);
+    const willRetry = (isTransient || !this.mayStart(node)) && config.restartNodes;
     const outlook = willRetry ? ' and will keep retrying' : '';
     // Other advice is about opening a cluster, and does not apply to a node that recovers by itself.
     const advice = isDiskTrouble(error) ? adviceOf(error) : undefined;

@@ -404,7 +404,8 @@ export class ClientRequests {
     nowMs: number,
   ): boolean {
     const hasMoved = reply.status === 'moved';
-    const isFull = reply.status === 'disk-full' && this.mayPassFull(request, source, reply, nowMs);
+    const isFull =
+      reply.status === 'disk-full' && this.mayRerouteOnFullDisk(request, source, reply, nowMs);
     const isUnavailable = reply.status === 'unavailable' || isFull;
     if (!hasMoved && !isUnavailable && reply.status !== 'overloaded') return false;
     if (isUnavailable) {
@@ -426,7 +427,7 @@ export class ClientRequests {
    * A refusal without a load comes from a node that has just found its disk full, and stops. So will the
    * others on that disk, and nobody knows the fate of a write that is sent to a node as it stops.
    */
-  private mayPassFull(
+  private mayRerouteOnFullDisk(
     request: ClientRequest,
     source: ActorAddress,
     { load }: ClientPutReply,

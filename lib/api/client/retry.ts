@@ -8,7 +8,8 @@
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import { type ErrorCode, isRingletError } from '../../core/errors.ts';
+import { isTransient } from '../../core/base/transient.ts';
+import { isRingletError } from '../../core/errors.ts';
 
 export interface RetryEnvironment {
   readonly time: HostTime;
@@ -27,16 +28,6 @@ export interface RetrySettings {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
 }
-
-/** Errors after which another attempt may succeed. */
-const transientCodes: readonly ErrorCode[] = [
-  'RINGLET_UNAVAILABLE',
-  'RINGLET_OVERLOADED',
-  'RINGLET_TIMEOUT',
-  'RINGLET_QUORUM_UNMET',
-  'RINGLET_NODE_STOPPED',
-  'RINGLET_SESSION_BEHIND',
-];
 
 const REQUESTS_PER_ATTEMPT = 2;
 
@@ -62,19 +53,15 @@ export async function retry<Result>(
     try {
       return await attempt(Math.min(timeoutMs, leftMs / REQUESTS_PER_ATTEMPT));
     } catch (error) {
-      if (isRingletError(error) && !error.definite) uncertain ??= error;
+      const mayHaveApplied = isRingletError(error) && !error.definite;
+      if (mayHaveApplied) uncertain ??= error;
       const waitMs = backoffMs(BACKOFF, retryCount, random);
       const isOver = retryCount === retries || time.nowMs + waitMs >= endMs;
-      if (isOver || !isTransient(error, idempotent)) throw uncertain ?? error;
+      if (isOver || !isTransient(error) || (mayHaveApplied && !idempotent))
+        throw uncertain ?? error;
       await wait(time, waitMs, signal);
     }
   }
-}
-
-/** True if another attempt may succeed, and does no harm. */
-export function isTransient(error: unknown, idempotent: boolean): boolean {
-  if (!isRingletError(error) || !transientCodes.includes(error.code)) return false;
-  return error.definite || idempotent;
 }
 
 /** Ends early if the signal is aborted. The next request then fails with that. */

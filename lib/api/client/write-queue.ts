@@ -6,11 +6,12 @@
  * after its timeout. One timeout for all that are made at once would end the last ones, although
  * nothing is wrong.
  */
+
 import type { RecordKey } from '../../core/base/address.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { Timing } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
-import { isTransient } from './retry.ts';
 
 /** The settings of a write that may have to wait. */
 export interface QueuedWrite {
@@ -52,6 +53,6 @@ export class WriteQueue {
     const endMs = countsWaiting ? time.nowMs + timeoutMs : Number.POSITIVE_INFINITY;
     const caller = { operation, endMs, patienceMs: timeoutMs, signal, bytes };
     const begin = () => write(countsWaiting ? Math.max(1, endMs - time.nowMs) : timeoutMs);
-    return this.queue.run([key], caller, begin, (error) => isTransient(error, true));
+    return this.queue.run([key], caller, begin, isTransient);
   }
 }

@@ -9,6 +9,7 @@
  * 2. A repair is complete only if each partition has passed the check of `cluster.verify` since the last
  *    time that a node stopped or a hint was pending.
  */
+
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import {
   checkFunction,
@@ -19,12 +20,12 @@ import {
 } from '../../core/base/check.ts';
 import { type ItemKey, type Key, publicNames } from '../../core/base/key.ts';
 import type { StepTiming } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { checkAborted } from '../../core/errors.ts';
 import { bucketKeyPrefix, mapKeyPrefix } from '../bucket/format.ts';
 import type { Client, ClientRepair } from '../client/client.ts';
-import { isTransient } from '../client/retry.ts';
 import { countHints, findDifferences, type VerifyScope } from './verification.ts';
 
 /** Options for `cluster.repair`. */
@@ -286,7 +287,7 @@ function namesOf(damaged: readonly RecordKey[]) {
 
 /** If nodes that it needs cannot be reached now, a repair goes on with the next partition. */
 function passOver(error: unknown): null {
-  if (isTransient(error, true)) return null;
+  if (isTransient(error)) return null;
   throw error;
 }
 

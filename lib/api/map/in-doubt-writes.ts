@@ -17,11 +17,11 @@
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import type { StepTime } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
-import { isTransient } from '../client/retry.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { run, runAside, type Steps, sleep, wait } from './steps.ts';
@@ -95,8 +95,7 @@ export class InDoubtWrites {
       // If no owner has a record of the item, none can turn up later.
       return found.ticket === 0 ? { ...found, isAgreed: true } : found;
     } catch (error) {
-      if (!isTransient(error, true) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT'))
-        throw error;
+      if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       if (time.nowMs >= endMs) this.silentUntilMs = time.nowMs + SILENCE_MS;
       return null;
     }

@@ -10,6 +10,7 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/addre
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import type { StepTime } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import type {
@@ -19,7 +20,6 @@ import type {
   GetResult,
   RequestSettings,
 } from '../client/client.ts';
-import { isTransient } from '../client/retry.ts';
 import { type FoundItem, findItem, headOf, type ItemWrite } from './item.ts';
 import { type Steps, sleep, wait } from './steps.ts';
 
@@ -154,8 +154,8 @@ export class ItemRequests {
       this.coordinators[location.partition] = undefined;
       // After an attempt that may have been stored, a later refusal says nothing about it.
       if (reason === null || reason.definite) reason = error;
-      const mayPass = isForgotten(error) || (!reason.definite && isTransient(error, true));
-      if (!mayPass || this.time.nowMs + delayMs >= settings.endMs) throw reason;
+      const mayRetry = isForgotten(error) || (!reason.definite && isTransient(error));
+      if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
       yield* sleep(this.time, delayMs);
       try {
         const found = yield* this.ask(location, settings);

@@ -5,7 +5,9 @@
  * any, all owners are asked which keys there are, and each item is read by itself. If an owner is
  * down, a majority is enough: it has every acknowledged write.
  */
+
 import { partsOf } from '../../core/base/parallel.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import {
   type Scan,
@@ -14,7 +16,6 @@ import {
   scanRecords,
 } from '../bucket/scan.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
-import { isTransient } from '../client/retry.ts';
 import type { ItemAccess } from './item-access.ts';
 
 interface ItemScanEnvironment extends ScanEnvironment {
@@ -82,7 +83,7 @@ function askAll(client: ItemScanEnvironment['client']): Client['scan'] {
     try {
       return await client.scan(wanted, half);
     } catch (error) {
-      if (!isTransient(error, true)) throw error;
+      if (!isTransient(error)) throw error;
       return client.scan(wanted, settings);
     }
   };

@@ -4,9 +4,10 @@
  *
  * Invariant: the first caller does it for all that come meanwhile.
  */
+
 import type { StepTime } from '../../core/base/time.ts';
+import { isTransient } from '../../core/base/transient.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
-import { isTransient } from '../client/retry.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
@@ -59,7 +60,7 @@ export class Recovery {
       // If it failed again while this caller waited, it would fail for this caller too.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
       const isLate = this.options.time.nowMs >= this.sincePause(settings).endMs;
-      if (isFirst || isLate || !mayTryAgain || !isTransient(error, true)) throw error;
+      if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
     }
   }
 
