@@ -4,7 +4,7 @@ import test from 'ava';
 import type { RequestId } from '../../../lib/core/base/address.ts';
 import { type Message, ping } from '../../../lib/core/protocol/messages.ts';
 import type { TimerId } from '../../../lib/core/runtime/actor.ts';
-import { Timers } from '../../../lib/core/runtime/node-cell.ts';
+import { Timers } from '../../../lib/core/runtime/timers.ts';
 import '../../helpers/runner/same-cases.ts';
 
 function message(id: number): Message {
