@@ -3,7 +3,7 @@ import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts'
 import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
-import type { Linked } from '../../../lib/core/runtime/request-table.ts';
+import type { Linked } from '../../../lib/core/runtime/request-list.ts';
 import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';

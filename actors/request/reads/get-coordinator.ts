@@ -40,7 +40,7 @@ import {
 import { refusalOfRequest } from '../../../lib/core/protocol/refusals.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { RequestList } from '../../../lib/core/runtime/request-table.ts';
+import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {

@@ -8,7 +8,7 @@ import type {
 import type { VersionVector, VersionVectorEntry } from '../../../lib/core/clock/version-vector.ts';
 import type { StoreProgress } from '../../../lib/core/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
-import type { Linked } from '../../../lib/core/runtime/request-table.ts';
+import type { Linked } from '../../../lib/core/runtime/request-list.ts';
 import { addStandIn, type PutCore } from './put-core.ts';
 
 /**

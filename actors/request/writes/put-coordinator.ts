@@ -39,7 +39,7 @@ import { refusalOfPut } from '../../../lib/core/protocol/refusals.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { RequestList } from '../../../lib/core/runtime/request-table.ts';
+import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { ask, giveUp } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';

@@ -24,7 +24,7 @@ import {
   type RepairRange,
   type RepairRangeReply,
 } from '../../core/protocol/messages.ts';
-import type { Linked, RequestList } from '../../core/runtime/request-table.ts';
+import type { Linked, RequestList } from '../../core/runtime/request-list.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
 import type { NodeChoice } from './node-choice.ts';
 import { putError, readError } from './request-errors.ts';

@@ -33,7 +33,8 @@ import {
   type RequestStalled,
   routedRequest,
 } from '../../core/protocol/messages.ts';
-import { RequestList, RequestTable } from '../../core/runtime/request-table.ts';
+import { RequestList } from '../../core/runtime/request-list.ts';
+import { RequestTable } from '../../core/runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
 import type { NodeChoice } from './node-choice.ts';
 import { type ClientRequest, isWriting, NO_NODES, NOT_SENT } from './request.ts';
