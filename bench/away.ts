@@ -18,7 +18,8 @@ import { type ActorAddress, bucketPrefix, recordKey } from '../lib/core/base/add
 import { binaryStringOf } from '../lib/core/base/bytes.ts';
 import { hashKey } from '../lib/core/base/hash.ts';
 import { runOperations } from '../lib/core/base/runner.ts';
-import { PreferenceLists, partitionOfHash } from '../lib/core/ring/ring.ts';
+import { PreferenceLists } from '../lib/core/ring/preference-lists.ts';
+import { partitionOfHash } from '../lib/core/ring/ring.ts';
 import { Latencies } from '../lib/terminal/latencies.ts';
 import { whole } from '../lib/terminal/options.ts';
 import { round } from '../lib/terminal/output.ts';

@@ -16,8 +16,8 @@ import {
 } from '../../lib/core/errors.ts';
 import { diskOf, RingDisks } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import { preferenceList } from '../../lib/core/ring/ring.ts';
 import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';

@@ -13,7 +13,8 @@ import type { PartitionId } from '../../lib/core/base/address.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { isRingletError, messageOf, quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
-import { createMembers, preferenceList } from '../../lib/core/ring/ring.ts';
+import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
+import { createMembers } from '../../lib/core/ring/ring.ts';
 import { isSameBoot } from '../../lib/core/store/boot.ts';
 import {
   type HighWaterMark,

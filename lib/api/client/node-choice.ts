@@ -20,8 +20,8 @@ import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../../core/
 import type { Prng } from '../../core/base/prng.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingDisks } from '../../core/ring/disks.ts';
+import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { PreferenceLists } from '../../core/ring/ring.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
 import type { ClientLink } from './client-link.ts';
 

@@ -11,7 +11,7 @@ import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { isRingletError } from '../../core/errors.ts';
-import { PreferenceLists, preferenceList } from '../../core/ring/ring.ts';
+import { PreferenceLists, preferenceList } from '../../core/ring/preference-lists.ts';
 import type { ClusterHost, HostEvent, HostNode } from '../../core/runtime/host.ts';
 import { Bucket, type BucketEnvironment } from '../bucket/bucket.ts';
 import { BucketFormat, type Located } from '../bucket/format.ts';

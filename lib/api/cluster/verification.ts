@@ -9,7 +9,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { intervalOf } from '../../core/base/key-interval.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
-import type { PreferenceLists } from '../../core/ring/ring.ts';
+import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { ClusterHost, CopyContent, ListedSpace, StoredCopy } from '../../core/runtime/host.ts';
 import { isEqualDigest } from '../../core/store/digest.ts';
 

@@ -8,7 +8,7 @@ import { checkOneOf } from '../../core/base/check.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
-import { PreferenceLists } from '../../core/ring/ring.ts';
+import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Client, GetResult, RequestSettings, ScanResult } from '../client/client.ts';
 import { findItem } from './item.ts';
 

@@ -13,8 +13,8 @@ import { hashBytes } from '../base/hash.ts';
 import { RingDisks } from './disks.ts';
 import type { MembershipView } from './membership.ts';
 import { encodeRing } from './membership-codec.ts';
+import { PRIMARY_COUNT_MAX, PreferenceLists } from './preference-lists.ts';
 import type { Ring, RingMember } from './ring.ts';
-import { PRIMARY_COUNT_MAX, PreferenceLists } from './ring.ts';
 import { applyChanges } from './ring-change.ts';
 
 /** Remembers what was computed for the last rings. All nodes of a thread share it. */

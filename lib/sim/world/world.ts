@@ -50,7 +50,7 @@ import {
 } from '../../core/network/rules.ts';
 import { messageBytes } from '../../core/protocol/frame.ts';
 import { isHeartbeat } from '../../core/protocol/heartbeat.ts';
-import type { PreferenceLists } from '../../core/ring/ring.ts';
+import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import { type NodeCell, silentProbe } from '../../core/runtime/node-cell.ts';

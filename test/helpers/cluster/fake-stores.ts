@@ -3,7 +3,7 @@
 import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { PreferenceLists } from '../../../lib/core/ring/ring.ts';
+import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
 import type { StoredCopy } from '../../../lib/core/runtime/host.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { equalMembers } from '../protocol/ring-members.ts';

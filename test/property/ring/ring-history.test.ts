@@ -8,13 +8,8 @@ import type { PartitionId } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { crowdedCountMin } from '../../../lib/core/ring/placement.ts';
-import {
-  createRing,
-  PreferenceLists,
-  type Ring,
-  type RingMember,
-  reviseRing,
-} from '../../../lib/core/ring/ring.ts';
+import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
+import { createRing, type Ring, type RingMember, reviseRing } from '../../../lib/core/ring/ring.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 

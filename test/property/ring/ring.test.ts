@@ -14,14 +14,8 @@ import {
   hashString,
 } from '../../../lib/core/base/hash.ts';
 import { placePartitions } from '../../../lib/core/ring/placement.ts';
-import {
-  createRing,
-  PreferenceLists,
-  partitionOf,
-  preferenceList,
-  type Ring,
-  ringBalance,
-} from '../../../lib/core/ring/ring.ts';
+import { PreferenceLists, preferenceList } from '../../../lib/core/ring/preference-lists.ts';
+import { createRing, partitionOf, type Ring, ringBalance } from '../../../lib/core/ring/ring.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { weightedMembers } from '../../helpers/protocol/ring-members.ts';
 import '../../helpers/runner/same-cases.ts';

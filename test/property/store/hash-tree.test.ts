@@ -13,7 +13,8 @@ import {
   encodeVersionSet,
   replicationFactorOf,
 } from '../../../lib/core/clock/version-set.ts';
-import { createRing, PreferenceLists } from '../../../lib/core/ring/ring.ts';
+import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
 import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/core/store/hash-tree.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';

@@ -27,7 +27,8 @@ import {
   type ReplicaPutReply,
   replicaPutReply,
 } from '../../../lib/core/protocol/messages.ts';
-import { createRing, PreferenceLists } from '../../../lib/core/ring/ring.ts';
+import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
+import { createRing } from '../../../lib/core/ring/ring.ts';
 import { owning, ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 

@@ -2,12 +2,11 @@
 import test from 'ava';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 import {
-  createRing,
   PRIMARY_COUNT_MAX,
   PreferenceLists,
   preferenceList,
-  type Ring,
-} from '../../../lib/core/ring/ring.ts';
+} from '../../../lib/core/ring/preference-lists.ts';
+import { createRing, type Ring } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
 /** A ring with the owners as given. */

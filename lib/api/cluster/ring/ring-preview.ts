@@ -5,7 +5,8 @@
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import type { Replication } from '../../../core/config/replication.ts';
-import { PreferenceLists, type Ring, ringBalance } from '../../../core/ring/ring.ts';
+import { PreferenceLists } from '../../../core/ring/preference-lists.ts';
+import { type Ring, ringBalance } from '../../../core/ring/ring.ts';
 
 /** Describes one replica of a partition that moves to another node. */
 export interface RingMove {

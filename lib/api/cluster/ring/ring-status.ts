@@ -1,8 +1,8 @@
 /** `cluster.ring()`: the ring as its members know it now, with pending and past changes. */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
+import { preferenceList } from '../../../core/ring/preference-lists.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';
-import { preferenceList } from '../../../core/ring/ring.ts';
 import {
   addressIn,
   type ChangeRequest,
