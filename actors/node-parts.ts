@@ -8,7 +8,8 @@
 import type { ActorAddress } from '../lib/core/base/address.ts';
 import type { ClusterConfig } from '../lib/core/config/cluster-config.ts';
 import type { MembershipRecord } from '../lib/core/ring/membership.ts';
-import type { RingCache, RingView } from '../lib/core/ring/ring-view.ts';
+import type { RingCache } from '../lib/core/ring/ring-cache.ts';
+import type { RingView } from '../lib/core/ring/ring-view.ts';
 import type { Context } from '../lib/core/runtime/actor.ts';
 import type { PartitionStore } from '../lib/core/store/contract.ts';
 import { digestBytes } from '../lib/core/store/digest.ts';

@@ -11,7 +11,8 @@ import {
   decodeMembershipRecord,
   encodeMembershipRecord,
 } from '../../lib/core/ring/membership-codec.ts';
-import { type RingCache, RingView } from '../../lib/core/ring/ring-view.ts';
+import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
+import { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { RecordSpace } from '../../lib/core/store/contract.ts';
 
 /** The note of the ring is kept with partition 0. */

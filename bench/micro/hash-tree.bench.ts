@@ -10,7 +10,8 @@ import {
 } from '../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../lib/core/clock/version-vector.ts';
 import { createMembers, createRing } from '../../lib/core/ring/ring.ts';
-import { RingCache, RingView } from '../../lib/core/ring/ring-view.ts';
+import { RingCache } from '../../lib/core/ring/ring-cache.ts';
+import { RingView } from '../../lib/core/ring/ring-view.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
 import { measure } from './harness.ts';
 

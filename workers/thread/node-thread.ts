@@ -12,7 +12,7 @@ import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observe
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
-import { RingCache } from '../../lib/core/ring/ring-view.ts';
+import { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/core/runtime/host.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';

@@ -6,7 +6,7 @@ import { assert } from '../../lib/core/base/assert.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
 import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
-import type { RingCache } from '../../lib/core/ring/ring-view.ts';
+import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';

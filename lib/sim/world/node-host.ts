@@ -22,7 +22,7 @@ import { memberStatus } from '../../core/protocol/messages.ts';
 import { diskOf } from '../../core/ring/disks.ts';
 import { foundMembership, type MembershipRecord } from '../../core/ring/membership.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { RingCache } from '../../core/ring/ring-view.ts';
+import { RingCache } from '../../core/ring/ring-cache.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { NodeCondition } from '../../core/runtime/disk-cover.ts';
 import { NodeCell } from '../../core/runtime/node-cell.ts';

@@ -1,7 +1,8 @@
 /** Members of rings for tests: only their weights matter, or nothing but their number. */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { createMembers, type Ring, type RingMember } from '../../../lib/core/ring/ring.ts';
-import { RingCache, RingView } from '../../../lib/core/ring/ring-view.ts';
+import { RingCache } from '../../../lib/core/ring/ring-cache.ts';
+import { RingView } from '../../../lib/core/ring/ring-view.ts';
 
 /** Members with these weights, at the addresses 0, 1, 2… */
 export function weightedMembers(weights: readonly number[]): readonly RingMember[] {
