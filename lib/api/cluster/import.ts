@@ -18,7 +18,7 @@ import {
 } from '../../core/base/check.ts';
 import { createHashSeed } from '../../core/base/hash.ts';
 import type { Key } from '../../core/base/key.ts';
-import { Slots } from '../../core/base/parallel.ts';
+import { Slots } from '../../core/base/semaphore.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';

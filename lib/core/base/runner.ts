@@ -10,7 +10,7 @@
  *    a second, every operation that should have started meanwhile shows the delay, not only the few that were under way.
  *    Measuring only those is known as "coordinated omission".
  */
-import { Slots } from './parallel.ts';
+import { Slots } from './semaphore.ts';
 import type { Timing } from './time.ts';
 
 interface Work<Operation> {

@@ -1,6 +1,7 @@
 /** Many tasks, of which a limited number runs at the same time. */
 import test from 'ava';
-import { inParallel, partsOf, Slots } from '../../../lib/core/base/parallel.ts';
+import { inParallel, partsOf } from '../../../lib/core/base/parallel.ts';
+import { Slots } from '../../../lib/core/base/semaphore.ts';
 
 /** Tasks that end when the test says so. */
 class Tasks {

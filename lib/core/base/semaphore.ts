@@ -1,0 +1,44 @@
+/**
+ * A counting semaphore, which limits concurrency for callers that start each task themselves.
+ */
+import { assert } from './assert.ts';
+
+/**
+ * The caller takes a slot before it starts a task, and gives it back when the task ends. Only one
+ * caller at a time may wait for a slot.
+ */
+export class Slots {
+  private readonly count: number;
+  private takenCount = 0;
+  private wake: (() => void) | null = null;
+
+  constructor(count: number) {
+    assert(count >= 1, 'number of slots');
+    this.count = count;
+  }
+
+  /** Waits until a slot is free, then takes it. */
+  async take(): Promise<void> {
+    while (this.takenCount === this.count) await this.change();
+    this.takenCount += 1;
+  }
+
+  giveBack(): void {
+    assert(this.takenCount > 0, 'a slot that was taken');
+    this.takenCount -= 1;
+    this.wake?.();
+    this.wake = null;
+  }
+
+  /** Waits until every slot was given back. */
+  async allFree(): Promise<void> {
+    while (this.takenCount > 0) await this.change();
+  }
+
+  private change(): Promise<void> {
+    assert(this.wake === null, 'one caller waits at a time');
+    return new Promise((resolve) => {
+      this.wake = resolve;
+    });
+  }
+}
