@@ -2,6 +2,7 @@
  * Rules by which the runtime treats messages without asking their node: how they are refused, how
  * long they may wait, and which may leave before a sync.
  */
+
 import type { ActorAddress } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
 import {
@@ -191,32 +192,4 @@ export function queueTimeoutMs(message: Message): number {
     default:
       return Number.POSITIVE_INFINITY;
   }
-}
-
-/**
- * True if a message may leave before the turn that sent it is synced, because it promises nothing
- * that a power cut could undo:
- *
- * - A copy of a write names a dot that its node may forget. So a store that lost power begins a new
- *   incarnation: see `lib/core/store/opening.ts`.
- * - A collector's question names an epoch that its node may forget. Then nothing is removed in that
- *   epoch. Reads name the epoch too, and must not arrive before the question.
- * - An early answer to a copy says only that the copy is committed.
- */
-export function mayLeaveBeforeSync(message: Message): boolean {
-  const { kind } = message;
-  return (
-    (kind === MessageKind.ReplicaPutReply && message.answer === 'early') ||
-    kind === MessageKind.CollectCheck ||
-    kind === MessageKind.ReplicaPut ||
-    kind === MessageKind.ReplicaGet ||
-    kind === MessageKind.ReplicaScan
-  );
-}
-
-/** True if no request waits for a message, so that it may wait for others that go the same way. */
-export function mayWait(message: Message): boolean {
-  const { kind } = message;
-  const isOfCopies = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
-  return isOfCopies && message.answer === 'late';
 }

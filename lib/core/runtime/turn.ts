@@ -27,12 +27,11 @@ import { messageBytes } from '../protocol/frame.ts';
 import { askerOf, type Message } from '../protocol/messages.ts';
 import {
   diskFullReplyOf,
-  mayLeaveBeforeSync,
-  mayWait,
   queueTimeoutMs,
   refusalOf,
   withoutRecords,
 } from '../protocol/refusals.ts';
+import { mayLeaveBeforeSync, mayWait } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/contract.ts';
 import type { NodeCell } from './node-cell.ts';
 
