@@ -17,7 +17,8 @@ export {
 } from '../core/clock/version-set.ts';
 export { drawExponential } from '../core/network/latency.ts';
 export type { VerdictEvent } from '../core/network/observers.ts';
-export { type NetworkCommand, resolveCommand } from '../core/network/rules.ts';
+export { resolveCommand } from '../core/network/resolve-command.ts';
+export type { NetworkCommand } from '../core/network/rules.ts';
 export {
   describe,
   describeAddress,

@@ -14,7 +14,7 @@ import {
 } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { isNumber, isWhole } from '../../lib/core/base/check.ts';
-import { resolveCommand } from '../../lib/core/network/rules.ts';
+import { resolveCommand } from '../../lib/core/network/resolve-command.ts';
 import { FrameReader } from '../../lib/core/protocol/frame.ts';
 import {
   askerOf,

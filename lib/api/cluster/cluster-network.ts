@@ -7,13 +7,13 @@ import { suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { LinkCounters } from '../../core/network/link.ts';
 import type { Verdict } from '../../core/network/observers.ts';
-import {
-  type EnvelopeFilter,
-  type LinkSettings,
-  type MessageRuleOptions,
-  type NetworkCommandOptions,
-  type RuleVerdict,
-  resolveCommand,
+import { resolveCommand } from '../../core/network/resolve-command.ts';
+import type {
+  EnvelopeFilter,
+  LinkSettings,
+  MessageRuleOptions,
+  NetworkCommandOptions,
+  RuleVerdict,
 } from '../../core/network/rules.ts';
 import {
   kindName,

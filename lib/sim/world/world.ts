@@ -42,11 +42,11 @@ import type { Durability } from '../../core/config/durability.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
 import { Network } from '../../core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
-import {
-  type EnvelopeFilter,
-  type NetworkCommand,
-  type NetworkCommandOptions,
-  resolveCommand,
+import { resolveCommand } from '../../core/network/resolve-command.ts';
+import type {
+  EnvelopeFilter,
+  NetworkCommand,
+  NetworkCommandOptions,
 } from '../../core/network/rules.ts';
 import { messageBytes } from '../../core/protocol/frame.ts';
 import { isHeartbeat } from '../../core/protocol/heartbeat.ts';

@@ -4,7 +4,7 @@ import type { PartitionId, RecordKey, RequestId } from '../../../lib/core/base/a
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
 import { drawExponential, drawLatencyMs } from '../../../lib/core/network/latency.ts';
-import { resolveLinkSettings } from '../../../lib/core/network/rules.ts';
+import { resolveLinkSettings } from '../../../lib/core/network/resolve-command.ts';
 import { messageBytes } from '../../../lib/core/protocol/frame.ts';
 import { ping } from '../../../lib/core/protocol/messages.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';

@@ -12,11 +12,11 @@ import { RULE_COUNT_MAX } from '../../../lib/core/network/faults.ts';
 import type { LinkCounters } from '../../../lib/core/network/link.ts';
 import { Network } from '../../../lib/core/network/network.ts';
 import type { VerdictEvent } from '../../../lib/core/network/observers.ts';
-import {
-  type LinkSettings,
-  type MessageRuleOptions,
-  type NetworkCommandOptions,
-  resolveCommand,
+import { resolveCommand } from '../../../lib/core/network/resolve-command.ts';
+import type {
+  LinkSettings,
+  MessageRuleOptions,
+  NetworkCommandOptions,
 } from '../../../lib/core/network/rules.ts';
 import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';

@@ -2,12 +2,11 @@
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import { resolveCommand, resolveLinkSettings } from '../../../lib/core/network/resolve-command.ts';
 import {
   defaultLinkSettings,
   type LinkSettings,
   type NetworkCommandOptions,
-  resolveCommand,
-  resolveLinkSettings,
 } from '../../../lib/core/network/rules.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 
