@@ -32,6 +32,7 @@ import {
   type StoreEntry,
   type StoreStats,
 } from '../../lib/core/store/contract.ts';
+import { PlacedStore } from '../../lib/core/store/keyspace-store.ts';
 import {
   isRemoval,
   type Layer,
@@ -40,7 +41,7 @@ import {
   REMOVAL,
 } from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
-import { type Place, PlacedStore, type SpaceName } from '../../lib/core/store/place.ts';
+import type { Place, SpaceName } from '../../lib/core/store/place.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import type { CommitLog } from '../wal/commit-log.ts';

@@ -9,9 +9,10 @@ import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { copyBytes } from '../base/bytes.ts';
 import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './contract.ts';
+import { PlacedStore } from './keyspace-store.ts';
 import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './layers.ts';
 import { ObjectBuffer } from './object-buffer.ts';
-import { type Place, PlacedStore, type SpaceName } from './place.ts';
+import type { Place, SpaceName } from './place.ts';
 
 /** Survives a simulated crash: all commits and the incarnation. */
 export interface MemoryImage {

@@ -20,11 +20,11 @@ import {
   type StoreEntry,
   type StoreStats,
 } from '../../core/store/contract.ts';
+import { PlacedStore } from '../../core/store/keyspace-store.ts';
 import { isRemoval } from '../../core/store/layers.ts';
 import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   type Place,
-  PlacedStore,
   partitionOfPlace,
   type SpaceName,
   spaceNames,
