@@ -1,4 +1,4 @@
-/** The test runner's settings. `together.config.js` changes some of them for a run of all tests. */
+/** The test runner's settings. `full.config.js` changes some of them for a run of all tests. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

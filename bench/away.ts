@@ -1,5 +1,5 @@
 /**
- * `npm run bench:away`: how long does it take until all copies are equal after a node returns, and how much slower are
+ * `npm run bench -- away`: how long does it take until all copies are equal after a node returns, and how much slower are
  * requests meanwhile?
  *
  * There are 5 nodes, N=3, R=2, W=2, durability full. One node is away while the second half of the keys is written. It
@@ -212,7 +212,7 @@ interface AwayArguments {
 }
 
 const values = readArguments<AwayArguments>(
-  new Command('npm run bench:away --')
+  new Command('npm run bench -- away')
     .description(
       'Measure how long a node takes to catch up after downtime or after losing its files, and how the repair affects request latency.',
     )

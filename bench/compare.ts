@@ -1,5 +1,5 @@
 /**
- * `npm run bench:compare OLD NEW`: compares two files of results, figure by figure.
+ * `npm run bench -- compare OLD NEW`: compares two files of results, figure by figure.
  *
  * A difference is beyond the noise if the medians are farther apart than the ranges of both sets of trials together. With
  * three trials on each side this reports one equal figure in seventy as different, and misses a third of the differences
@@ -130,7 +130,7 @@ ${exitStatuses({ 0: 'the files were compared, even if a figure is worse', 1: 'an
 
 if (import.meta.main) {
   await runCommand(() =>
-    new Command('npm run bench:compare --')
+    new Command('npm run bench -- compare')
       .description('Compare two result files written by `npm run bench -- --out`.')
       .argument('<old>', 'the baseline results')
       .argument('<new>', 'the results to compare with the baseline')

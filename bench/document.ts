@@ -1,6 +1,6 @@
 /**
- * `npm run bench:document FILE...`: writes the comparison tables of `docs/benchmark-results.md` from
- * the output of `npm run bench -- --json` and `npm run bench:peers -- --json`, so that no figure is
+ * `npm run bench -- document FILE...`: writes the comparison tables of `docs/benchmark-results.md` from
+ * the output of `npm run bench -- --json` and `npm run bench -- peers --json`, so that no figure is
  * copied by hand. A run may be split into parts with `--only`. If several files have the same
  * figure, the last one wins.
  */
@@ -22,7 +22,7 @@ type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null }
 /** The part of the commands' JSON output that is used here. */
 interface Report extends Environment {
   readonly goals: readonly ReportedGoal[];
-  /** Only `bench:peers` has them. */
+  /** Only `bench -- peers` has them. */
   readonly rounds?: number;
   readonly trials?: number;
 }
@@ -124,7 +124,7 @@ function markdownTable(figures: readonly Figure[], rows: readonly TableRow[]): s
 }
 
 function readReport(file: string): Report {
-  const advice = 'Pass the --json output of `npm run -s bench` or `npm run -s bench:peers`.';
+  const advice = 'Pass the --json output of `npm run -s bench` or `npm run -s bench -- peers`.';
   try {
     const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report;
     if (Array.isArray(report.goals) && report.goals.length > 0) return report;
@@ -139,9 +139,9 @@ function readReport(file: string): Report {
 if (import.meta.main) {
   const document = fileURLToPath(new URL(`../${PAGE}`, import.meta.url));
   await runCommand(() =>
-    new Command('npm run bench:document --')
+    new Command('npm run bench -- document')
       .description(`Update the comparison tables in ${PAGE}.`)
-      .argument('<files...>', 'files with the --json output of `bench` or `bench:peers`')
+      .argument('<files...>', 'files with the --json output of `bench` or `bench -- peers`')
       .action((files: readonly string[]) => {
         const text = withFigures(fs.readFileSync(document, 'utf8'), files.map(readReport));
         fs.writeFileSync(document, text);

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:large`: how much slower are 1,000 small puts in a store that holds large values than in an empty one? Each
+ * `npm run bench -- large`: how much slower are 1,000 small puts in a store that holds large values than in an empty one? Each
  * round measures both clusters, so that other programs on the machine affect them alike.
  */
 import { Command } from 'commander';
@@ -66,7 +66,7 @@ async function measure({ count, megabytes, rounds }: LargeOptions): Promise<Larg
   return { largeCount: count, largeBytes, emptySeconds, largeSeconds, ratio, ratioMax: RATIO_MAX };
 }
 
-const command = new Command('npm run bench:large --')
+const command = new Command('npm run bench -- large')
   .description('Measure how much large stored values slow down small puts.')
   .option('--count <count>', 'number of large values', whole(1, 10_000), 30)
   .option('--megabytes <count>', 'size of each large value, in MiB', whole(1, 8), 8)

@@ -90,8 +90,8 @@ Examples:
   npm run -s bench -- --json > result.json
   npm run bench -- --only sqlite,full --trials 1
   npm run bench -- --suite macro --workload put,get --nodes 3,100 --out new.jsonl
-  npm run bench:report new.jsonl
-  npm run bench:compare old.jsonl new.jsonl
+  npm run bench -- report new.jsonl
+  npm run bench -- compare old.jsonl new.jsonl
 
 ${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
 

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:move`: moves a table from Ringlet to dynalite and back into another Ringlet, while a program goes on writing
+ * `npm run bench -- move`: moves a table from Ringlet to dynalite and back into another Ringlet, while a program goes on writing
  * and the command is killed again and again. In the end all three servers must have the same items.
  *
  * With `--maps` it moves ten maps from a folder in use to a table, and back into another folder.
@@ -42,7 +42,7 @@ interface MoveArguments {
 }
 
 const given = readArguments<MoveArguments>(
-  new Command('npm run bench:move --')
+  new Command('npm run bench -- move')
     .description(
       'Migrate a table to another server and back with `ringlet move`, while writing to the source and killing the command repeatedly. Then check that all three servers have the same items.',
     )

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:report FILE...`: draws files of results as one HTML page with tables and charts, without external files.
+ * `npm run bench -- report FILE...`: draws files of results as one HTML page with tables and charts, without external files.
  *
  * There is a chart for each figure and each setting that was varied while the others stayed the same. If there are
  * several runs, another chart for each figure compares them.
@@ -243,7 +243,7 @@ function report(files: readonly string[], given: { readonly out?: string }): voi
 
 if (import.meta.main) {
   await runCommand(() =>
-    new Command('npm run bench:report --')
+    new Command('npm run bench -- report')
       .description('Render benchmark results as one HTML page with tables and charts.')
       .argument('<files...>', 'result files written by `npm run bench -- --out`')
       .option(

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:ring`: changes a ring step by step under load, on real threads and files. Clients run YCSB's core workload
+ * `npm run bench -- ring`: changes a ring step by step under load, on real threads and files. Clients run YCSB's core workload
  * A all the time, while three nodes become six, one is replaced, two leave, and weights change.
  *
  * Every value holds its key and the number of its write. A ledger notes which writes a new one replaces: those that its
@@ -303,7 +303,7 @@ interface RingArguments {
 }
 
 const values = readArguments<RingArguments>(
-  new Command('npm run bench:ring --')
+  new Command('npm run bench -- ring')
     .description(
       'Add, replace, remove and reweight nodes under load, then check that no acknowledged write was lost.',
     )

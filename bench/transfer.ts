@@ -1,5 +1,5 @@
 /**
- * `npm run bench:transfer`: how fast do records move to a node that becomes the owner of nearly the whole ring? There are
+ * `npm run bench -- transfer`: how fast do records move to a node that becomes the owner of nearly the whole ring? There are
  * two nodes on two threads, one copy of each record, values of 100 bytes, durability full, and no requests meanwhile.
  *
  * The time counts until the last partition of the new owner is filled. The comparison after that counts only towards the
@@ -93,7 +93,7 @@ interface TransferArguments {
 }
 
 const values = readArguments<TransferArguments>(
-  new Command('npm run bench:transfer --')
+  new Command('npm run bench -- transfer')
     .description(
       'Measure rebalancing throughput by transferring nearly all partitions from one node to another.',
     )

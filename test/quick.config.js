@@ -4,7 +4,7 @@
  * `npm run test:full` runs everything.
  */
 import fs from 'node:fs';
-import { configWithout } from '../together.config.js';
+import { configWithout } from './full.config.js';
 
 const filesOf = (names) => names.map((name) => `test/${name}.test.ts`);
 

@@ -10,7 +10,7 @@ import { quickFolder } from './helpers/store/quick-folder.ts';
 function runWithoutPrograms(t: ExecutionContext, files: readonly string[]) {
   const folder = quickFolder(t);
   fs.symlinkSync(process.execPath, path.join(folder, 'node'));
-  const args = ['node_modules/.bin/ava', '--config', 'together.config.js', ...files];
+  const args = ['node_modules/.bin/ava', '--config', 'test/full.config.js', ...files];
   const options = { cwd: projectFolder, env: { PATH: folder }, encoding: 'utf8' } as const;
   return spawnSync(process.execPath, args, options);
 }

@@ -1,5 +1,5 @@
 /**
- * The harness of the micro benchmarks. Each file answers one question by timing some named steps. `npm run bench:micro`
+ * The harness of the micro benchmarks. Each file answers one question by timing some named steps. `npm run bench -- micro`
  * runs all files. With `--smoke` each step runs only a few times, which shows that it still works.
  */
 import { Bench } from 'tinybench';

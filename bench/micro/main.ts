@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { readArguments } from '../harness/command.ts';
 
 readArguments(
-  new Command('npm run bench:micro --')
+  new Command('npm run bench -- micro')
     .description('Run all microbenchmarks, and print the time per call in nanoseconds.')
     .option('--smoke', 'run only a few iterations of each, as a smoke test'),
 );

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:peers`: compares Ringlet with other stores. They take turns on the same machine, with the same keys,
+ * `npm run bench -- peers`: compares Ringlet with other stores. They take turns on the same machine, with the same keys,
  * values and number of operations under way. The figures are medians over the rounds.
  */
 import os from 'node:os';
@@ -48,7 +48,7 @@ function parsePeers(text: string): string[] {
 }
 
 function parseArguments(): PeersArguments {
-  const command = new Command('npm run bench:peers --')
+  const command = new Command('npm run bench -- peers')
     .description("Compare Ringlet's throughput, latency and CPU time with those of other stores.")
     .addOption(
       new Option(

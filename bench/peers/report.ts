@@ -1,4 +1,4 @@
-/** The report of `npm run bench:peers`: rows with medians, ratios with goals, and tables of both. */
+/** The report of `npm run bench -- peers`: rows with medians, ratios with goals, and tables of both. */
 import { formatCount, formatMs, formatTable, round } from '../../lib/terminal/output.ts';
 import { checkGoal, type GoalCheck } from '../harness/goals.ts';
 import { gatherRows, type Measurement, median } from '../harness/measurement.ts';

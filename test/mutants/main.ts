@@ -1,5 +1,5 @@
 /**
- * `npm run mutants`: hunts every mutant of the gallery and prints which checker found it and how
+ * `npm run verify -- mutants`: hunts every mutant of the gallery and prints which checker found it and how
  * many seeds it took. Ends with status 1 if one survives, is found only by a checker that was made
  * for something else, or if the sound code has a finding.
  */
@@ -15,7 +15,7 @@ Exit status:
   1    a mutant survived or was detected only by another checker, the unmodified
        code violated an invariant, or the arguments are invalid`;
 
-const command = new Command('npm run mutants --')
+const command = new Command('npm run verify -- mutants')
   .description(
     'Run mutation tests: inject known bugs one at a time, and check that the simulator detects each.',
   )

@@ -1,5 +1,5 @@
 /**
- * Mutants still fit the sources. Whether the simulator finds them is tested by `npm run mutants`.
+ * Mutants still fit the sources. Whether the simulator finds them is tested by `npm run verify -- mutants`.
  */
 import test from 'ava';
 import { messageOf } from '../../lib/core/errors.ts';

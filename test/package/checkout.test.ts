@@ -1,4 +1,4 @@
-/** A checkout of the repository also works on Windows. `npm run check:windows` runs one under Wine. */
+/** A checkout of the repository also works on Windows. `npm run verify -- windows` runs one under Wine. */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * `npm run check:package`: packs the package, installs it into an empty project and uses it there as its users do, on the present
+ * `npm run verify -- package`: packs the package, installs it into an empty project and uses it there as its users do, on the present
  * Node.js or on those that `--node` names. Ends with status 1 if anything fails; each failure says what to do.
  */
 import fs from 'node:fs';
@@ -25,7 +25,7 @@ import {
 import { installPackage, packProject } from './packed.ts';
 import { createRun, type Run } from './run.ts';
 
-const usage = `Usage: npm run check:package -- [--node 22,24,26]
+const usage = `Usage: npm run verify -- package [--node 22,24,26]
 
 Pack the package, install it into an empty project, and check that it works
 there. Then install the last commit from its git URL, and check that too.

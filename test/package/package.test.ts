@@ -1,6 +1,6 @@
 /**
  * The package, built and packed once: modules of both kinds use it, TypeScript understands it, and it exports what is recorded.
- * `npm run check:package` asks more of it, with npm and on other versions of Node.js; this here needs no network.
+ * `npm run verify -- package` asks more of it, with npm and on other versions of Node.js; this here needs no network.
  */
 import fs from 'node:fs';
 import os from 'node:os';

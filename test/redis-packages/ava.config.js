@@ -1,4 +1,4 @@
 import config from '../../ava.config.js';
 
-/** The settings for `npm run check:redis`. */
+/** The settings for `npm run verify -- redis`. */
 export default { ...config, files: ['packages.ts'] };

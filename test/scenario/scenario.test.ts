@@ -1,6 +1,6 @@
 /**
  * Runs every script of this folder's folders: what its commands print must be what it says. After a change that was meant,
- * `npm run scenarios -- --rewrite` writes what they print now; the difference is read in review.
+ * `npx ava test/scenario/scenario.test.ts -- --rewrite` writes what they print now; the difference is read in review.
  */
 import fs from 'node:fs';
 import test from 'ava';

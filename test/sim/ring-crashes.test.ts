@@ -4,7 +4,7 @@
  * to try all: whenever it was, the change comes to its end, and every record is at its owners and
  * nowhere else.
  *
- * `npm run ring-crashes` tries every step; without `--all` it is one in {@link STRIDE}.
+ * `npm run verify -- ring-crashes` tries every step; without `--all` it is one in {@link STRIDE}.
  */
 import test from 'ava';
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';

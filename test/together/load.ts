@@ -1,5 +1,5 @@
 /**
- * Loads test files into this process, as `together.config.js` lists them. Their tests run one after the other, so
+ * Loads test files into this process, as `full.config.js` lists them. Their tests run one after the other, so
  * that none waits for the work of another. Hooks run before the first test of all files, and after the last.
  *
  * Invariant: a test leaves the process as it has found it. Otherwise it fails, and not some later one.

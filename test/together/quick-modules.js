@@ -1,7 +1,7 @@
 /**
  * Loaded into every process of a run of all tests, so that it starts sooner:
  *
- * - Threads of clusters take their code from one file, as in the package, instead of a hundred. `together.config.js`
+ * - Threads of clusters take their code from one file, as in the package, instead of a hundred. `full.config.js`
  *   makes that file anew for each run.
  * - The project's imports name their files in full. Node.js would ask the file system several times for each.
  */

@@ -2,7 +2,7 @@
  * A ledger of the writes that must be in the store in the end, and the search for those that are lost.
  *
  * Each write has a number of its own, and a value tells the numbers of the writes that are in it. `ringlet tour`,
- * `ringlet replay carts` and `npm run bench:ring` prove with it that no acknowledged write is lost.
+ * `ringlet replay carts` and `npm run bench -- ring` prove with it that no acknowledged write is lost.
  */
 export class Ledger {
   /** The number of writes in the ledger. */

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:page`: do requests go on at their rate while a browser shows the cluster, and is the page smooth? Times with and
+ * `npm run bench -- page`: do requests go on at their rate while a browser shows the cluster, and is the page smooth? Times with and
  * without the page take turns, so that other programs on the machine affect both alike. It needs a browser: see
  * `test/helpers/browser/browser.ts`.
  */
@@ -24,7 +24,7 @@ interface PageOptions {
   readonly rounds: number;
 }
 
-const command = new Command('npm run bench:page --')
+const command = new Command('npm run bench -- page')
   .description("Measure the web UI's effect on throughput, and its longest frame time.")
   .option('--nodes <number>', 'number of nodes', whole(1, 1000), 50)
   .option('--rate <number>', 'requests per second', whole(1, 1_000_000), 5000)

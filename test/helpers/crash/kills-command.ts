@@ -1,5 +1,5 @@
 /**
- * `npm run kills`: kills a process in the midst of its writes, again and again, and checks what it has
+ * `npm run verify -- kills`: kills a process in the midst of its writes, again and again, and checks what it has
  * left. Ends with status 1 if an item has changed without a write, or an index differs from its table.
  */
 import fs from 'node:fs';
@@ -9,7 +9,7 @@ import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { killOnce } from './kills.ts';
 
-const options = new Command('npm run kills --')
+const options = new Command('npm run verify -- kills')
   .description('Kill a process while it writes, and check what the next one finds.')
   .option('--rounds <count>', 'how often', Number, 100)
   .option('--seed <number>', 'decides when', Number, Date.now() % 1e9)

@@ -1,5 +1,5 @@
 /**
- * `npm run disk-faults`: one disk of a cluster after the other is unmounted, filled, made read-only, made to fail,
+ * `npm run verify -- disk-faults`: one disk of a cluster after the other is unmounted, filled, made read-only, made to fail,
  * emptied, set back or frozen. Ends with status 1 if anything acknowledged is lost, a map reads an old value, no event
  * names the folder, or the cluster does not go on. Needs Linux and root, and is skipped without.
  */
@@ -19,7 +19,7 @@ const layouts = [
 ];
 const stops: readonly Stop[] = [null, null, 'kill', 'close'];
 
-const options = new Command('npm run disk-faults --')
+const options = new Command('npm run verify -- disk-faults')
   .description('Let the disks of a cluster fail one after the other, and check what it keeps.')
   .option('--rounds <count>', 'how often', Number, 50)
   .option('--seed <number>', 'decides the faults, and what is written', Number, Date.now() % 1e9)

@@ -1,4 +1,4 @@
-/** The faults of a disk in `npm run disk-faults`: how each begins, and how it is healed. */
+/** The faults of a disk in `npm run verify -- disk-faults`: how each begins, and how it is healed. */
 import type { MountedDisk } from './mounted-disk.ts';
 
 export interface FaultKind {

@@ -25,7 +25,7 @@ fi
 exec "node_modules/.bin/$program" "$@"
 `;
 
-/** `npm install` only checks its arguments, because `npm run check:package` tests real installs. */
+/** `npm install` only checks its arguments, because `npm run verify -- package` tests real installs. */
 const npmScript = (tarball: string): string => `#!/bin/sh
 if [ "$1" != install ]; then PATH=\${PATH#*:} exec npm "$@"; fi
 shift

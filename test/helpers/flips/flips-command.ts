@@ -1,5 +1,5 @@
 /**
- * `npm run flips`: damages the files of stores and clusters, and counts the outcomes. Exits with 1
+ * `npm run verify -- flips`: damages the files of stores and clusters, and counts the outcomes. Exits with 1
  * if a wrong value was returned, or if damage was not repaired that could have been.
  */
 import fs from 'node:fs';
@@ -8,7 +8,7 @@ import { openQuickFolder } from '../store/quick-folder.ts';
 import { runFlips } from './byte-flips.ts';
 import type { FlipCounts } from './store-flips.ts';
 
-const { count, seed } = new Command('npm run flips --')
+const { count, seed } = new Command('npm run verify -- flips')
   .description('Change bytes in files of stores and clusters, and see whether that is noticed.')
   .option('--count <count>', 'how many', Number, 500)
   .option('--seed <number>', 'decides which', Number, Date.now() % 1e9)

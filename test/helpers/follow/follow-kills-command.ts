@@ -1,5 +1,5 @@
 /**
- * `npm run follow-kills`: destroys a program and its folder under load, again and again, and checks the
+ * `npm run verify -- follow-kills`: destroys a program and its folder under load, again and again, and checks the
  * copy that follows. Ends with status 1 if that does not open, is not of one moment, or is too old.
  */
 import fs from 'node:fs';
@@ -9,7 +9,7 @@ import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { destroyOnce } from './follow-kills.ts';
 
-const options = new Command('npm run follow-kills --')
+const options = new Command('npm run verify -- follow-kills')
   .description('Destroy a process and its folder while it writes, and check the copy that follows.')
   .option('--rounds <count>', 'how often', Number, 50)
   .option('--seed <number>', 'decides the cluster, and what happens when', Number, Date.now() % 1e9)

@@ -1,4 +1,4 @@
-/** The shared folder of `npm run job-kills`, as each of its processes opens it. */
+/** The shared folder of `npm run verify -- job-kills`, as each of its processes opens it. */
 import { importJobs, importPackage } from '../../../bench/macro/package.ts';
 import type { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { Cluster, ClusterMap } from '../../../lib/index.ts';

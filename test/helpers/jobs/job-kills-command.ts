@@ -1,5 +1,5 @@
 /**
- * `npm run job-kills`: worker processes share a data folder with a job queue, and are killed again and again. Ends with
+ * `npm run verify -- job-kills`: worker processes share a data folder with a job queue, and are killed again and again. Ends with
  * status 1 if a rule of `job-judge.ts` is broken, a process ends by itself, or jobs wait for a minute.
  */
 import fs from 'node:fs';
@@ -13,7 +13,7 @@ import { blows, JobKills } from './job-kills.ts';
 
 const SHOWN_COUNT_MAX = 5;
 
-const { rounds, seed, built, keep } = new Command('npm run job-kills --')
+const { rounds, seed, built, keep } = new Command('npm run verify -- job-kills')
   .description('Kill the worker processes of a job queue, and check what becomes of the jobs.')
   .option('--rounds <count>', 'how often', whole(1, 100_000), 50)
   .option(

@@ -1,9 +1,9 @@
-/** `npm run job-sweep`: the job queue in the simulator, under all faults. Ends with status 1 if an invariant is broken. */
+/** `npm run verify -- job-sweep`: the job queue in the simulator, under all faults. Ends with status 1 if an invariant is broken. */
 import { Command } from 'commander';
 import { describeFailure } from '../../../lib/simulator.ts';
 import { sweepJobs } from './job-sweep.ts';
 
-const options = new Command('npm run job-sweep --')
+const options = new Command('npm run verify -- job-sweep')
   .description(
     'Run a job queue under all faults of the simulator, while its workers are killed and suspended.',
   )

@@ -1,5 +1,5 @@
 /**
- * `npm run overload`: puts ten times the load on a cluster that it can bear, for ten seconds, and
+ * `npm run verify -- overload`: puts ten times the load on a cluster that it can bear, for ten seconds, and
  * prints the figures.
  */
 import fs from 'node:fs';
@@ -7,7 +7,7 @@ import { Command } from 'commander';
 import { openQuickFolder } from '../store/quick-folder.ts';
 import { describeOverload, runOverload } from './overload.ts';
 
-const { seconds, factor, json } = new Command('npm run overload --')
+const { seconds, factor, json } = new Command('npm run verify -- overload')
   .description('Give a cluster more than it can bear, and see what becomes of it.')
   .option('--seconds <count>', 'for how long', Number, 10)
   .option('--factor <number>', 'how many times as much as it can bear', Number, 10)

@@ -1,5 +1,5 @@
 /**
- * `npm run shared-kills`: processes share a data folder. The one that runs the nodes is killed or suspended, copies the
+ * `npm run verify -- shared-kills`: processes share a data folder. The one that runs the nodes is killed or suspended, copies the
  * folder, or loses its socket or lock, again and again. Ends with status 1 if anything acknowledged is lost, anything
  * happens twice, two processes run the nodes, or a new process does not get in.
  */
@@ -11,7 +11,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { hasContainers } from './containers.ts';
 import { SharedKills } from './shared-kills.ts';
 
-const options = new Command('npm run shared-kills --')
+const options = new Command('npm run verify -- shared-kills')
   .description(
     'Kill and disturb the process with the nodes of a shared folder, and check what the others find.',
   )

@@ -1,5 +1,5 @@
 /**
- * What the processes of `npm run table-kills` tell their judge about items.
+ * What the processes of `npm run verify -- table-kills` tell their judge about items.
  *
  * The judges of a cluster need tickets that grow, and those of a table are random. So each value has the time at which
  * it was decided, by the monotonic clock that all processes of a machine share. A change decides after it has found the

@@ -1,5 +1,5 @@
 /**
- * `npm run table-kills`: processes change the same items of a table while one of them is killed again and again, and
+ * `npm run verify -- table-kills`: processes change the same items of a table while one of them is killed again and again, and
  * requests meet faults. Ends with status 1 if a change is lost, happens twice or out of order, a transaction is found in
  * part, an index misses an item, or a watch tells something else than what has happened.
  */
@@ -8,7 +8,7 @@ import { Command, Option } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { type ServerKind, serverKinds, TableKills } from './table-kills.ts';
 
-const options = new Command('npm run table-kills --')
+const options = new Command('npm run verify -- table-kills')
   .description(
     'Kill processes that share a table, disturb their requests, and judge what they find.',
   )

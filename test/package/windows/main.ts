@@ -1,5 +1,5 @@
 /**
- * `npm run check:windows`: follows the README with the Windows builds of Node.js and npm under Wine.
+ * `npm run verify -- windows`: follows the README with the Windows builds of Node.js and npm under Wine.
  * It checks the last commit, and stops with status 1 at the first step that fails.
  */
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { NODE_VERSION, Wine } from './wine.ts';
 
 const BUILD_DEPENDENCIES = ['node', 'esbuild', 'typescript-native', '@types/node'];
 
-const usage = `Usage: npm run check:windows -- [--all-dependencies] [--keep]
+const usage = `Usage: npm run verify -- windows [--all-dependencies] [--keep]
 
 Clone the last commit, then build, install and use it with the Windows builds of
 Node.js and npm under Wine. This needs Linux on x64, and \`wine\` in the PATH.

@@ -1,4 +1,4 @@
-/** The job queue under all faults of the simulator. `npm run job-sweep` tries other seeds. */
+/** The job queue under all faults of the simulator. `npm run verify -- job-sweep` tries other seeds. */
 import test from 'ava';
 import { describeFailure } from '../../../lib/simulator.ts';
 import { sweepJobs } from '../../helpers/jobs/job-sweep.ts';

@@ -1,6 +1,6 @@
 /**
  * Damaged bytes at random places of real files. A wrong value is never returned, and the damage is
- * repaired. The long form is `npm run flips`.
+ * repaired. The long form is `npm run verify -- flips`.
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';

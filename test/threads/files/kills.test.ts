@@ -1,4 +1,4 @@
-/** What a killed process leaves is settled before anybody hears of it. `npm run kills` has more rounds. */
+/** What a killed process leaves is settled before anybody hears of it. `npm run verify -- kills` has more rounds. */
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';

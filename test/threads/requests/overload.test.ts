@@ -1,7 +1,7 @@
 /**
  * More load than a cluster can bear. A burst is held back until it is done. If the load continues,
  * requests are refused in the end, and memory stays bounded. Rates depend on what else the machine does, so
- * `test/unit/sim/overload.test.ts` judges them under the virtual clock, and `npm run overload` prints the real ones.
+ * `test/unit/sim/overload.test.ts` judges them under the virtual clock, and `npm run verify -- overload` prints the real ones.
  */
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { describeOverload, runOverload } from '../../helpers/load/overload.ts';

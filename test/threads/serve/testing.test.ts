@@ -1,5 +1,5 @@
 /**
- * `ringlet/testing` in `node:test`. `npm run check:package` tries it in Jest and Vitest too, which are
+ * `ringlet/testing` in `node:test`. `npm run verify -- package` tries it in Jest and Vitest too, which are
  * too large to be installed here.
  */
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** Nothing is lost, and nothing happens twice, when the process with the nodes is killed. `npm run shared-kills` has more rounds. */
+/** Nothing is lost, and nothing happens twice, when the process with the nodes is killed. `npm run verify -- shared-kills` has more rounds. */
 import path from 'node:path';
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';

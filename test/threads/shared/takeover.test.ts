@@ -1,4 +1,4 @@
-/** A data folder that several processes share, when the one that runs the nodes ends. `npm run shared-kills` has more. */
+/** A data folder that several processes share, when the one that runs the nodes ends. `npm run verify -- shared-kills` has more. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';

@@ -1,4 +1,4 @@
-/** Maps in a table keep their promises while a process is killed and requests meet faults. `npm run table-kills` has more rounds. */
+/** Maps in a table keep their promises while a process is killed and requests meet faults. `npm run verify -- table-kills` has more rounds. */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { seed } from '../../helpers/runner/seed.ts';

@@ -1,4 +1,4 @@
-/** How `ringlet try` starts a command. `npm run check:windows` also runs these cases through cmd.exe. */
+/** How `ringlet try` starts a command. `npm run verify -- windows` also runs these cases through cmd.exe. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';

@@ -7,9 +7,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
-import config from './ava.config.js';
-import { reportWantingAtExit } from './test/helpers/runner/wanting.ts';
-import { bundle } from './test/together/quick-modules.js';
+import config from '../ava.config.js';
+import { reportWantingAtExit } from './helpers/runner/wanting.ts';
+import { bundle } from './together/quick-modules.js';
 
 /** The directories that the files in `test/together/` name. Each of those files loads tests into one process. */
 const folders = fs
@@ -52,7 +52,7 @@ function bundleThread() {
   fs.renameSync(file, bundle);
 }
 
-const loader = path.join(import.meta.dirname, 'test/together/quick-modules.js');
+const loader = path.join(import.meta.dirname, 'together/quick-modules.js');
 
 /** The longest files start first. */
 const longest = 'cli unit nodes programs serve requests files sim shared try property stores'.split(

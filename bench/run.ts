@@ -1,0 +1,33 @@
+/** `npm run bench`: runs the named benchmark or tool, or the standard suite if no name is given. */
+import { listSubcommands, runNode, type Subcommand } from './harness/subcommands.ts';
+
+const rows: readonly (readonly [name: string, file: string, description: string])[] = [
+  ['peers', 'bench/peers/main.ts', 'compare Ringlet with other stores'],
+  ['micro', 'bench/micro/main.ts', 'time single functions'],
+  ['away', 'bench/away.ts', 'measure how fast a node catches up after downtime'],
+  ['ring', 'bench/ring.ts', 'measure latency while nodes join and leave'],
+  ['transfer', 'bench/transfer.ts', 'measure the speed of partition transfers'],
+  ['large', 'bench/large.ts', 'measure small writes in a store with large values'],
+  ['move', 'bench/move.ts', 'measure `ringlet move` while it is killed and resumed'],
+  ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
+  ['compare', 'bench/compare.ts', 'report the differences between two result files'],
+  ['report', 'bench/report.ts', 'draw result files as an HTML page'],
+  ['document', 'bench/document.ts', 'write results into docs/benchmark-results.md'],
+];
+const subcommands = new Map<string, Subcommand>(
+  rows.map(([name, file, description]) => [name, { description, program: [file] }]),
+);
+const listing = `Other benchmarks and tools (npm run bench -- NAME --help):\n${listSubcommands(subcommands)}`;
+
+const args = process.argv.slice(2);
+const [name = '-', ...rest] = args;
+const subcommand = subcommands.get(name);
+if (subcommand !== undefined) {
+  process.exitCode = runNode([...subcommand.program, ...rest]);
+} else if (name.startsWith('-')) {
+  process.exitCode = runNode(['bench/main.ts', ...args]);
+  if (args.includes('--help') || args.includes('-h')) console.log(`\n${listing}`);
+} else {
+  console.error(`There is no benchmark "${name}".\n\n${listing}`);
+  process.exitCode = 2;
+}

@@ -1,0 +1,111 @@
+/** `npm run verify -- NAME`: runs one of the checks that are too slow for the test suite. */
+import { listSubcommands, runNode, type Subcommand } from '../bench/harness/subcommands.ts';
+
+const AVA = 'node_modules/ava/entrypoints/cli.js';
+const RINGLET = 'lib/cli/main.ts';
+
+/** A plan in which nodes join and leave all the time, and every read must see every acknowledged write. */
+const churnPlan = {
+  nodes: 5,
+  n: 3,
+  r: 2,
+  w: 2,
+  strict: true,
+  lastWriterWins: false,
+  buckets: 1,
+  ownQuorumShare: 0,
+  keys: 10,
+  sessions: 40,
+  blindShare: 0,
+  staleShare: 0,
+  faults: 'join,leave',
+  faultsPerSecond: 0.5,
+  durationMs: 8000,
+  latencyMsMax: 1,
+};
+const churnFlags = Object.entries(churnPlan).flatMap((field) => ['--set', field.join('=')]);
+
+const rows: readonly (readonly [name: string, description: string, ...program: string[]])[] = [
+  ['package', 'install and use the packed package', 'test/package/main.ts'],
+  ['windows', 'build, install and use the package under Wine', 'test/package/windows/main.ts'],
+  ['redis', 'compare packages on Redis and on Ringlet', 'test/redis-packages/main.ts'],
+  ['bench', 'check that every benchmark still runs', AVA, '--config', 'test/bench.config.js'],
+  ['mutants', 'check that the simulator finds known bugs', 'test/mutants/main.ts'],
+  ['kills', 'kill a process while it writes', 'test/helpers/crash/kills-command.ts'],
+  [
+    'shared-kills',
+    'kill or suspend the host of a shared directory',
+    'test/helpers/shared/shared-kills-command.ts',
+  ],
+  [
+    'table-kills',
+    'kill the writers of a DynamoDB table',
+    'test/helpers/table/table-kills-command.ts',
+  ],
+  ['job-kills', 'kill job workers', 'test/helpers/jobs/job-kills-command.ts'],
+  [
+    'follow-kills',
+    'destroy the source of a continuous backup',
+    'test/helpers/follow/follow-kills-command.ts',
+  ],
+  [
+    'disk-faults',
+    'make real file systems fail (needs root)',
+    'test/helpers/disks/disk-faults-command.ts',
+  ],
+  ['flips', 'corrupt the files of stores and clusters', 'test/helpers/flips/flips-command.ts'],
+  [
+    'overload',
+    'send ten times the load that a cluster can handle',
+    'test/helpers/load/overload-command.ts',
+  ],
+  [
+    'job-sweep',
+    'simulate the job queue under all faults',
+    'test/helpers/jobs/job-sweep-command.ts',
+  ],
+  [
+    'churn',
+    'simulate 1,000 seeds in which nodes join and leave',
+    RINGLET,
+    'sim',
+    '--seeds',
+    '1000',
+    ...churnFlags,
+  ],
+  [
+    'ring-crashes',
+    'simulate a crash at every step of a ring change',
+    AVA,
+    '--timeout=60m',
+    'test/sim/ring-crashes.test.ts',
+    '--',
+    '--all',
+  ],
+  [
+    'try-table',
+    'run the tests of maps on a table under `ringlet try`',
+    RINGLET,
+    'try',
+    '--port',
+    '0',
+    '--',
+    'ava',
+    'test/stores/table.test.ts',
+  ],
+];
+const checks = new Map<string, Subcommand>(
+  rows.map(([name, description, ...program]) => [name, { description, program }]),
+);
+const usage = `Usage: npm run verify -- NAME [options]\n\n${listSubcommands(checks)}`;
+
+const [name = '--help', ...options] = process.argv.slice(2);
+const check = checks.get(name);
+if (check !== undefined) {
+  process.exitCode = runNode([...check.program, ...options]);
+} else if (name === '--help' || name === '-h') {
+  console.log(usage);
+} else {
+  console.error(`There is no check "${name}".\n\n${usage}`);
+  process.exitCode = 2;
+}
