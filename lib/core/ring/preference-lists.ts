@@ -1,23 +1,20 @@
 /**
- * HEADER
+ * Preference lists: the nodes that are responsible for a partition, in order (Dynamo §4.3, §4.6).
+ *
+ * A list is built by walking the ring clockwise from the partition and taking each node once. The
+ * first N nodes are the primaries (the replica nodes). The others are the fallback nodes, in the
+ * order in which they are used. If nodes share racks, the walk takes one node of each rack before
+ * it takes a second node of any rack, so that the primaries span as many racks as possible.
+ *
+ * Invariants:
+ * 1. A list contains each node at most once and begins with the partition's owner.
+ * 2. A shorter list is a prefix of a longer one.
+ * 3. Lists are frozen and shared.
  */
 
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import type { Ring } from './ring.ts';
-
-// Preference lists: the nodes that are responsible for a partition, in order (Dynamo §4.3, §4.6).
-//
-// The walk goes clockwise from the partition and takes each node once. Its first N nodes are the
-// primaries, all others are fallbacks, in the order in which they step in.
-//
-// Where nodes share racks it takes one of each rack before it takes a second one of any (Dynamo
-// §4.6), so that the primaries are in as many racks as they can be.
-//
-// Invariants:
-// 1. A list names a node at most once and begins with the partition's owner.
-// 2. A shorter list is the beginning of a longer one.
-// 3. Lists are frozen and shared.
 
 /**
  * The first `count` distinct nodes clockwise from the partition. Fewer if fewer own anything.

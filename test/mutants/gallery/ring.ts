@@ -4,7 +4,7 @@ import { type Mutant, ringChanges } from '../mutant.ts';
 const handoff = 'actors/maintenance/hinted-handoff.ts';
 const replicaServer = 'actors/request/replica-server.ts';
 const versionSet = 'lib/core/clock/version-set.ts';
-const preferenceList = 'lib/core/ring/ring.ts';
+const preferenceList = 'lib/core/ring/preference-lists.ts';
 const ringView = 'lib/core/ring/ring-view.ts';
 const membership = 'lib/core/ring/membership.ts';
 const intake = 'actors/ring/partition-fill.ts';

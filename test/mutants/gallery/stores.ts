@@ -295,7 +295,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['scenario'],
     changes: [
       {
-        file: 'lib/core/protocol/refusals.ts',
+        file: 'lib/core/protocol/send-rules.ts',
         replace: "(kind === MessageKind.ReplicaPutReply && message.answer === 'early')",
         by: "(kind === MessageKind.ReplicaPutReply && message.answer !== 'synced')",
       },
