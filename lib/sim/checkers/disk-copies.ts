@@ -6,7 +6,7 @@ import { decodeVersionSet } from '../../core/clock/version-set.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { SharedRun } from './checked-run.ts';
-import { writeNames } from './story.ts';
+import { writeNames } from './timeline.ts';
 
 export function checkDiskCopies({ world, plan, keys, oracle, model, report }: SharedRun): void {
   if (world.diskWatch === null) return;

@@ -49,7 +49,7 @@ import type { DottedSibling, VersionSet } from '../../core/clock/version-set.ts'
 import type { ActorId } from '../../core/clock/version-vector.ts';
 import { describeDot, describeValue } from '../../core/protocol/describe.ts';
 import { KeyHistory, NEVER, type Read, Write, type WriteOutcome } from './history.ts';
-import { readName, Story, writeName, writeNames } from './story.ts';
+import { readName, Timeline, writeName, writeNames } from './timeline.ts';
 
 export type { Read, Write, WriteOutcome } from './history.ts';
 
@@ -87,7 +87,7 @@ type Where = string | (() => string);
 export class Oracle {
   private readonly options: OracleOptions;
   private readonly histories = new Map<string, KeyHistory>();
-  private readonly story = new Story();
+  private readonly story = new Timeline();
   private eventCount = 0;
   private nowMs = 0;
   private waiver: string | null = null;
@@ -134,7 +134,7 @@ export class Oracle {
     const history = this.historyOf(key);
     for (const write of seen) assert(write.history === history, 'a context of another key');
     const write = new Write(this.eventCount++, history, value, seen, session, timeMs);
-    this.story.note(write);
+    this.story.record(write);
     this.options.onWrite?.(write);
     return write;
   }
@@ -240,7 +240,7 @@ export class Oracle {
     read.outcome = outcome;
     read.endedAt = this.eventCount++;
     read.endedMs = timeMs;
-    this.story.note(read);
+    this.story.record(read);
   }
 
   private checkRegularity(read: Read, missed: readonly Write[]): void {
@@ -409,7 +409,7 @@ export class Oracle {
     if (history.waiver !== null) return;
     history.waiver = reason;
     const text = `durability is no longer checked for this key, because ${reason}`;
-    this.story.note({ id: this.eventCount++, history, timeMs: this.nowMs, text });
+    this.story.record({ id: this.eventCount++, history, timeMs: this.nowMs, text });
   }
 
   /** False if I1, I2, I7 and I8 are waived for this key. */
@@ -450,7 +450,7 @@ export class Oracle {
     message: string,
     writes: readonly Write[],
   ): void {
-    const story = this.story.tell(history, writes);
+    const story = this.story.format(history, writes);
     this.options.report({ checker, key: history.key, message, story });
   }
 }

@@ -9,14 +9,14 @@ import { describeDot } from '../../core/protocol/describe.ts';
 import type { KeyHistory, Read, Write } from './history.ts';
 
 /** An event of a key that is neither a write nor a read. */
-interface Remark {
+interface Annotation {
   readonly id: number;
   readonly history: KeyHistory;
   readonly timeMs: number;
   readonly text: string;
 }
 
-type Subject = Write | Read | Remark;
+type TimelineEntry = Write | Read | Annotation;
 
 interface Line {
   /** The number of the event, counted over all keys. */
@@ -29,42 +29,42 @@ interface Line {
  * Writes, reads and remarks that are kept, of all keys together. One list is quicker than one for
  * each key: it stays in the processor's cache.
  */
-const SUBJECT_COUNT_MAX = 2 ** 14;
+const ENTRY_COUNT_MAX = 2 ** 14;
 
 /** More lines would hide what matters. */
 const LINE_COUNT_MAX = 32;
 
-export class Story {
-  private readonly subjects: Subject[] = [];
-  private subjectCount = 0;
+export class Timeline {
+  private readonly entries: TimelineEntry[] = [];
+  private entryCount = 0;
 
-  note(subject: Subject): void {
-    this.subjects[this.subjectCount++ % SUBJECT_COUNT_MAX] = subject;
+  record(entry: TimelineEntry): void {
+    this.entries[this.entryCount++ % ENTRY_COUNT_MAX] = entry;
   }
 
   /**
    * The newest lines about a key, oldest first. Before them stand older lines about `writes`, the
    * writes in question.
    */
-  tell(history: KeyHistory, writes: readonly Write[]): string[] {
-    const noted = this.subjects.filter((subject) => subject.history === history);
-    const newest = inOrder([...noted, ...history.committedWrites()]).slice(-LINE_COUNT_MAX);
-    const lives = inOrder(writes);
-    const older = lives.filter(({ at }) => newest.length === 0 || at < newest[0]!.at);
+  format(history: KeyHistory, writes: readonly Write[]): string[] {
+    const ofKey = this.entries.filter((entry) => entry.history === history);
+    const newest = inOrder([...ofKey, ...history.committedWrites()]).slice(-LINE_COUNT_MAX);
+    const writeLines = inOrder(writes);
+    const older = writeLines.filter(({ at }) => newest.length === 0 || at < newest[0]!.at);
     return [...older, ...newest].map(({ timeMs, text }) => `${timeMs.toFixed(3)} ms  ${text}`);
   }
 }
 
 /** The lines of some subjects, in order. A subject that is there twice has its lines once. */
-function inOrder(subjects: readonly Subject[]): Line[] {
-  return Array.from(new Set(subjects), linesOf)
+function inOrder(entries: readonly TimelineEntry[]): Line[] {
+  return Array.from(new Set(entries), linesOf)
     .flat()
     .sort((a, b) => a.at - b.at);
 }
 
-function linesOf(subject: Subject): Line[] {
-  if ('text' in subject) return [{ at: subject.id, timeMs: subject.timeMs, text: subject.text }];
-  return 'isRegular' in subject ? linesOfRead(subject) : linesOfWrite(subject);
+function linesOf(entry: TimelineEntry): Line[] {
+  if ('text' in entry) return [{ at: entry.id, timeMs: entry.timeMs, text: entry.text }];
+  return 'isRegular' in entry ? linesOfRead(entry) : linesOfWrite(entry);
 }
 
 function linesOfRead(read: Read): Line[] {
