@@ -23,7 +23,7 @@ import type { Replication } from '../core/config/replication.ts';
 import type { RingletError } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
 import { mergedCopies } from './checkers/convergence.ts';
-import { DotBinder } from './checkers/dots.ts';
+import { DotBinder } from './checkers/dot-binder.ts';
 import { Oracle, type Write } from './checkers/oracle.ts';
 import type { FaultModel } from './faults/fault-model.ts';
 import type { World, WorldObserver } from './world/world.ts';

@@ -1,4 +1,4 @@
-/** What `map.watch` tells, in virtual time. `lib/sim/checkers/told-changes.ts` judges it while nodes fail. */
+/** What `map.watch` tells, in virtual time. `lib/sim/checkers/watch-checker.ts` judges it while nodes fail. */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';

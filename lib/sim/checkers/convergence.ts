@@ -36,7 +36,7 @@ export class Convergence {
   }
 
   /** Counts the runs in which background work has something to do when the faults end. */
-  noteDifferences(): void {
+  countDivergence(): void {
     const { keys, sometimes } = this.run;
     sometimes('invariants: replicas differed at rest', !keys.every(this.isEqualEverywhere));
     sometimes('invariants: a hint was left at rest', this.hintCount > 0);
@@ -45,7 +45,7 @@ export class Convergence {
   }
 
   /** I4. */
-  awaitEqualCopies(): void {
+  awaitConvergence(): void {
     const { run } = this;
     const { world, keys, plan, isOver, report } = run;
     const { antiEntropyMs, scrubPeriodMs } = plan;
@@ -65,7 +65,7 @@ export class Convergence {
   }
 
   /** I17 of deletes. */
-  awaitCollection(): void {
+  awaitTombstoneGc(): void {
     const { run } = this;
     const { keys, plan, isOver, report } = run;
     const left = () => keys.filter((located) => this.hasTombstone(located));

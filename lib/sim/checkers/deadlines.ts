@@ -13,11 +13,11 @@ const REQUEST_MS_MAX = 120_000;
  * A coordinator goes on after it has answered its client: it waits for late replies, repairs
  * replicas and hands copies to fallbacks. All of that is over after this time.
  */
-const AFTERWORK_MS = 3_500;
+const COORDINATOR_CLEANUP_MS = 3_500;
 
 /** Lets time pass until nothing is under way, and no longer than coordinators go on. */
-export function awaitAfterwork(run: CheckedRun): void {
-  waitFor(run, AFTERWORK_MS, () => run.world.isAtRest);
+export function awaitCoordinatorCleanup(run: CheckedRun): void {
+  waitFor(run, COORDINATOR_CLEANUP_MS, () => run.world.isAtRest);
 }
 
 /** Clients with a request under way, each as often as it has one, and nodes that coordinate any. */
@@ -37,7 +37,7 @@ export function pendingCount(world: World): number {
 export function awaitRequests(run: CheckedRun): void {
   const { world, isOver, report } = run;
   if (waitFor(run, REQUEST_MS_MAX, () => pendingCount(world) === 0)) {
-    awaitAfterwork(run);
+    awaitCoordinatorCleanup(run);
     return;
   }
   if (isOver()) return;

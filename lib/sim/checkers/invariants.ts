@@ -14,9 +14,9 @@
  * | I7 | a session sees what it wrote, and never less than it saw | always | the same |
  * | I8 | with strict quorums and R + W > N a read sees every write acknowledged before it | always | the same |
  * | I9 | counters lose no addition, and count none twice | in a test | `test/sim/counters.test.ts` |
- * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/checkers/unneeded-writes.ts` |
+ * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
  * | I11 | each hash tree is that of the records | at rest | `lib/sim/checkers/hash-trees.ts` |
- * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/checkers/unneeded-writes.ts` |
+ * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
  * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/sessions.ts` |
  * | I14 | mailboxes, hints and requests keep to their limits | always | `lib/sim/checkers/limits.ts` |
  * | I15 | each partition has as many distinct owners as it can, and all members of an epoch have one ring | always | `lib/sim/checkers/ring-agreement.ts` |
@@ -26,9 +26,9 @@
  * | I19 | an item of a map is changed in one step, and several as a whole | at the end of a round | `lib/sim/checkers/item-history.ts` |
  * | I20 | what a map says of an item changes by a write alone, also when its process has died | at the end of a round | the same |
  * | I21 | requests end soon if one node is cut off and the others have enough copies | at rest | `lib/sim/swarm/cut-off.ts` |
- * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/checkers/told-changes.ts` |
+ * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/checkers/watch-checker.ts` |
  * | I23 | an item is found by the indexes of its map | always | `lib/sim/checkers/index-entries.ts` |
- * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/checkers/disk-copies.ts` |
+ * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/checkers/disk-redundancy.ts` |
  *
  * This file decides when each is checked.
  */
@@ -41,11 +41,11 @@ import type { ObservedEnvelope } from '../world/world.ts';
 import type { CheckedRun } from './checked-run.ts';
 import { Convergence, mergedCopies } from './convergence.ts';
 import { awaitRequests, checkNothingPending } from './deadlines.ts';
-import { checkDiskCopies } from './disk-copies.ts';
+import { checkDiskRedundancy } from './disk-redundancy.ts';
 import { checkHashTrees } from './hash-trees.ts';
 import { checkLimits } from './limits.ts';
+import { RedundantWriteChecker } from './redundant-write-checker.ts';
 import { RingAgreement } from './ring-agreement.ts';
-import { UnneededWrites } from './unneeded-writes.ts';
 
 /**
  * The oracle judges one in this many of the records that nodes send each other: decoding all would
@@ -62,7 +62,7 @@ export class Invariants {
   private readonly run: CheckedRun;
   private readonly ring: RingAgreement;
   private readonly convergence: Convergence;
-  private readonly unneeded: UnneededWrites;
+  private readonly redundantWrites: RedundantWriteChecker;
   private copyCount = 0;
   private checkCount = 0;
 
@@ -70,7 +70,7 @@ export class Invariants {
     this.run = run;
     this.ring = new RingAgreement(run);
     this.convergence = new Convergence(run);
-    this.unneeded = new UnneededWrites(run);
+    this.redundantWrites = new RedundantWriteChecker(run);
   }
 
   /** Judges what replicas are told: I3, I5 and I6. */
@@ -78,7 +78,7 @@ export class Invariants {
     if (message.kind !== MessageKind.ReplicaPut) return;
     // Items of maps have a judge of their own.
     if (message.copies.some(({ key }) => !isBucketKey(key))) return;
-    this.unneeded.onReplicaPut(source, target, message);
+    this.redundantWrites.onReplicaPut(source, target, message);
     for (const { key, record } of message.copies) {
       if (this.copyCount++ % SAMPLE_EVERY !== 0) continue;
       this.run.oracle.checkSet(key, decodeVersionSet(record), 'a write to a replica');
@@ -87,7 +87,7 @@ export class Invariants {
 
   /** A node has committed. */
   onCommitted(puts: readonly CommittedPut[]): void {
-    this.unneeded.onCommitted(puts);
+    this.redundantWrites.onCommitted(puts);
   }
 
   /** Checks the ring that a world begins with. */
@@ -99,7 +99,7 @@ export class Invariants {
   checkRunning(): void {
     checkLimits(this.run);
     this.ring.checkEpochs();
-    checkDiskCopies(this.run);
+    checkDiskRedundancy(this.run);
     if (this.checkCount++ % TREES_EVERY === 0) checkHashTrees(this.run);
   }
 
@@ -108,15 +108,15 @@ export class Invariants {
    * fails.
    */
   checkAtRest(): void {
-    const { run, ring, convergence, unneeded } = this;
+    const { run, ring, convergence, redundantWrites } = this;
     const checks = [
       () => this.endRequests(),
       () => ring.awaitChange(),
       () => (run.revive() ? this.endRequests() : undefined),
-      () => convergence.awaitEqualCopies(),
-      () => (run.plan.awaitsCollection ? convergence.awaitCollection() : undefined),
-      () => unneeded.checkReads(),
-      () => unneeded.checkRepeats(),
+      () => convergence.awaitConvergence(),
+      () => (run.plan.awaitsCollection ? convergence.awaitTombstoneGc() : undefined),
+      () => redundantWrites.checkReads(),
+      () => redundantWrites.checkRedelivery(),
       ...run.keys.map((located) => () => this.checkKey(located)),
       () => checkHashTrees(run),
       () => checkNothingPending(run),
@@ -130,7 +130,7 @@ export class Invariants {
   }
 
   private endRequests(): void {
-    this.convergence.noteDifferences();
+    this.convergence.countDivergence();
     awaitRequests(this.run);
   }
 

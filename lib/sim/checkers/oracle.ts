@@ -48,10 +48,10 @@ import { assert } from '../../core/base/assert.ts';
 import type { DottedSibling, VersionSet } from '../../core/clock/version-set.ts';
 import type { ActorId } from '../../core/clock/version-vector.ts';
 import { describeDot, describeValue } from '../../core/protocol/describe.ts';
-import { KeyHistory, NEVER, type Read, Write, type WriteOutcome } from './history.ts';
+import { KeyHistory, NEVER, type Read, Write, type WriteOutcome } from './key-history.ts';
 import { readName, Timeline, writeName, writeNames } from './timeline.ts';
 
-export type { Read, Write, WriteOutcome } from './history.ts';
+export type { Read, Write, WriteOutcome } from './key-history.ts';
 
 /** The broken invariant, as reports name it. */
 export type OracleChecker =

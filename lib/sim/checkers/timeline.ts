@@ -6,7 +6,7 @@
  * Invariant: lines are in the order in which things happened.
  */
 import { describeDot } from '../../core/protocol/describe.ts';
-import type { KeyHistory, Read, Write } from './history.ts';
+import type { KeyHistory, Read, Write } from './key-history.ts';
 
 /** An event of a key that is neither a write nor a read. */
 interface Annotation {

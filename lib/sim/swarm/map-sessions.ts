@@ -35,7 +35,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-entries.ts';
 import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
-import { ToldChanges } from '../checkers/told-changes.ts';
+import { WatchChecker } from '../checkers/watch-checker.ts';
 import type { Plan } from '../plan/plan.ts';
 
 interface MapSessionsOptions extends SharedRun {
@@ -272,7 +272,7 @@ export class MapSessions {
     const decide = (items: readonly Item[]) => {
       operation.found = items.map(foundValueOf);
       for (const [index, location] of this.locations.entries()) {
-        this.process.told?.onRead(location, items[index]!);
+        this.process.watchChecker?.onRead(location, items[index]!);
       }
       return items.map(() => null);
     };
@@ -382,7 +382,7 @@ export class MapSessions {
     operation.end('done', this.options.world.nowMs, ticket);
     // To delete what is not there is no change.
     const written = operation.writes.filter((key) => !operation.deletes.includes(key));
-    for (const key of written) this.process.told?.onChanged(key, ticket);
+    for (const key of written) this.process.watchChecker?.onChanged(key, ticket);
   }
 
   private follow<Result>(
@@ -434,7 +434,7 @@ class Process {
   isAlive = true;
   isStarting = false;
   /** `null` if nobody watches the items. */
-  told: ToldChanges | null = null;
+  watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();
 
   constructor({ world, plan }: Pick<MapSessionsOptions, 'world' | 'plan'>) {
@@ -502,11 +502,11 @@ class Process {
   watch({ model, plan, report }: Pick<MapSessionsOptions, 'model' | 'plan' | 'report'>): void {
     // Beyond the model all copies of an item may be lost, and the rest be equal and count as intact again.
     const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
-    const told = new ToldChanges(report, isIntact);
+    const watchChecker = new WatchChecker(report, isIntact);
     const prefix = mapPrefix('m');
     const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
-    this.keeper.changes.add({ from, to, onChange: told.onChange });
-    this.told = told;
+    this.keeper.changes.add({ from, to, onChange: watchChecker.onChange });
+    this.watchChecker = watchChecker;
   }
 
   /** Ends its requests, also those that its client has not sent yet. */

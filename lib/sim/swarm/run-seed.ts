@@ -29,7 +29,7 @@ import { Prng } from '../../core/base/prng.ts';
 import { messageOf } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { partitionOfHash } from '../../core/ring/ring.ts';
-import { DotBinder } from '../checkers/dots.ts';
+import { DotBinder } from '../checkers/dot-binder.ts';
 import { Invariants } from '../checkers/invariants.ts';
 import { Oracle, type Write } from '../checkers/oracle.ts';
 import { FaultModel, type PartitionCopies } from '../faults/fault-model.ts';

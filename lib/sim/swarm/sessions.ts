@@ -35,7 +35,7 @@ import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
-import type { DotBinder } from '../checkers/dots.ts';
+import type { DotBinder } from '../checkers/dot-binder.ts';
 import type { Read, Write } from '../checkers/oracle.ts';
 import { isQuorumRead, type LocatedKey } from '../plan/buckets.ts';
 

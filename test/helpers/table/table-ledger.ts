@@ -1,11 +1,11 @@
 /**
  * Reads the lines of `table-writer.ts` for one round, and gives them to the judges of a cluster: lists to a `SharedLog`,
- * changes and reads of items to an `ItemHistory`, and what the watch has told to `ToldChanges`.
+ * changes and reads of items to an `ItemHistory`, and what the watch has told to `WatchChecker`.
  */
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-history.ts';
-import { ToldChanges } from '../../../lib/sim/checkers/told-changes.ts';
+import { WatchChecker } from '../../../lib/sim/checkers/watch-checker.ts';
 import { type Lists, SharedLog } from '../shared/shared-log.ts';
 import {
   type Decision,
@@ -136,7 +136,7 @@ export class TableLedger {
     this.count('told changes judged', this.told.length);
     const problems: string[] = [];
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
-    const judge = new ToldChanges(report, () => true);
+    const judge = new WatchChecker(report, () => true);
     const tell = (key: string, ticket: number, value: Found, before: Found) => {
       const place = locationOf(key);
       const change = { item: itemOf(ticket, value), before: bytesOf(before), isInitial: false };

@@ -22,7 +22,7 @@ import {
   nodeOfActor,
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
-import { NEVER } from '../../../lib/sim/checkers/history.ts';
+import { NEVER } from '../../../lib/sim/checkers/key-history.ts';
 import {
   Oracle,
   type OracleChecker,

@@ -11,14 +11,14 @@ import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 
-interface Told {
+interface DeliveredChanges {
   readonly tickets: Set<number>;
   item: Item;
 }
 
 /** What one process has told. */
-export class ToldChanges {
-  private readonly told = new Map<RecordKey, Told>();
+export class WatchChecker {
+  private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
   private readonly isIntact: (partition: PartitionId) => boolean;
 
@@ -35,9 +35,9 @@ export class ToldChanges {
     { recordKey, item, before }: StoredChange,
     { partition }: ItemLocation,
   ): void => {
-    const last = this.told.get(recordKey);
+    const last = this.delivered.get(recordKey);
     if (last === undefined || !this.isIntact(partition)) {
-      this.told.set(recordKey, { tickets: new Set([item.ticket]), item });
+      this.delivered.set(recordKey, { tickets: new Set([item.ticket]), item });
       return;
     }
     const name = describeKey(recordKey);
@@ -53,13 +53,13 @@ export class ToldChanges {
 
   /** A change has ended well. */
   onChanged(key: RecordKey, ticket: number): void {
-    if (this.told.get(key)?.tickets.has(ticket) === true) return;
+    if (this.delivered.get(key)?.tickets.has(ticket) === true) return;
     this.report(`a change to ${describeKey(key)} completed, but was not delivered to watchers`);
   }
 
   /** Somebody has read an item, and nobody is changing it. */
   onRead({ partition, recordKey }: ItemLocation, { value }: Item): void {
-    const last = this.told.get(recordKey);
+    const last = this.delivered.get(recordKey);
     if (last === undefined || isSame(value, last.item.value) || !this.isIntact(partition)) return;
     this.report(
       `the value of ${describeKey(recordKey)} differs from the last change delivered to watchers`,

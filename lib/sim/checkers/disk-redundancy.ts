@@ -8,7 +8,7 @@ import { plannedDiskOf } from '../plan/disks.ts';
 import type { SharedRun } from './checked-run.ts';
 import { writeNames } from './timeline.ts';
 
-export function checkDiskCopies({ world, plan, keys, oracle, model, report }: SharedRun): void {
+export function checkDiskRedundancy({ world, plan, keys, oracle, model, report }: SharedRun): void {
   if (world.diskWatch === null) return;
   const disks = new Set(world.nodes.map((node) => plannedDiskOf(plan, node)!));
   for (const disk of disks) {

@@ -25,7 +25,7 @@ import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 import { isTombstone } from './convergence.ts';
-import { awaitAfterwork, pendingCount } from './deadlines.ts';
+import { awaitCoordinatorCleanup, pendingCount } from './deadlines.ts';
 
 /**
  * One write to a replica in this many is kept, to be delivered once more at rest; the newest of
@@ -45,7 +45,7 @@ interface RepeatedPut {
   readonly message: ReplicaPut;
 }
 
-export class UnneededWrites {
+export class RedundantWriteChecker {
   private readonly run: CheckedRun;
   private putCount = 0;
   private repeated: RepeatedPut[] = [];
@@ -86,7 +86,7 @@ export class UnneededWrites {
     const { epoch } = world.ring;
     const readBefore = this.recordChangeCount;
     for (const located of keys) this.readEverywhere(located);
-    awaitAfterwork(this.run);
+    awaitCoordinatorCleanup(this.run);
     if (this.recordChangeCount > readBefore && this.isRingAtRest(epoch)) {
       report('I12 purity', 'a read modified a replica, although all replicas were identical');
     }
@@ -118,7 +118,7 @@ export class UnneededWrites {
    * I10. Partitions with a hurt copy are left out: what a message brought may have been lost since,
    * and is rightly stored once more.
    */
-  checkRepeats(): void {
+  checkRedelivery(): void {
     const { world, model, sometimes, report } = this.run;
     const { epoch } = world.ring;
     for (const { source, target, message } of this.repeated) {
