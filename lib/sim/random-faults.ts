@@ -5,7 +5,7 @@
 import type { PartitionId } from '../core/base/address.ts';
 import { Prng } from '../core/base/prng.ts';
 import type { LinkSettings } from '../core/network/rules.ts';
-import { FaultModel, type PartitionCopies } from './faults/fault-model.ts';
+import { FaultModel, type PartitionReplicas } from './faults/fault-model.ts';
 import { linkSettingsOf } from './faults/link-faults.ts';
 import { Nemesis } from './faults/nemesis.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
@@ -52,7 +52,7 @@ export class RandomFaults implements FaultSource {
     const { plan, onBeyond, onWrongOpen } = this.options;
     const model = new FaultModel({
       isWithinModel: plan.isWithinModel,
-      partitions: copiesOf(world, plan),
+      partitions: partitionReplicasOf(world, plan),
       onBeyond,
     });
     const random = new Prng(plan.seed).split('nemesis');
@@ -89,14 +89,14 @@ export class RandomFaults implements FaultSource {
  * A user's buckets are not known in advance, and any of them may use fallbacks. So all nodes may
  * hold copies.
  */
-function copiesOf({ ring, nodes }: World, { w, dw = w }: Plan) {
-  const copies = new Map<PartitionId, PartitionCopies>();
+function partitionReplicasOf({ ring, nodes }: World, { w, dw = w }: Plan) {
+  const replicas = new Map<PartitionId, PartitionReplicas>();
   for (let index = 0; index < ring.partitionCount; index++) {
-    copies.set(index as PartitionId, {
+    replicas.set(index as PartitionId, {
       holders: nodes,
       syncedCountMin: dw,
       countsUnsynced: dw < w,
     });
   }
-  return copies;
+  return replicas;
 }

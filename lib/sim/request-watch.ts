@@ -22,7 +22,7 @@ import type { VersionVector } from '../core/clock/version-vector.ts';
 import type { Replication } from '../core/config/replication.ts';
 import type { RingletError } from '../core/errors.ts';
 import { describeKey } from '../core/protocol/describe.ts';
-import { mergedCopies } from './checkers/convergence.ts';
+import { mergeReplicas } from './checkers/convergence.ts';
 import { DotBinder } from './checkers/dot-binder.ts';
 import { Oracle, type Write } from './checkers/oracle.ts';
 import type { FaultModel } from './faults/fault-model.ts';
@@ -211,7 +211,7 @@ export class RequestWatch {
     if (world === null) return;
     for (const { key, partition, n } of this.keys.values()) {
       const replicas = world.preferenceLists.of(partition, n);
-      const merged = mergedCopies(world, partition, key, replicas);
+      const merged = mergeReplicas(world, partition, key, replicas);
       this.oracle.checkFinal(key, merged, world.nowMs);
     }
   }

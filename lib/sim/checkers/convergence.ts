@@ -10,7 +10,7 @@ import { decodeVersionSet, isDeleted, mergeRecords } from '../../core/clock/vers
 import { describeAddress, describeKey, describeRecord } from '../../core/protocol/describe.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
-import { areEqualCopies } from '../world/stored-keys.ts';
+import { areReplicasEqual } from '../world/stored-keys.ts';
 import type { World } from '../world/world.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 
@@ -100,13 +100,13 @@ export class Convergence {
       return record !== null && !(record === CORRUPT ? keepers : owners).includes(node);
     });
     if (isStray) return false;
-    const copies = records.filter(({ node }) => owners.includes(node));
-    return areEqualCopies(copies.map(({ record }) => record));
+    const replicas = records.filter(({ node }) => owners.includes(node));
+    return areReplicasEqual(replicas.map(({ record }) => record));
   };
 }
 
 /** All readable copies of a key at some nodes, merged into one; `null` if there is none. */
-export function mergedCopies(
+export function mergeReplicas(
   world: World,
   partition: PartitionId,
   key: RecordKey,

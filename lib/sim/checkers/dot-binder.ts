@@ -73,7 +73,7 @@ export class DotBinder {
       if (found === null) continue;
       const { write, sibling } = found;
       if (write.isReplacing) {
-        const others = writesIn(otherCopy(world, node, put), write);
+        const others = writesIn(otherRecord(world, node, put), write);
         this.oracle.noteReplaced(write, [...writesBefore(put, write), ...others]);
       }
       write.deletesBeside = siblings
@@ -114,7 +114,7 @@ function writesBefore(put: CommittedPut, write: Write): Write[] {
 }
 
 /** The node's other copy of the key: a hint beside its own record, or the reverse. */
-function otherCopy(world: World, node: ActorAddress, put: CommittedPut): Uint8Array | null {
+function otherRecord(world: World, node: ActorAddress, put: CommittedPut): Uint8Array | null {
   const store = world.store(node);
   const { space, partition, key } = put;
   const other = (space === 'records' ? store.hints : store).get(partition, key);

@@ -39,7 +39,7 @@ import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { ObservedEnvelope } from '../world/world.ts';
 import type { CheckedRun } from './checked-run.ts';
-import { Convergence, mergedCopies } from './convergence.ts';
+import { Convergence, mergeReplicas } from './convergence.ts';
 import { awaitRequests, checkNothingPending } from './deadlines.ts';
 import { checkDiskRedundancy } from './disk-redundancy.ts';
 import { checkHashTrees } from './hash-trees.ts';
@@ -138,6 +138,6 @@ export class Invariants {
   private checkKey({ key, partition, bucket }: LocatedKey): void {
     const { world, oracle } = this.run;
     const owners = world.preferenceLists.of(partition, bucket.replication.n);
-    oracle.checkFinal(key, mergedCopies(world, partition, key, owners), world.nowMs);
+    oracle.checkFinal(key, mergeReplicas(world, partition, key, owners), world.nowMs);
   }
 }

@@ -62,7 +62,7 @@ export function damageOf(kind: FaultKind, durability: Plan['durability']): Damag
 }
 
 /** Where the records of a partition are. */
-export interface PartitionCopies {
+export interface PartitionReplicas {
   /** The nodes that may hold one of a write's W copies; `null`: any node. */
   readonly holders: readonly ActorAddress[] | null;
   /** The smallest DW of all writes to the partition's keys. */
@@ -74,7 +74,7 @@ export interface PartitionCopies {
 interface FaultModelOptions {
   readonly isWithinModel: boolean;
   /** The partitions that hold anything. */
-  readonly partitions: ReadonlyMap<PartitionId, PartitionCopies>;
+  readonly partitions: ReadonlyMap<PartitionId, PartitionReplicas>;
   /**
    * More copies of a partition are hurt than the model allows. Called at most once for each
    * partition.
@@ -86,7 +86,7 @@ interface FaultModelOptions {
   readonly isOnAllDisks?: boolean;
 }
 
-interface PartitionState extends PartitionCopies {
+interface PartitionState extends PartitionReplicas {
   /** Holders that lost something since the last repair. */
   readonly hurt: Set<ActorAddress>;
   isBeyond: boolean;

@@ -25,7 +25,7 @@ interface PlannedBucket {
   /** The quorums of requests that override those of the bucket. */
   readonly ownReplication: Replication;
   /** Every acknowledged write is at this many nodes or more. */
-  readonly copyCountMin: number;
+  readonly replicaCountMin: number;
   /** Every acknowledged write was synced by this many nodes or more. */
   readonly syncedCountMin: number;
   /** Some writes are acknowledged with copies that are not synced. */
@@ -68,7 +68,7 @@ function createBucket(plan: Plan, index: number): PlannedBucket {
     prefix: bucketPrefix(`b${index}`),
     replication,
     ownReplication,
-    copyCountMin: Math.min(...used.map((each) => each.w)),
+    replicaCountMin: Math.min(...used.map((each) => each.w)),
     syncedCountMin: Math.min(...used.map((each) => each.dw ?? each.w)),
     countsUnsynced: used.some(({ w, dw = w }) => dw < w),
     isStrict: used.every((each) => each.strict),
@@ -99,10 +99,10 @@ function drawOwn(own: Replication, random: Prng): Replication {
  * True if a read that waits for R replies meets a copy of every write that was acknowledged before.
  */
 export function isQuorumRead(
-  { replication, copyCountMin, isStrict }: PlannedBucket,
+  { replication, replicaCountMin, isStrict }: PlannedBucket,
   r: number,
 ): boolean {
-  return isStrict && r + copyCountMin > replication.n;
+  return isStrict && r + replicaCountMin > replication.n;
 }
 
 /** A key and its place on the ring. */

@@ -124,8 +124,10 @@ function drawNodes(random: Prng): number {
 /** N, R, W are the paper's 3, 2, 2 in half of the runs. There are seldom more copies than nodes. */
 function drawReplication(random: Prng, nodes: number): Pick<Plan, 'n' | 'r' | 'w'> {
   if (nodes >= 3 && random.chance(0.5)) return { n: 3, r: 2, w: 2 };
-  const copies = random.chance(0.1) ? 1 + random.int(REPLICATION_FACTOR_MAX) : 1 + random.int(5);
-  const n = random.chance(0.15) ? copies : Math.min(copies, nodes);
+  const replicaCount = random.chance(0.1)
+    ? 1 + random.int(REPLICATION_FACTOR_MAX)
+    : 1 + random.int(5);
+  const n = random.chance(0.15) ? replicaCount : Math.min(replicaCount, nodes);
   const quorum = () => 1 + random.int(Math.min(n, nodes));
   return { n, r: quorum(), w: quorum() };
 }

@@ -32,7 +32,7 @@ import { partitionOfHash } from '../../core/ring/ring.ts';
 import { DotBinder } from '../checkers/dot-binder.ts';
 import { Invariants } from '../checkers/invariants.ts';
 import { Oracle, type Write } from '../checkers/oracle.ts';
-import { FaultModel, type PartitionCopies } from '../faults/fault-model.ts';
+import { FaultModel, type PartitionReplicas } from '../faults/fault-model.ts';
 import { linkSettingsOf } from '../faults/link-faults.ts';
 import { Nemesis } from '../faults/nemesis.ts';
 import { isRingKind } from '../faults/ring-faults.ts';
@@ -356,7 +356,11 @@ class Run {
 
   private createModel(world: World, keys: readonly LocatedKey[]): FaultModel {
     const { isWithinModel, faults } = this.plan;
-    const partitions = copiesOf(world, [...keys, ...this.itemsOf(world)], faults.some(isRingKind));
+    const partitions = partitionReplicasOf(
+      world,
+      [...keys, ...this.itemsOf(world)],
+      faults.some(isRingKind),
+    );
     const onBeyond = (partition: PartitionId) => {
       for (const located of keys) {
         if (located.partition === partition)
@@ -473,25 +477,25 @@ interface ModelledKey {
 }
 
 /** For each partition, the nodes that may hold its copies and the smallest DW of its keys. */
-function copiesOf(
+function partitionReplicasOf(
   { preferenceLists, nodes }: World,
   keys: readonly ModelledKey[],
   hasRingChanges: boolean,
 ) {
-  const copies = new Map<PartitionId, PartitionCopies>();
+  const replicas = new Map<PartitionId, PartitionReplicas>();
   for (const { partition, bucket } of keys) {
     const owners = preferenceLists.of(partition, bucket.replication.n);
     const own = bucket.isStrict ? owners : nodes;
-    const known = copies.get(partition);
+    const known = replicas.get(partition);
     const syncedCountMin = known?.syncedCountMin ?? bucket.syncedCountMin;
     const holders = known?.holders ?? [];
-    copies.set(partition, {
+    replicas.set(partition, {
       holders: hasRingChanges ? null : own.length > holders.length ? own : holders,
       syncedCountMin: Math.min(bucket.syncedCountMin, syncedCountMin),
       countsUnsynced: bucket.countsUnsynced || known?.countsUnsynced === true,
     });
   }
-  return copies;
+  return replicas;
 }
 
 function worldOptionsOf(plan: Plan): WorldOptions {

@@ -45,15 +45,15 @@ export function deliverableHintCount(world: World): number {
 
 export function isEqualEverywhere(world: World, { partition, key, n }: StoredKey): boolean {
   const replicas = world.preferenceLists.of(partition, n);
-  const copies = world.recordsOf(partition, key).filter(({ node }) => replicas.includes(node));
-  return areEqualCopies(copies.map(({ record }) => record));
+  const stored = world.recordsOf(partition, key).filter(({ node }) => replicas.includes(node));
+  return areReplicasEqual(stored.map(({ record }) => record));
 }
 
 /**
  * True if all records are the same bytes, or if there is none. Where no node has a sound copy,
  * damaged ones count as none.
  */
-export function areEqualCopies(records: readonly StoredRecord[]): boolean {
+export function areReplicasEqual(records: readonly StoredRecord[]): boolean {
   const present = records.filter((record) => record instanceof Uint8Array);
   const [first, ...others] = present;
   if (first === undefined) return true;

@@ -117,7 +117,7 @@ export interface WorldOptions extends ClusterOptions {
  * The smallest table of shared copies that there can be. It fills at once, so that copies are soon
  * overwritten by others.
  */
-const SHARED_COPY_BYTES = 0;
+const READ_CACHE_BYTES = 0;
 
 /** When the wall clock starts: any fixed time will do. */
 const WALL_START_MS = 1_767_225_600_000;
@@ -195,7 +195,7 @@ export class World {
     if (observer.onVerdict !== undefined) {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
-    this.memory = new HostMemory(readsDirectly ? SHARED_COPY_BYTES : null);
+    this.memory = new HostMemory(readsDirectly ? READ_CACHE_BYTES : null);
     this.mail = this.createMail(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),

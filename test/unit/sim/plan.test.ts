@@ -162,7 +162,7 @@ test('a bucket counts on the least W that any of its writes may have, and on the
   fc.assert(
     fc.property(manyBuckets, (plan) => {
       for (const { bucket } of planKeys(plan)) {
-        const { replication, ownReplication, copyCountMin, isStrict } = bucket;
+        const { replication, ownReplication, replicaCountMin: copyCountMin, isStrict } = bucket;
         const used = plan.ownQuorumShare === 0 ? [replication] : [replication, ownReplication];
         t.is(copyCountMin, Math.min(...used.map(({ w }) => w)));
         t.is(
