@@ -157,10 +157,10 @@ export class RequestWatch {
       this.waive(key, 'a write used a context that no response in this run returned');
     const write = this.oracle.beginWrite(key, value, seen ?? [], this.nowMs, session);
     return {
-      onAsked: (client, requestId) => this.dots.noteRequest(client, requestId, write),
+      onAsked: (client, requestId) => this.dots.recordRequest(client, requestId, write),
       onDone: (result) => {
         this.oracle.endWrite(write, 'ok', this.nowMs);
-        if (result.context !== null) remember(watched, result.context, write.answered);
+        if (result.context !== null) remember(watched, result.context, write.coveredWrites);
       },
       onFailed: ({ definite }) => {
         this.oracle.endWrite(write, definite ? 'fail' : 'info', this.nowMs);

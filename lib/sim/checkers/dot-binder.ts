@@ -32,7 +32,7 @@ import type { World } from '../world/world.ts';
 import type { Oracle, Write } from './oracle.ts';
 
 /** Statuses of answers to writes that were not stored. */
-const refusals: ReadonlySet<PutStatus> = new Set([
+const rejectedStatuses: ReadonlySet<PutStatus> = new Set([
   'unavailable',
   'unknown-dot',
   'too-many-siblings',
@@ -50,7 +50,7 @@ export class DotBinder {
   }
 
   /** Call this when a client has sent a write. */
-  noteRequest(client: ActorAddress, requestId: RequestId, write: Write): void {
+  recordRequest(client: ActorAddress, requestId: RequestId, write: Write): void {
     let requests = this.requests.get(client);
     if (requests === undefined) {
       requests = new Map();
@@ -61,7 +61,7 @@ export class DotBinder {
 
   /** Call this when a node has committed a turn and has not yet sent anything. */
   onCommitted(world: World, node: ActorAddress, puts: readonly CommittedPut[]): void {
-    for (const put of puts) if (put.record === null) this.noteRemoved(put);
+    for (const put of puts) if (put.record === null) this.recordRemoval(put);
     const cell = world.cell(node);
     const writes = this.writesOf(cell);
     if (writes.length === 0) return;
@@ -74,9 +74,9 @@ export class DotBinder {
       const { write, sibling } = found;
       if (write.isReplacing) {
         const others = writesIn(otherRecord(world, node, put), write);
-        this.oracle.noteReplaced(write, [...writesBefore(put, write), ...others]);
+        this.oracle.recordReplaced(write, [...writesBefore(put, write), ...others]);
       }
-      write.deletesBeside = siblings
+      write.siblingTombstones = siblings
         .filter((other) => other !== sibling && other.value === null)
         .map((other) => write.history.writeOf(other))
         .filter((other) => other !== undefined);
@@ -84,9 +84,9 @@ export class DotBinder {
     }
   }
 
-  private noteRemoved({ space, key, previous }: CommittedPut): void {
+  private recordRemoval({ space, key, previous }: CommittedPut): void {
     if (space !== 'records' || !(previous instanceof Uint8Array) || !isBucketKey(key)) return;
-    this.oracle.noteRemoved(key, decodeVersionSet(previous));
+    this.oracle.recordRemoval(key, decodeVersionSet(previous));
   }
 
   /** The client writes that the present turn took and did not refuse, in order. */
@@ -99,7 +99,7 @@ export class DotBinder {
       const write = this.requests.get(takenSources[index]!)?.get(message.requestId);
       assert(write !== undefined, 'the write is known');
       write.isReplacing = message.isReplacing;
-      if (message.value !== null || !isRefused(cell, takenSources[index]!, message)) {
+      if (message.value !== null || !isRejected(cell, takenSources[index]!, message)) {
         writes.push(write);
       }
     }
@@ -133,14 +133,14 @@ function heldBy({ space }: CommittedPut, stored: Uint8Array): Uint8Array {
   return space === 'hints' ? decodeHint(stored).record : stored;
 }
 
-function isRefused(cell: NodeCell, client: ActorAddress, { requestId }: ClientPut): boolean {
+function isRejected(cell: NodeCell, client: ActorAddress, { requestId }: ClientPut): boolean {
   assert(isClientAddress(client), 'a client puts');
   return cell.outboxMessages.some(
     (reply, index) =>
       reply.kind === MessageKind.ClientPutReply &&
       reply.requestId === requestId &&
       cell.outboxTargets[index] === client &&
-      refusals.has(reply.status),
+      rejectedStatuses.has(reply.status),
   );
 }
 

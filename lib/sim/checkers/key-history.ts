@@ -79,7 +79,7 @@ export class Write {
    * Tombstones beside which it was committed. The context in its answer covers them although its
    * client has not read them: there is no value to read.
    */
-  deletesBeside: readonly Write[] = none;
+  siblingTombstones: readonly Write[] = none;
   readonly history: KeyHistory;
   readonly session: number | null;
   readonly beganMs: number;
@@ -112,8 +112,8 @@ export class Write {
   }
 
   /** The writes that the context in its answer covers, if the answer has one. */
-  get answered(): readonly Write[] {
-    return this.deletesBeside.length === 0 ? [this] : [this, ...this.deletesBeside];
+  get coveredWrites(): readonly Write[] {
+    return this.siblingTombstones.length === 0 ? [this] : [this, ...this.siblingTombstones];
   }
 
   /** True if `value` is what it wrote. */
@@ -157,7 +157,7 @@ const none: readonly Write[] = [];
  * Writes that a walk has still to visit. Empty between walks. It is shared so that a walk allocates
  * nothing.
  */
-const open: Write[] = [];
+const stack: Write[] = [];
 
 /**
  * Writes of a key that a session is remembered to know, the newest. More would make each read
@@ -185,9 +185,9 @@ export class KeyHistory {
    * The writes of the last version set that was found sound, in the order of its siblings. The next
    * set is mostly the same one.
    */
-  lastMet: readonly Write[] = none;
+  lastVerified: readonly Write[] = none;
   /** Writes that failed for certain and yet have had a dot. */
-  readonly doubtful = new Set<Write>();
+  readonly failedWithDot = new Set<Write>();
   /** Why this key is not promised that its copies survive; `null` if it is. */
   waiver: string | null = null;
   private acknowledgementCount = 0;
@@ -262,14 +262,14 @@ export class KeyHistory {
    *
    * @param forgotten The result of {@link forgottenBy}
    */
-  learnRead({ session, floor, seen }: Read, forgotten: readonly Write[]): void {
+  recordSessionRead({ session, floor, seen }: Read, forgotten: readonly Write[]): void {
     if (session === null) return;
     const known = this.floorOf(session);
     this.setFloor(session, seen, known === floor ? forgotten : this.uncovered(seen, known));
   }
 
   /** Notes that the session of `write` knows this write, which was acknowledged. */
-  learnWrite(write: Write): void {
+  recordSessionWrite(write: Write): void {
     if (write.session === null) return;
     const known = this.floorOf(write.session);
     const isBasedOnAll = known === write.seen && !this.lastWriterWins;
@@ -294,16 +294,16 @@ export class KeyHistory {
     return [...this.dots.values()].flatMap((ofActor) => [...ofActor.values()]);
   }
 
-  /** {@link lastMet} if these are its dots, else `null`. */
-  writesLastMet(siblings: readonly Dot[]): readonly Write[] | null {
-    const { lastMet } = this;
-    if (lastMet.length !== siblings.length) return null;
+  /** {@link lastVerified} if these are its dots, else `null`. */
+  lastVerifiedWrites(siblings: readonly Dot[]): readonly Write[] | null {
+    const { lastVerified } = this;
+    if (lastVerified.length !== siblings.length) return null;
     for (let index = 0; index < siblings.length; index++) {
       const { actor, counter } = siblings[index]!;
-      const dot = lastMet[index]!.dot;
+      const dot = lastVerified[index]!.dot;
       if (dot === null || dot.counter !== counter || dot.actor !== actor) return null;
     }
-    return lastMet;
+    return lastVerified;
   }
 
   /** Gives `dot` to `write`. @param at The number of the event */
@@ -313,7 +313,7 @@ export class KeyHistory {
       ofActor = new Map();
       this.dots.set(dot.actor, ofActor);
     }
-    this.lastMet = none;
+    this.lastVerified = none;
     ofActor.set(dot.counter, write);
     write.dot = dot;
     write.boundAt = at;
@@ -364,11 +364,11 @@ export class KeyHistory {
   }
 
   private supersede(writes: readonly Write[], order: number): void {
-    for (const write of writes) open.push(write);
-    for (let write = open.pop(); write !== undefined; write = open.pop()) {
+    for (const write of writes) stack.push(write);
+    for (let write = stack.pop(); write !== undefined; write = stack.pop()) {
       if (write.supersededAt !== NEVER) continue;
       write.supersededAt = order;
-      for (const seen of write.seen) open.push(seen);
+      for (const seen of write.seen) stack.push(seen);
     }
   }
 
@@ -426,8 +426,8 @@ export class KeyHistory {
       if (target.supersededAt < supersededAtMin) supersededAtMin = target.supersededAt;
     }
     let missing = targets.length;
-    for (const write of writes) open.push(write);
-    for (let write = open.pop(); write !== undefined; write = open.pop()) {
+    for (const write of writes) stack.push(write);
+    for (let write = stack.pop(); write !== undefined; write = stack.pop()) {
       if (write.order <= orderMin || write.acknowledgedAt < supersededAtMin) continue;
       for (const seen of write.seen) {
         if (seen.wantedIn === walk) {
@@ -436,9 +436,9 @@ export class KeyHistory {
         }
         if (seen.visitedIn === walk) continue;
         seen.visitedIn = walk;
-        open.push(seen);
+        stack.push(seen);
       }
-      if (missing === 0) open.length = 0;
+      if (missing === 0) stack.length = 0;
     }
   }
 

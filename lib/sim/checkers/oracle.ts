@@ -157,14 +157,14 @@ export class Oracle {
       const message = `${writeName(write)} was assigned two dots, ${describeDot(before)} and ${describeDot(dot)}`;
       this.report('I6 dot reuse', history, message, [write]);
     }
-    if (write.outcome === 'fail') history.doubtful.add(write);
+    if (write.outcome === 'fail') history.failedWithDot.add(write);
   }
 
   /**
    * A replacing write is about to be committed in the place of these writes. Call this before
    * {@link bindDot}.
    */
-  noteReplaced(write: Write, replaced: readonly Write[]): void {
+  recordReplaced(write: Write, replaced: readonly Write[]): void {
     write.seen = [...new Set([...write.seen, ...replaced])];
     write.order = this.eventCount++;
   }
@@ -180,10 +180,10 @@ export class Oracle {
     if (outcome === 'ok') {
       this.acknowledgedWrites++;
       history.acknowledge(write);
-      history.learnWrite(write);
+      history.recordSessionWrite(write);
     } else if (outcome === 'fail') {
       this.failedWrites++;
-      if (write.dot !== null) history.doubtful.add(write);
+      if (write.dot !== null) history.failedWithDot.add(write);
     } else {
       this.indefiniteWrites++;
     }
@@ -220,12 +220,12 @@ export class Oracle {
     const { history, isRegular } = read;
     if (set !== null) read.seen = this.checkSiblings(history, set, read);
     const missed = history.missedBy(read);
-    const isPromised = isRegular && this.isHistoryWithinModel(history);
-    if (isPromised) this.checkRegularity(read, missed);
+    const isGuaranteed = isRegular && this.isHistoryWithinModel(history);
+    if (isGuaranteed) this.checkRegularity(read, missed);
     const forgotten = history.forgottenBy(read, missed);
     if (read.isToken && this.isHistoryWithinModel(history)) this.checkToken(read, forgotten);
     if (forgotten.length > 0 || (isRegular && missed.length > 0)) this.staleReads++;
-    history.learnRead(read, forgotten);
+    history.recordSessionRead(read, forgotten);
     return read.seen;
   }
 
@@ -283,21 +283,21 @@ export class Oracle {
     const history = this.historyOf(key);
     const writes =
       set === null ? [] : this.checkSiblings(history, set, 'the merged replicas after recovery');
-    const isPromised = this.isHistoryWithinModel(history);
-    for (const write of isPromised ? writes : []) {
+    const isGuaranteed = this.isHistoryWithinModel(history);
+    for (const write of isGuaranteed ? writes : []) {
       if (write.supersededAt === NEVER) continue;
       const message = `${writeName(write)} is still stored after recovery, although an acknowledged write superseded it`;
       this.report('I2 resurrection', history, message, [write]);
     }
-    for (const write of isPromised ? history.missingFrom(writes) : []) {
+    for (const write of isGuaranteed ? history.missingFrom(writes) : []) {
       const message = `${writeName(write)} was acknowledged but is missing after recovery: the replicas hold ${writeNames(writes)}`;
       this.report('I1 lost write', history, message, [write, ...writes]);
     }
     const lostCount = history.takeLost(writes).length;
     this.lostWrites += lostCount;
     if (history.lastWriterWins) this.lostToLaterWriter += lostCount;
-    for (const write of history.doubtful) {
-      history.doubtful.delete(write);
+    for (const write of history.failedWithDot) {
+      history.failedWithDot.delete(write);
       if (write.dot === null) continue;
       const message = `${writeName(write)} failed with a definite error, but was committed as ${describeDot(write.dot)}`;
       this.report('I18 dishonest error', history, message, [write]);
@@ -318,13 +318,13 @@ export class Oracle {
     { siblings }: VersionSet,
     where: Where | Read,
   ): readonly Write[] {
-    const met = history.writesLastMet(siblings);
-    if (met !== null) {
+    const verified = history.lastVerifiedWrites(siblings);
+    if (verified !== null) {
       // These writes were found to be concurrent before. Only their bytes may differ this time.
-      for (let index = 0; index < met.length; index++) {
-        this.checkSibling(history, met[index]!, siblings[index]!, where);
+      for (let index = 0; index < verified.length; index++) {
+        this.checkSibling(history, verified[index]!, siblings[index]!, where);
       }
-      return met;
+      return verified;
     }
     const found = siblings.map((sibling) => history.writeOf(sibling));
     for (let index = 0; index < found.length; index++) {
@@ -339,8 +339,8 @@ export class Oracle {
     }
     // Reads keep this list for long, so it is the one that `map` made, which has no room to spare.
     const writes = isComplete(found) ? found : found.filter((write) => write !== undefined);
-    const isSound = this.checkConcurrency(history, writes, where);
-    if (isSound && writes === found) history.lastMet = writes;
+    const isValid = this.checkConcurrency(history, writes, where);
+    if (isValid && writes === found) history.lastVerified = writes;
     return writes;
   }
 
@@ -386,7 +386,7 @@ export class Oracle {
    *
    * @param set What the record held
    */
-  noteRemoved(key: string, { siblings }: VersionSet): void {
+  recordRemoval(key: string, { siblings }: VersionSet): void {
     const history = this.historyOf(key);
     const writes = siblings.map((sibling) => history.writeOf(sibling));
     if (isComplete(writes) && writes.every(({ isDelete }) => isDelete)) history.collect(writes);

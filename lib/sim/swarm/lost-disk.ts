@@ -38,8 +38,8 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   const isExcused = cover.excusable === lost;
   sometimes('disks: one of two is gone for good', isExcused);
   for (const located of keys) {
-    const isPromised = disks.length === 2 && located.bucket.replication.n >= 2;
-    if (!isOver() && (isPromised || isServable(world, located, left)))
+    const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;
+    if (!isOver() && (isGuaranteed || isServable(world, located, left)))
       checkServed(options, located);
   }
   if (disks.length > 2 || plan.n < 2 || isOver()) return;

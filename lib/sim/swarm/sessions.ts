@@ -114,7 +114,7 @@ export class Workload {
 
   /** Sends a write, and tells which request it is, so that its dot can be found. */
   send(write: Write, client: Client, start: () => RequestId): void {
-    this.options.dots.noteRequest(client.address, start(), write);
+    this.options.dots.recordRequest(client.address, start(), write);
   }
 
   /**
@@ -391,10 +391,10 @@ class SwarmSession {
     this.note(() => `wrote w${write.id} to ${describeKey(located.key)}`);
     this.remember(located, (memory) => {
       memory.known.onWritten(written, context, dot);
-      memory.seen = context === null ? write.seen : write.answered;
+      memory.seen = context === null ? write.seen : write.coveredWrites;
     });
     if (context !== null) {
-      this.learn({ located, context, preferred: coordinator, seen: write.answered });
+      this.learn({ located, context, preferred: coordinator, seen: write.coveredWrites });
     }
     this.rest();
   }

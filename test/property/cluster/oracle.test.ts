@@ -575,7 +575,7 @@ class ToyStore {
     this.replicas[replica]!.delete(key);
     this.incarnations[replica]! += REPLICA_COUNT;
     this.collectedCount++;
-    this.oracle.noteRemoved(key, set);
+    this.oracle.recordRemoval(key, set);
     this.naive.noteRemoved(key, set);
   }
 

@@ -83,7 +83,7 @@ class Trial {
 
   /** A node removes its record, which holds `writes`. */
   remove(...writes: readonly Write[]): void {
-    this.oracle.noteRemoved('k', this.set(...writes));
+    this.oracle.recordRemoval('k', this.set(...writes));
   }
 
   delete(...seen: readonly Write[]): Write {
