@@ -31,7 +31,7 @@ export class ItemOperation {
   readonly keys: readonly RecordKey[];
   readonly beganMs: number;
   /** The number of the operation's process, counted from 0. */
-  readonly life: number;
+  readonly processIndex: number;
   /** The values that the operation found; `null` if it did not look at the items. */
   found: readonly FoundValue[] | null = null;
   /** The keys that it writes, once it has decided. */
@@ -45,11 +45,11 @@ export class ItemOperation {
   /** True if the operation certainly happened. The values that it found were there then. */
   isCertain = false;
 
-  constructor(id: number, keys: readonly RecordKey[], beganMs: number, life: number) {
+  constructor(id: number, keys: readonly RecordKey[], beganMs: number, processIndex: number) {
     this.id = id;
     this.keys = keys;
     this.beganMs = beganMs;
-    this.life = life;
+    this.processIndex = processIndex;
   }
 
   /** The ticket that it found, or 0. */
@@ -71,7 +71,7 @@ export class ItemOperation {
   /** True if it may have changed the key after another one had begun. */
   mayChange(key: RecordKey, after: ItemOperation): boolean {
     if (this === after || this.outcome === 'failed' || !this.writes.includes(key)) return false;
-    if (this.life < after.life) return false;
+    if (this.processIndex < after.processIndex) return false;
     return this.outcome === 'open' || this.endedMs >= after.beganMs;
   }
 
@@ -119,9 +119,9 @@ export class ItemHistory {
   private readonly newest = new Map<RecordKey, ItemOperation>();
   private count = 0;
 
-  /** @param life See {@link ItemOperation.life}. */
-  begin(keys: readonly RecordKey[], nowMs: number, life = 0): ItemOperation {
-    const operation = new ItemOperation(this.count++, keys, nowMs, life);
+  /** @param processIndex See {@link ItemOperation.processIndex}. */
+  begin(keys: readonly RecordKey[], nowMs: number, processIndex = 0): ItemOperation {
+    const operation = new ItemOperation(this.count++, keys, nowMs, processIndex);
     this.operations.push(operation);
     return operation;
   }
@@ -129,29 +129,29 @@ export class ItemHistory {
   /**
    * Judges all operations since the last call, and forgets them.
    *
-   * @param isJudged False for keys that have lost copies since.
-   * @param judgesAnswers I20 is judged too.
+   * @param isChecked False for keys that have lost copies since.
+   * @param checksStableReads I20 is judged too.
    * @param earlierTickets For each process the greatest ticket of those before it.
    * @returns what is wrong, `null` if nothing is
    */
-  judge(
-    isJudged: (key: RecordKey) => boolean,
-    judgesAnswers = false,
+  check(
+    isChecked: (key: RecordKey) => boolean,
+    checksStableReads = false,
     earlierTickets: readonly number[] = [],
   ): ItemProblem | null {
     const { operations } = this;
-    const problem = this.judgeSteps(isJudged, earlierTickets);
+    const problem = this.checkLinearizability(isChecked, earlierTickets);
     if (problem !== null) return { checker: 'I19 one step', problem };
-    if (!judgesAnswers) return null;
+    if (!checksStableReads) return null;
     for (const key of new Set(operations.flatMap(({ keys }) => keys))) {
-      const changed = isJudged(key) ? changedAnswer(key, operations) : null;
+      const changed = isChecked(key) ? findUnstableRead(key, operations) : null;
       if (changed !== null) return { checker: 'I20 steady answers', problem: changed };
     }
     return null;
   }
 
-  private judgeSteps(
-    isJudged: (key: RecordKey) => boolean,
+  private checkLinearizability(
+    isChecked: (key: RecordKey) => boolean,
     earlierTickets: readonly number[],
   ): string | null {
     const { operations } = this;
@@ -159,19 +159,19 @@ export class ItemHistory {
     this.operations = operations.filter(({ endedMs }) => endedMs === Number.POSITIVE_INFINITY);
     if (problem !== null) return problem;
     for (const key of new Set(operations.flatMap((operation) => operation.keys))) {
-      if (!isJudged(key)) {
+      if (!isChecked(key)) {
         this.newest.delete(key);
         continue;
       }
       const own = operations.filter((operation) => operation.keys.includes(key));
-      const found = lostChange(key, own) ?? this.staleOperation(key, own);
+      const found = findLostUpdate(key, own) ?? this.findStaleOperation(key, own);
       if (found !== null) return found;
     }
-    return halfTransaction(operations, isJudged);
+    return findFracturedRead(operations, isChecked);
   }
 
   /** Rule 2. */
-  private staleOperation(key: RecordKey, operations: readonly ItemOperation[]): string | null {
+  private findStaleOperation(key: RecordKey, operations: readonly ItemOperation[]): string | null {
     const ended = operations
       .filter(({ outcome }) => outcome === 'done')
       .sort((a, b) => a.endedMs - b.endedMs);
@@ -202,9 +202,9 @@ export class ItemHistory {
  *
  * @returns what is wrong, `null` if nothing is
  */
-function changedAnswer(key: RecordKey, operations: readonly ItemOperation[]): string | null {
+function findUnstableRead(key: RecordKey, operations: readonly ItemOperation[]): string | null {
   const own = operations.filter(({ keys }) => keys.includes(key));
-  const answered = own
+  const completed = own
     .filter(({ outcome, writes, found }) => {
       return outcome === 'done' && (found !== null || writes.includes(key));
     })
@@ -212,8 +212,8 @@ function changedAnswer(key: RecordKey, operations: readonly ItemOperation[]): st
   const writers = own.filter(({ writes }) => writes.includes(key));
   let next = 0;
   let before: ItemOperation | null = null;
-  for (const reader of answered.toSorted((a, b) => a.beganMs - b.beganMs)) {
-    while (answered[next]!.endedMs < reader.beganMs) before = answered[next++]!;
+  for (const reader of completed.toSorted((a, b) => a.beganMs - b.beganMs)) {
+    while (completed[next]!.endedMs < reader.beganMs) before = completed[next++]!;
     if (before === null || reader.found === null) continue;
     const { writer } = reader.found[reader.keys.indexOf(key)]!;
     if (writer === before.writerAt(key)) continue;
@@ -248,7 +248,12 @@ function bindTickets(
       }
       if (!written.isCertain) certain.push(written);
       written.isCertain = true;
-      if (earlierTickets.some((last, life) => life > written.life && ticket > last)) continue;
+      if (
+        earlierTickets.some(
+          (last, processIndex) => processIndex > written.processIndex && ticket > last,
+        )
+      )
+        continue;
       if (written.ticket === 0) written.ticket = ticket;
       if (written.ticket !== ticket) return `o${writer} was observed with two different versions`;
     }
@@ -257,7 +262,7 @@ function bindTickets(
 }
 
 /** Rule 1. */
-function lostChange(key: RecordKey, operations: readonly ItemOperation[]): string | null {
+function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): string | null {
   const isWriter = ({ ticket, writes }: ItemOperation) => ticket > 0 && writes.includes(key);
   const writers = operations.filter(isWriter);
   const tickets = new Set([
@@ -288,11 +293,11 @@ function lostChange(key: RecordKey, operations: readonly ItemOperation[]): strin
  * it was after. So only transactions with a ticket between those of the two items matter to a reader. A run
  * has thousands of both, too many to compare each with each.
  */
-function halfTransaction(
+function findFracturedRead(
   operations: readonly ItemOperation[],
-  isJudged: (key: RecordKey) => boolean,
+  isChecked: (key: RecordKey) => boolean,
 ): string | null {
-  const transactions = transactionsByPair(operations, isJudged);
+  const transactions = transactionsByPair(operations, isChecked);
   for (const reader of operations) {
     const { found, keys } = reader;
     if (found === null || keys.length < 2) continue;
@@ -316,16 +321,16 @@ function halfTransaction(
 /** For each two keys the transactions that wrote both, by ticket. */
 function transactionsByPair(
   operations: readonly ItemOperation[],
-  isJudged: (key: RecordKey) => boolean,
+  isChecked: (key: RecordKey) => boolean,
 ): ReadonlyMap<RecordKey, ReadonlyMap<RecordKey, readonly ItemOperation[]>> {
   const byPair = new Map<RecordKey, Map<RecordKey, ItemOperation[]>>();
   const transactions = operations.filter(({ ticket, writes }) => ticket > 0 && writes.length > 1);
   for (const transaction of transactions.sort((a, b) => a.ticket - b.ticket)) {
-    const judged = transaction.writes.filter(isJudged);
-    for (const first of judged) {
+    const checked = transaction.writes.filter(isChecked);
+    for (const first of checked) {
       const bySecond = byPair.get(first) ?? new Map<RecordKey, ItemOperation[]>();
       byPair.set(first, bySecond);
-      for (const second of judged) {
+      for (const second of checked) {
         const both = bySecond.get(second);
         if (both === undefined) bySecond.set(second, [transaction]);
         else both.push(transaction);

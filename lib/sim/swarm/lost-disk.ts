@@ -44,5 +44,5 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   }
   if (disks.length > 2 || plan.n < 2 || isOver()) return;
   maps.changeAll();
-  if (!isOver()) maps.judge(true);
+  if (!isOver()) maps.check(true);
 }

@@ -189,7 +189,7 @@ export class MapSessions {
    *
    * @param isAtRest All nodes are up and whole, so the items must be there to read (I17).
    */
-  judge(isAtRest: boolean): void {
+  check(isAtRest: boolean): void {
     if (mapSessionsOf(this.options.plan) === 0) return;
     const { world, plan, model, report, isOver } = this.options;
     const endMs = world.nowMs + (isAtRest ? REST_MS_MAX : UNREST_MS_MAX);
@@ -212,9 +212,10 @@ export class MapSessions {
       this.locations.map(({ recordKey, partition }) => [recordKey, partition] as const),
     );
     // Nodes say when they have lost records, and then all owners are asked.
-    const isJudged = (key: RecordKey) => plan.isWithinModel || model.isIntact(partitions.get(key)!);
+    const isChecked = (key: RecordKey) =>
+      plan.isWithinModel || model.isIntact(partitions.get(key)!);
     const earlierTickets = this.processes.map(({ keeper }) => keeper.earlierTicket);
-    const found = this.history.judge(isJudged, this.isWhole, earlierTickets);
+    const found = this.history.check(isChecked, this.isWhole, earlierTickets);
     if (found !== null) report(found.checker, found.problem);
   }
 

@@ -277,7 +277,7 @@ class Run {
       this.playRound(world, nemesis, workload, maps);
       if (this.isOver || (round === plan.rounds && !hasRest)) break;
       invariants.checkAtRest();
-      if (!this.isOver) maps.judge(true);
+      if (!this.isOver) maps.check(true);
     }
     if (this.isOver) return;
     // A write waits for a second disk that it hears from, even if its own messages do not get there.
@@ -321,7 +321,7 @@ class Run {
     workload.stop();
     maps.stop();
     nemesis.heal();
-    maps.judge(false);
+    maps.check(false);
   }
 
   /**

@@ -99,7 +99,7 @@ export class TableLedger {
       const isSure = note.type === 'read' || operation.outcome === 'done' || foundIds.has(note.id);
       if (isSure) operation.found = note.found?.map(foundOf) ?? null;
     }
-    const verdict = history.judge(() => true);
+    const verdict = history.check(() => true);
     if (verdict === null) return [];
     const named = [...verdict.problem.matchAll(/\bo(\d+)/g)];
     const stories = named.map(([name, at]) => `${name} is ${JSON.stringify(notes[Number(at)])}`);

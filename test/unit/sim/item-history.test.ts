@@ -32,7 +32,7 @@ function tell(history: ItemHistory, told: Told): ItemOperation {
   return operation;
 }
 
-const judged = (history: ItemHistory) => history.judge(() => true, true)?.problem ?? null;
+const judged = (history: ItemHistory) => history.check(() => true, true)?.problem ?? null;
 
 test('changes that find each other are right', (t) => {
   const history = new ItemHistory();
