@@ -18,7 +18,7 @@ interface RandomFaultsOptions {
   /** The settings of links without faults. */
   readonly links: Partial<LinkSettings>;
   /** Called when faults have taken more copies of a partition than its promises can survive. */
-  readonly onBeyond: (partition: PartitionId) => void;
+  readonly onModelExceeded: (partition: PartitionId) => void;
   /** Called when a node opened another node's store, or refused its own. */
   readonly onWrongOpen: (message: string) => void;
   /** Called when the world has been made. */
@@ -49,11 +49,11 @@ export class RandomFaults implements FaultSource {
   }
 
   attach(world: World): void {
-    const { plan, onBeyond, onWrongOpen } = this.options;
+    const { plan, onModelExceeded, onWrongOpen } = this.options;
     const model = new FaultModel({
       isWithinModel: plan.isWithinModel,
       partitions: partitionReplicasOf(world, plan),
-      onBeyond,
+      onModelExceeded,
     });
     const random = new Prng(plan.seed).split('nemesis');
     this.world = world;

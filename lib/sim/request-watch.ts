@@ -107,7 +107,7 @@ export class RequestWatch {
   /**
    * Call this when faults have taken more copies of a partition than its promises can survive.
    */
-  onBeyond(partition: PartitionId): void {
+  onModelExceeded(partition: PartitionId): void {
     for (const watched of this.keys.values()) {
       if (watched.partition === partition)
         this.waive(watched.key, 'faults destroyed more replicas than the quorums tolerate');

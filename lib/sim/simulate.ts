@@ -330,7 +330,7 @@ class SeedRun<Result> {
       plan,
       links,
       onWorld: (world, model) => watch?.attach(world, model),
-      onBeyond: (partition) => watch?.onBeyond(partition),
+      onModelExceeded: (partition) => watch?.onModelExceeded(partition),
       onWrongOpen: (message) => {
         if (!isFork) this.wrongOpen ??= message;
       },

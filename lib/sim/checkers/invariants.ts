@@ -126,7 +126,7 @@ export class Invariants {
       check();
       if (run.isOver()) return;
     }
-    run.model.noteRepaired();
+    run.model.recordRepair();
   }
 
   private endRequests(): void {

@@ -52,7 +52,7 @@ export class DiskFaults {
 
   /** Stops a node and takes something from its disk. */
   breakDisk(kind: 'wipe' | 'rot-journal' | 'rot-meta'): void {
-    const node = this.scope.pickHurt();
+    const node = this.scope.pickDegradable();
     if (node === null) return;
     const { world, random } = this.scope;
     // Copies of writes that are not synced yet have left already, as for `restore`.
@@ -62,12 +62,12 @@ export class DiskFaults {
     if (kind === 'rot-journal') {
       if (disk.rotJournal(random) === 0) return;
       this.scope.did(kind, describeAddress(node));
-      this.scope.model.noteHurt(node);
+      this.scope.model.recordDegraded(node);
       this.cutShort.add(node);
       return;
     }
     this.scope.did(kind, describeAddress(node));
-    this.scope.model.noteHurt(node);
+    this.scope.model.recordDegraded(node);
     if (kind === 'wipe') disk.wipe(random.pick(['directory', 'directory', 'file']));
     else disk.rotMeta();
   }
@@ -89,10 +89,10 @@ export class DiskFaults {
     this.scope.later(this.scope.durationMs(), () => {
       // An image that lacks only commits that are not synced yet would be a moment old. No backup
       // is.
-      if (!world.isUp(node) || !model.mayHurt(node) || disk.durableCount <= imageCount) return;
+      if (!world.isUp(node) || !model.mayDegrade(node) || disk.durableCount <= imageCount) return;
       world.crash(node, 'restore');
       this.cutShort.add(node);
-      model.noteHurt(node);
+      model.recordDegraded(node);
       this.scope.did('restore', describeAddress(node));
       disk.putBack(image, 'file');
     });
@@ -130,21 +130,21 @@ export class DiskFaults {
     this.scope.did('power-loss', 'all nodes');
     world.losePower();
     if (plan.durability === 'full') {
-      model.noteUnsyncedLost();
+      model.recordPowerLoss();
       return;
     }
-    for (const node of world.nodes) model.noteHurt(node);
+    for (const node of world.nodes) model.recordDegraded(node);
   }
 
   rotRecord(kind: 'rot-record' | 'rot-hint'): void {
     const { scope } = this;
-    const node = scope.pickHurt();
+    const node = scope.pickDegradable();
     if (node === null) return;
     const space = kind === 'rot-record' ? 'records' : 'hints';
     const place = scope.world.disk(node).rotRecord(scope.random, space);
     if (place === null) return;
     scope.did(kind, `${describeAddress(node)}, partition ${place.partition}`);
-    scope.model.noteDamaged(node, place.partition);
+    scope.model.recordCorruption(node, place.partition);
   }
 
   fillDisk(): void {

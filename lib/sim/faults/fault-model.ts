@@ -79,7 +79,7 @@ interface FaultModelOptions {
    * More copies of a partition are hurt than the model allows. Called at most once for each
    * partition.
    */
-  readonly onBeyond: (partition: PartitionId) => void;
+  readonly onModelExceeded: (partition: PartitionId) => void;
   /** False while a node's disk may alone have acknowledged writes. @default always true */
   readonly isCovered?: (node: ActorAddress) => boolean;
   /** Each key has an owner on every disk. @default false */
@@ -88,8 +88,8 @@ interface FaultModelOptions {
 
 interface PartitionState extends PartitionReplicas {
   /** Holders that lost something since the last repair. */
-  readonly hurt: Set<ActorAddress>;
-  isBeyond: boolean;
+  readonly degraded: Set<ActorAddress>;
+  isModelExceeded: boolean;
   /** Power was lost since the last repair, and copies that were not synced went with it. */
   hasLostUnsynced: boolean;
 }
@@ -105,15 +105,15 @@ export class FaultModel {
     for (const [partition, copies] of options.partitions) {
       this.partitions.set(partition, {
         ...copies,
-        hurt: new Set(),
-        isBeyond: false,
+        degraded: new Set(),
+        isModelExceeded: false,
         hasLostUnsynced: false,
       });
     }
   }
 
   /** True if a fault may take anything from this node's disk now. */
-  mayHurt(node: ActorAddress): boolean {
+  mayDegrade(node: ActorAddress): boolean {
     if (!this.options.isWithinModel) return true;
     if (!this.isCovered(node)) return false;
     for (const state of this.partitions.values()) {
@@ -128,45 +128,50 @@ export class FaultModel {
 
   /** True if these nodes, all that a disk has, may lose everything. The host must say so too. */
   mayLoseDisk(nodes: readonly ActorAddress[]): boolean {
-    const hurt = [...this.partitions.values()].flatMap((state) => [...state.hurt]);
-    return this.options.isOnAllDisks === true && hurt.every((node) => nodes.includes(node));
+    const degraded = [...this.partitions.values()].flatMap((state) => [...state.degraded]);
+    return this.options.isOnAllDisks === true && degraded.every((node) => nodes.includes(node));
   }
 
-  noteDiskLost(nodes: readonly ActorAddress[]): void {
+  recordDiskLoss(nodes: readonly ActorAddress[]): void {
     this.hasLostDisk = true;
-    for (const { hurt } of this.partitions.values()) for (const node of nodes) hurt.add(node);
+    for (const { degraded } of this.partitions.values())
+      for (const node of nodes) degraded.add(node);
   }
 
   /** True if a fault may hurt all nodes at once. */
-  get mayHurtAll(): boolean {
+  get mayDegradeAll(): boolean {
     return !this.options.isWithinModel;
   }
 
   /** Call this when a fault may have taken records of any partition from a node. */
-  noteHurt(node: ActorAddress): void {
-    for (const partition of this.partitions.keys()) this.noteDamaged(node, partition);
+  recordDegraded(node: ActorAddress): void {
+    for (const partition of this.partitions.keys()) this.recordCorruption(node, partition);
   }
 
   /** Call this when power was lost. Copies that were not synced may be gone, on any node. */
-  noteUnsyncedLost(): void {
+  recordPowerLoss(): void {
     for (const state of this.partitions.values()) state.hasLostUnsynced = state.countsUnsynced;
   }
 
   /** Call this when a fault has damaged a record or a hint of a node. */
-  noteDamaged(node: ActorAddress, partition: PartitionId): void {
+  recordCorruption(node: ActorAddress, partition: PartitionId): void {
     const state = this.partitions.get(partition);
     if (state === undefined || !isHolder(state, node)) return;
-    state.hurt.add(node);
-    if (state.isBeyond || (state.hurt.size < state.syncedCountMin && this.isCovered(node))) return;
-    state.isBeyond = true;
-    this.options.onBeyond(partition);
+    state.degraded.add(node);
+    if (
+      state.isModelExceeded ||
+      (state.degraded.size < state.syncedCountMin && this.isCovered(node))
+    )
+      return;
+    state.isModelExceeded = true;
+    this.options.onModelExceeded(partition);
   }
 
   /** Call this when all copies of all keys are equal and no hint is left. */
-  noteRepaired(): void {
+  recordRepair(): void {
     this.hasLostDisk = false;
     for (const state of this.partitions.values()) {
-      state.hurt.clear();
+      state.degraded.clear();
       state.hasLostUnsynced = false;
     }
   }
@@ -174,7 +179,7 @@ export class FaultModel {
   /** True if no copy of the partition is hurt. */
   isIntact(partition: PartitionId): boolean {
     const state = this.partitions.get(partition);
-    return state !== undefined && state.hurt.size === 0 && !state.hasLostUnsynced;
+    return state !== undefined && state.degraded.size === 0 && !state.hasLostUnsynced;
   }
 }
 
@@ -182,7 +187,7 @@ function isHolder({ holders }: PartitionState, node: ActorAddress): boolean {
   return holders === null || holders.includes(node);
 }
 
-function hasRoom({ hurt, syncedCountMin }: PartitionState, node: ActorAddress): boolean {
-  const count = hurt.has(node) ? hurt.size : hurt.size + 1;
+function hasRoom({ degraded, syncedCountMin }: PartitionState, node: ActorAddress): boolean {
+  const count = degraded.has(node) ? degraded.size : degraded.size + 1;
   return count < syncedCountMin;
 }

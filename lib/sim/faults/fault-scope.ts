@@ -134,8 +134,8 @@ export class FaultScope {
   }
 
   /** A node whose copies may be hurt. */
-  pickHurt(): ActorAddress | null {
-    const nodes = this.world.nodes.filter((node) => this.model.mayHurt(node));
+  pickDegradable(): ActorAddress | null {
+    const nodes = this.world.nodes.filter((node) => this.model.mayDegrade(node));
     return nodes.length === 0 ? null : this.random.pick(nodes);
   }
 }

@@ -136,7 +136,7 @@ export class Nemesis {
   private begin(kind: EventKind): void {
     const { plan, model } = this.scope;
     const damage = damageOf(kind, plan.durability);
-    if (damage === 'all copies' && !model.mayHurtAll) return;
+    if (damage === 'all copies' && !model.mayDegradeAll) return;
     if (isRingKind(kind) && this.ring.isExhausted) return;
     switch (kind) {
       case 'clog':

@@ -94,10 +94,10 @@ export class RingFaults {
   remove(): void {
     const { members, scope } = this;
     const { model, world, random } = scope;
-    const candidates = members.filter((node) => model.mayHurt(node));
+    const candidates = members.filter((node) => model.mayDegrade(node));
     if (candidates.length === 0 || members.length <= this.countMin) return;
     const address = random.pick(candidates);
-    model.noteHurt(address);
+    model.recordDegraded(address);
     world.retireNode(address);
     const request: ChangeRequest = { type: 'remove', address };
     this.removed.set(address, request);

@@ -108,7 +108,7 @@ export class SharedDiskFaults {
     const { world, model } = this.scope;
     const nodes = this.nodesOf(disk);
     if (!world.diskWatch!.cover.canLose(disk) || !model.mayLoseDisk(nodes)) return false;
-    model.noteDiskLost(nodes);
+    model.recordDiskLoss(nodes);
     this.stop(nodes, durationMs);
     return true;
   }

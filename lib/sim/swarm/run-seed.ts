@@ -361,7 +361,7 @@ class Run {
       [...keys, ...this.itemsOf(world)],
       faults.some(isRingKind),
     );
-    const onBeyond = (partition: PartitionId) => {
+    const onModelExceeded = (partition: PartitionId) => {
       for (const located of keys) {
         if (located.partition === partition)
           this.oracle.waive(
@@ -371,11 +371,11 @@ class Run {
       }
     };
     const { plan } = this;
-    if (!hasDisks(plan)) return new FaultModel({ isWithinModel, partitions, onBeyond });
+    if (!hasDisks(plan)) return new FaultModel({ isWithinModel, partitions, onModelExceeded });
     const isCovered = (node: ActorAddress) =>
       world.diskWatch!.cover.canLose(plannedDiskOf(plan, node)!);
     const isOnAllDisks = keys.every(({ bucket }) => bucket.replication.n >= plan.disks!);
-    return new FaultModel({ isWithinModel, partitions, onBeyond, isCovered, isOnAllDisks });
+    return new FaultModel({ isWithinModel, partitions, onModelExceeded, isCovered, isOnAllDisks });
   }
 
   /** Items of maps as the fault model needs them: each is at a strict majority of its owners. */

@@ -25,7 +25,7 @@ function createModel(writeQuorum: number, isWithinModel = true, otherQuorum = wr
       [first, { holders: [a, b, c], syncedCountMin: writeQuorum, countsUnsynced: false }],
       [second, { holders: [b, c, d], syncedCountMin: otherQuorum, countsUnsynced: false }],
     ]),
-    onBeyond: (partition) => beyond.push(partition),
+    onModelExceeded: (partition) => beyond.push(partition),
   });
   return { model, beyond };
 }
@@ -33,89 +33,89 @@ function createModel(writeQuorum: number, isWithinModel = true, otherQuorum = wr
 test('with W = 1 no copy may be hurt', (t) => {
   const { model } = createModel(1);
   t.deepEqual(
-    [a, b, c, d].map((node) => model.mayHurt(node)),
+    [a, b, c, d].map((node) => model.mayDegrade(node)),
     [false, false, false, false],
   );
 });
 
 test('W - 1 copies of each partition may be hurt, one of them as often as you like', (t) => {
   const { model, beyond } = createModel(2);
-  t.true(model.mayHurt(a));
-  model.noteHurt(a);
-  t.true(model.mayHurt(a));
-  t.false(model.mayHurt(b));
-  t.false(model.mayHurt(c));
-  t.true(model.mayHurt(d));
-  model.noteHurt(d);
-  t.false(model.mayHurt(b));
+  t.true(model.mayDegrade(a));
+  model.recordDegraded(a);
+  t.true(model.mayDegrade(a));
+  t.false(model.mayDegrade(b));
+  t.false(model.mayDegrade(c));
+  t.true(model.mayDegrade(d));
+  model.recordDegraded(d);
+  t.false(model.mayDegrade(b));
   t.deepEqual(beyond, []);
 });
 
 test('with W = 3 two copies of three may be hurt', (t) => {
   const { model, beyond } = createModel(3);
-  model.noteHurt(b);
-  t.true(model.mayHurt(c));
-  model.noteHurt(c);
-  t.false(model.mayHurt(a));
-  t.false(model.mayHurt(d));
+  model.recordDegraded(b);
+  t.true(model.mayDegrade(c));
+  model.recordDegraded(c);
+  t.false(model.mayDegrade(a));
+  t.false(model.mayDegrade(d));
   t.deepEqual(beyond, []);
 });
 
 test('each partition goes by its own W', (t) => {
   const { model, beyond } = createModel(2, true, 1);
   t.deepEqual(
-    [a, b, c, d].map((node) => model.mayHurt(node)),
+    [a, b, c, d].map((node) => model.mayDegrade(node)),
     [true, false, false, false],
   );
-  model.noteHurt(c);
+  model.recordDegraded(c);
   t.deepEqual(beyond, [second]);
 });
 
 test('a damaged record hurts one copy of one partition; elsewhere it is nothing', (t) => {
   const { model, beyond } = createModel(2);
-  model.noteDamaged(d, first);
-  model.noteDamaged(a, 7 as PartitionId);
+  model.recordCorruption(d, first);
+  model.recordCorruption(a, 7 as PartitionId);
   t.true(model.isIntact(first));
-  model.noteDamaged(b, first);
+  model.recordCorruption(b, first);
   t.false(model.isIntact(first));
   t.true(model.isIntact(second));
-  t.false(model.mayHurt(a));
-  t.true(model.mayHurt(d));
-  model.noteDamaged(c, first);
+  t.false(model.mayDegrade(a));
+  t.true(model.mayDegrade(d));
+  model.recordCorruption(c, first);
   t.deepEqual(beyond, [first]);
 });
 
 test('a repair makes all good, whatever it was', (t) => {
   const { model } = createModel(2);
-  model.noteHurt(a);
-  model.noteDamaged(d, second);
+  model.recordDegraded(a);
+  model.recordCorruption(d, second);
   t.deepEqual(
-    [a, b, c, d].map((node) => model.mayHurt(node)),
+    [a, b, c, d].map((node) => model.mayDegrade(node)),
     [true, false, false, true],
   );
   t.false(model.isIntact(first) || model.isIntact(second));
-  model.noteRepaired();
+  model.recordRepair();
   t.true(model.isIntact(first) && model.isIntact(second));
-  t.true(model.mayHurt(b));
+  t.true(model.mayDegrade(b));
 });
 
 test('beyond the model all may be hurt, and each partition that is says so once', (t) => {
   const { model, beyond } = createModel(2, false);
-  t.true(model.mayHurtAll);
-  model.noteHurt(a);
+  t.true(model.mayDegradeAll);
+  model.recordDegraded(a);
   t.deepEqual(beyond, []);
-  model.noteHurt(b);
+  model.recordDegraded(b);
   t.deepEqual(beyond, [first]);
-  model.noteHurt(c);
+  model.recordDegraded(c);
   t.deepEqual(beyond, [first, second]);
-  model.noteRepaired();
-  model.noteHurt(b);
-  model.noteHurt(c);
+  model.recordRepair();
+  model.recordDegraded(b);
+  model.recordDegraded(c);
   t.deepEqual(beyond, [first, second]);
 });
 
 test('within the model what takes something of all copies is out of the question', (t) => {
-  t.false(createModel(3).model.mayHurtAll);
+  t.false(createModel(3).model.mayDegradeAll);
   t.is(damageOf('power-loss', 'normal'), 'all copies');
   t.is(damageOf('power-loss', 'full'), 'none');
 });
