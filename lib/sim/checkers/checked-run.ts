@@ -26,7 +26,7 @@ export interface CheckedRun extends SharedRun {
    * Restarts nodes that stopped after all faults had ended, as one does whose sync began before and
    * failed after. @returns `false` if every node was running
    */
-  readonly revive: () => boolean;
+  readonly restartStopped: () => boolean;
   /** Does an administrator's part in ring changes. @returns `true` once no change is under way */
   readonly tendRing: () => boolean;
 }

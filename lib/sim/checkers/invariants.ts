@@ -112,7 +112,7 @@ export class Invariants {
     const checks = [
       () => this.endRequests(),
       () => ring.awaitChange(),
-      () => (run.revive() ? this.endRequests() : undefined),
+      () => (run.restartStopped() ? this.endRequests() : undefined),
       () => convergence.awaitConvergence(),
       () => (run.plan.awaitsCollection ? convergence.awaitTombstoneGc() : undefined),
       () => redundantWrites.checkReads(),

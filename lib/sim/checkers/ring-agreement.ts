@@ -70,12 +70,12 @@ export class RingAgreement {
    */
   awaitChange(): void {
     const { run } = this;
-    const { world, tendRing, report, isOver, revive } = run;
+    const { world, tendRing, report, isOver, restartStopped } = run;
     const { antiEntropyMs, syncMs, threads } = run.plan;
     const syncCount = (SYNC_COUNT_MAX * world.nodes.length) / threads;
     const boundMs = CHANGE_MS_MAX + COMPARISON_COUNT_MAX * antiEntropyMs + syncCount * syncMs;
     const isSettled = () => {
-      revive();
+      restartStopped();
       return tendRing();
     };
     if (waitFor(run, boundMs, isSettled) || isOver()) return this.checkReplicas();

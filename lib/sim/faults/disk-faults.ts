@@ -21,7 +21,7 @@ export class DiskFaults {
    * mark is not synced, so a loss of power could take it back as well. Then no node could notice
    * the loss: the fault model leaves this out.
    */
-  private readonly cutShort = new Set<ActorAddress>();
+  private readonly rolledBack = new Set<ActorAddress>();
 
   constructor(scope: FaultScope) {
     this.scope = scope;
@@ -34,7 +34,7 @@ export class DiskFaults {
 
   /** Called while the world announces the event, so it must not call the world. */
   onNode(event: NodeEvent): void {
-    if (event.type === 'started') this.cutShort.delete(event.node);
+    if (event.type === 'started') this.rolledBack.delete(event.node);
     if (event.type !== 'stopped' || !event.isFailure) return;
     const armed = this.armed.get(event.node);
     if (armed === undefined || this.scope.world.disk(event.node).isFull) return;
@@ -61,12 +61,12 @@ export class DiskFaults {
     const disk = world.disk(node);
     if (kind === 'rot-journal') {
       if (disk.rotJournal(random) === 0) return;
-      this.scope.did(kind, describeAddress(node));
+      this.scope.recordFault(kind, describeAddress(node));
       this.scope.model.recordDegraded(node);
-      this.cutShort.add(node);
+      this.rolledBack.add(node);
       return;
     }
-    this.scope.did(kind, describeAddress(node));
+    this.scope.recordFault(kind, describeAddress(node));
     this.scope.model.recordDegraded(node);
     if (kind === 'wipe') disk.wipe(random.pick(['directory', 'directory', 'file']));
     else disk.rotMeta();
@@ -86,14 +86,14 @@ export class DiskFaults {
     const disk = world.disk(node);
     const image = disk.takeImage();
     const imageCount = disk.commitCount;
-    this.scope.later(this.scope.durationMs(), () => {
+    this.scope.schedule(this.scope.durationMs(), () => {
       // An image that lacks only commits that are not synced yet would be a moment old. No backup
       // is.
       if (!world.isUp(node) || !model.mayDegrade(node) || disk.durableCount <= imageCount) return;
       world.crash(node, 'restore');
-      this.cutShort.add(node);
+      this.rolledBack.add(node);
       model.recordDegraded(node);
-      this.scope.did('restore', describeAddress(node));
+      this.scope.recordFault('restore', describeAddress(node));
       disk.putBack(image, 'file');
     });
   }
@@ -111,23 +111,23 @@ export class DiskFaults {
     const own = world.disk(node).takeImage();
     const foreign = world.disk(other).takeImage();
     if (foreign.file === null || foreign.file.isDamaged) return;
-    this.scope.did(
+    this.scope.recordFault(
       'clone',
       `${describeAddress(node)} gets a copy of the data directory of ${describeAddress(other)}`,
     );
     world.disk(node).putBack(foreign);
-    const { report, refusal } = scope.open(node);
-    if (!isRingletError(refusal, 'RINGLET_DATADIR_FOREIGN')) {
+    const { report, openError } = scope.open(node);
+    if (!isRingletError(openError, 'RINGLET_DATADIR_FOREIGN')) {
       const names = `${describeAddress(node)} did not reject the data directory of ${describeAddress(other)} as foreign`;
-      scope.onWrongOpen(`${names}: ${report?.status ?? messageOf(refusal)}`);
+      scope.onWrongOpen(`${names}: ${report?.status ?? messageOf(openError)}`);
     }
     if (!world.isUp(node)) world.disk(node).putBack(own);
   }
 
   losePower(): void {
     const { world, model, plan } = this.scope;
-    if (this.cutShort.size > 0) return;
-    this.scope.did('power-loss', 'all nodes');
+    if (this.rolledBack.size > 0) return;
+    this.scope.recordFault('power-loss', 'all nodes');
     world.losePower();
     if (plan.durability === 'full') {
       model.recordPowerLoss();
@@ -141,18 +141,18 @@ export class DiskFaults {
     const node = scope.pickDegradable();
     if (node === null) return;
     const space = kind === 'rot-record' ? 'records' : 'hints';
-    const place = scope.world.disk(node).rotRecord(scope.random, space);
-    if (place === null) return;
-    scope.did(kind, `${describeAddress(node)}, partition ${place.partition}`);
-    scope.model.recordCorruption(node, place.partition);
+    const location = scope.world.disk(node).rotRecord(scope.random, space);
+    if (location === null) return;
+    scope.recordFault(kind, `${describeAddress(node)}, partition ${location.partition}`);
+    scope.model.recordCorruption(node, location.partition);
   }
 
   fillDisk(): void {
     const node = this.scope.random.pick(this.scope.world.nodes);
     const durationMs = this.scope.durationMs();
-    this.scope.did('disk-full', `${describeAddress(node)} for ${durationMs} ms`);
+    this.scope.recordFault('disk-full', `${describeAddress(node)} for ${durationMs} ms`);
     this.scope.world.disk(node).isFull = true;
-    this.scope.later(durationMs, () => {
+    this.scope.schedule(durationMs, () => {
       this.scope.world.disk(node).isFull = false;
     });
   }
@@ -163,9 +163,9 @@ export class DiskFaults {
     const node = this.scope.pickUp();
     if (node === null || plan.durability !== 'full') return;
     const syncMs = 5 + this.scope.random.int(300);
-    this.scope.did('slow-disk', `${describeAddress(node)}, ${syncMs} ms per fsync`);
+    this.scope.recordFault('slow-disk', `${describeAddress(node)}, ${syncMs} ms per fsync`);
     this.scope.world.slowDisk(node, syncMs);
     if (plan.syncMs === 0) this.scope.world.crash(node, 'its disk was replaced');
-    this.scope.later(this.scope.durationMs(), () => this.scope.world.slowDisk(node, 0));
+    this.scope.schedule(this.scope.durationMs(), () => this.scope.world.slowDisk(node, 0));
   }
 }

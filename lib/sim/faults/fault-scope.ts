@@ -40,10 +40,10 @@ export class FaultScope {
   /** By kind, how often a fault really happened. */
   readonly counts = new Map<FaultKind, number>();
   /** Nodes that are to stay down, and until when. */
-  readonly restUntilMs = new Map<ActorAddress, number>();
+  readonly downUntilMs = new Map<ActorAddress, number>();
   private round = 0;
   private endMs = 0;
-  private refusal: unknown = null;
+  private openError: unknown = null;
 
   constructor(options: FaultScopeOptions) {
     this.world = options.world;
@@ -60,11 +60,11 @@ export class FaultScope {
 
   endRound(): void {
     this.round++;
-    this.restUntilMs.clear();
+    this.downUntilMs.clear();
   }
 
   /** Calls back after a while, but not after the end of the round: by then all is healed. */
-  later(delayMs: number, action: () => void): void {
+  schedule(delayMs: number, action: () => void): void {
     const { round } = this;
     const timeMs = this.world.nowMs + delayMs;
     if (timeMs > this.endMs) return;
@@ -77,14 +77,14 @@ export class FaultScope {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
   }
 
-  did(kind: FaultKind, what: string): void {
+  recordFault(kind: FaultKind, what: string): void {
     this.count(kind);
     this.note(`nemesis: ${kind}, ${what}`);
   }
 
   /** Called while the world announces the event, so it must not call the world. */
   onNode(event: NodeEvent): void {
-    if (event.type === 'refused') this.refusal = event.error;
+    if (event.type === 'refused') this.openError = event.error;
   }
 
   /**
@@ -92,10 +92,10 @@ export class FaultScope {
    *
    * @returns how its store was found, or `null` and why it was refused
    */
-  open(node: ActorAddress): { report: OpenReport | null; refusal: unknown } {
-    this.refusal = null;
+  open(node: ActorAddress): { report: OpenReport | null; openError: unknown } {
+    this.openError = null;
     const report = this.world.restart(node);
-    return { report, refusal: this.refusal };
+    return { report, openError: this.openError };
   }
 
   /**
@@ -104,9 +104,9 @@ export class FaultScope {
    */
   restart(node: ActorAddress): void {
     const { world } = this;
-    const { report, refusal } = this.open(node);
+    const { report, openError } = this.open(node);
     if (report !== null) return;
-    const code = refusal instanceof RingletError ? refusal.code : null;
+    const code = openError instanceof RingletError ? openError.code : null;
     if (code === 'RINGLET_DISK_FULL' && world.disk(node).isFull) return;
     const isLoss = code === 'RINGLET_STORE_ROLLED_BACK' || code === 'RINGLET_STORE_CORRUPT';
     if (isLoss && world.nodes.length === 1) {
@@ -115,7 +115,7 @@ export class FaultScope {
       return;
     }
     this.onWrongOpen(
-      `${describeAddress(node)} failed to open its own store: ${messageOf(refusal)}`,
+      `${describeAddress(node)} failed to open its own store: ${messageOf(openError)}`,
     );
   }
 

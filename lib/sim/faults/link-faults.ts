@@ -1,6 +1,6 @@
 /**
  * The faults of links. Some faults begin and end: links are clogged or cut. Others are
- * settings of all links, such as loss: {@link LinkWatch} counts how often those really happen.
+ * settings of all links, such as loss: {@link LinkFaultCounter} counts how often those really happen.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
@@ -61,10 +61,10 @@ export class LinkFaults {
     const [one, other] = this.scope.random.shuffle(this.scope.world.nodes);
     if (one === undefined || other === undefined) return;
     const durationMs = this.scope.durationMs();
-    this.scope.did('clog', `${describeNodes([one, other])} for ${durationMs} ms`);
+    this.scope.recordFault('clog', `${describeNodes([one, other])} for ${durationMs} ms`);
     const id = `clog ${this.clogCount++ % CLOG_COUNT_MAX}`;
     this.setClogged(id, one, [other], true);
-    this.scope.later(durationMs, () => this.setClogged(id, one, [other], false));
+    this.scope.schedule(durationMs, () => this.setClogged(id, one, [other], false));
   }
 
   /**
@@ -76,17 +76,17 @@ export class LinkFaults {
     const half = random.shuffle(world.nodes).slice(0, Math.ceil(world.nodes.length / 2));
     if (world.nodes.length < 2) return;
     const stepMs = 1 + random.int(100);
-    this.scope.did('swizzle', `${describeNodes(half)}, one every ${stepMs} ms`);
+    this.scope.recordFault('swizzle', `${describeNodes(half)}, one every ${stepMs} ms`);
     const set = (node: ActorAddress, isClogged: boolean) => {
       const others = world.nodes.filter((other) => other !== node);
       this.setClogged(`swizzle ${node}`, node, others, isClogged);
     };
     const pauseMs = half.length * stepMs + this.scope.durationMs();
     half.forEach((node, index) => {
-      this.scope.later(index * stepMs, () => set(node, true));
+      this.scope.schedule(index * stepMs, () => set(node, true));
     });
     random.shuffle(half).forEach((node, index) => {
-      this.scope.later(pauseMs + index * stepMs, () => set(node, false));
+      this.scope.schedule(pauseMs + index * stepMs, () => set(node, false));
     });
   }
 
@@ -121,9 +121,9 @@ export class LinkFaults {
     const groups = [nodes.slice(0, firstCount)];
     const others = nodes.slice(firstCount);
     if (others.length >= 2 && random.chance(0.3)) groups.push(others.slice(1));
-    this.scope.did('partition', groups.map(describeNodes).join(' | '));
+    this.scope.recordFault('partition', groups.map(describeNodes).join(' | '));
     world.applyNetwork({ type: 'partition', groups });
-    this.scope.later(this.scope.durationMs(), () =>
+    this.scope.schedule(this.scope.durationMs(), () =>
       world.applyNetwork({ type: 'partition', groups: [] }),
     );
   }
@@ -140,12 +140,12 @@ export class LinkFaults {
     const others = nodes.slice(1, 2 + random.int(nodes.length - 1));
     const isFrom = random.chance(0.5);
     const [sources, targets] = isFrom ? [[first], others] : [others, [first]];
-    this.scope.did(
+    this.scope.recordFault(
       'one-way',
       `all messages from ${describeNodes(sources)} to ${describeNodes(targets)} are dropped`,
     );
     world.applyNetwork({ type: 'block', sources, targets });
-    this.scope.later(this.scope.durationMs(), () =>
+    this.scope.schedule(this.scope.durationMs(), () =>
       world.applyNetwork({ type: 'unblock', sources, targets }),
     );
   }
@@ -158,7 +158,7 @@ export class LinkFaults {
     const middle = others.length >> 1;
     const left = others.slice(0, middle);
     const right = others.slice(middle);
-    this.scope.did(
+    this.scope.recordFault(
       'bridge',
       `${describeNodes(left)} | ${describeNodes(right)}, connected only through ${describeAddress(bridge)}`,
     );
@@ -167,7 +167,7 @@ export class LinkFaults {
       world.applyNetwork({ type, sources: right, targets: left });
     };
     set('block');
-    this.scope.later(this.scope.durationMs(), () => set('unblock'));
+    this.scope.schedule(this.scope.durationMs(), () => set('unblock'));
   }
 }
 
@@ -175,7 +175,7 @@ export class LinkFaults {
  * Counts faults that are settings of links, by the links' verdicts. Messages count as reordered if
  * a later one arrives first.
  */
-export class LinkWatch {
+export class LinkFaultCounter {
   private readonly plan: Plan;
   private readonly count: (kind: LinkKind) => void;
   /** By source and target, the latest arrival among the messages so far. */

@@ -20,21 +20,27 @@ import type { NodeEvent } from '../world/observers.ts';
 import { DiskFaults } from './disk-faults.ts';
 import { damageOf } from './fault-model.ts';
 import { FaultScope, type FaultScopeOptions } from './fault-scope.ts';
-import { isLinkKind, LinkFaults, type LinkKind, LinkWatch, linkSettingsOf } from './link-faults.ts';
+import {
+  isLinkKind,
+  LinkFaultCounter,
+  LinkFaults,
+  type LinkKind,
+  linkSettingsOf,
+} from './link-faults.ts';
 import { ProcessFaults } from './process-faults.ts';
 import { isRingKind, RingFaults } from './ring-faults.ts';
 
 type EventKind = Exclude<FaultKind, LinkKind>;
 
 /** Virtual milliseconds between two searches for nodes to start again. */
-const TEND_MS = 40;
+const SUPERVISE_MS = 40;
 /** A stopped node stays down no longer than this, unless a fault wants it. */
-const REST_MS_MAX = 1_500;
+const DOWNTIME_MS_MAX = 1_500;
 
 export class Nemesis {
   readonly scope: FaultScope;
   private readonly kinds: readonly EventKind[];
-  private readonly watch: LinkWatch;
+  private readonly linkCounter: LinkFaultCounter;
   private readonly links: LinkFaults;
   private readonly processes: ProcessFaults;
   private readonly disks: DiskFaults;
@@ -45,7 +51,7 @@ export class Nemesis {
   constructor(options: FaultScopeOptions) {
     this.scope = new FaultScope(options);
     this.kinds = options.plan.faults.filter((kind) => !isLinkKind(kind));
-    this.watch = new LinkWatch(options.plan, (kind) => this.scope.count(kind));
+    this.linkCounter = new LinkFaultCounter(options.plan, (kind) => this.scope.count(kind));
     this.links = new LinkFaults(this.scope);
     this.processes = new ProcessFaults(this.scope);
     this.disks = new DiskFaults(this.scope);
@@ -64,7 +70,7 @@ export class Nemesis {
     const settings = linkSettingsOf(plan);
     if (settings !== null) world.applyNetwork({ type: 'set-default', settings });
     this.planNext();
-    this.tend();
+    this.supervise();
   }
 
   /** Ends all faults and starts all nodes. */
@@ -79,7 +85,7 @@ export class Nemesis {
   }
 
   /** Starts the nodes that have stopped since {@link heal}. @returns `false` if there was none */
-  revive(): boolean {
+  restartStopped(): boolean {
     const { world } = this.scope;
     const stopped = world.nodes.filter((node) => !world.isUp(node) && !this.dead.has(node));
     for (const node of stopped) this.scope.restart(node);
@@ -87,7 +93,7 @@ export class Nemesis {
   }
 
   /** Stops nodes that will never return. */
-  killForEver(nodes: readonly ActorAddress[]): void {
+  killPermanently(nodes: readonly ActorAddress[]): void {
     for (const node of nodes) {
       this.dead.add(node);
       this.scope.stopIfUp(node, 'dead for ever');
@@ -98,29 +104,29 @@ export class Nemesis {
     const { scope, kinds } = this;
     const { faultsPerSecond } = scope.plan;
     if (kinds.length === 0 || faultsPerSecond === 0) return;
-    scope.later((scope.random.float() * 2_000) / faultsPerSecond, () => {
+    scope.schedule((scope.random.float() * 2_000) / faultsPerSecond, () => {
       this.begin(scope.random.pick(kinds));
       this.planNext();
     });
   }
 
   /** Starts nodes again that have been down for long enough. */
-  private tend(): void {
+  private supervise(): void {
     const { scope } = this;
-    const { world, random, restUntilMs } = scope;
+    const { world, random, downUntilMs } = scope;
     for (const node of world.nodes) {
       if (world.isUp(node)) continue;
-      const restMs = restUntilMs.get(node);
-      if (restMs === undefined) {
+      const restartMs = downUntilMs.get(node);
+      if (restartMs === undefined) {
         const isShort = random.chance(0.3);
-        restUntilMs.set(node, world.nowMs + (isShort ? 0 : random.int(REST_MS_MAX)));
-      } else if (restMs <= world.nowMs) {
-        restUntilMs.delete(node);
+        downUntilMs.set(node, world.nowMs + (isShort ? 0 : random.int(DOWNTIME_MS_MAX)));
+      } else if (restartMs <= world.nowMs) {
+        downUntilMs.delete(node);
         scope.restart(node);
       }
     }
     this.ring.tend();
-    scope.later(TEND_MS, () => this.tend());
+    scope.schedule(SUPERVISE_MS, () => this.supervise());
   }
 
   /** Called while the world announces the event, so it must not call the world. */
@@ -130,7 +136,7 @@ export class Nemesis {
   }
 
   onVerdict(event: VerdictEvent): void {
-    this.watch.onVerdict(event);
+    this.linkCounter.onVerdict(event);
   }
 
   private begin(kind: EventKind): void {
@@ -152,7 +158,7 @@ export class Nemesis {
       case 'crash':
         return this.processes.crash();
       case 'absence':
-        return this.processes.leave();
+        return this.processes.keepDown();
       case 'thread-death':
         return this.processes.killThread();
       case 'pause':

@@ -29,7 +29,7 @@ export class ProcessFaults {
     const node = scope.pickUp();
     if (node === null) return;
     const bounceCount = scope.random.pick([0, 0, 1, 4]);
-    scope.did('crash', `${describeAddress(node)}, with ${bounceCount} immediate restarts`);
+    scope.recordFault('crash', `${describeAddress(node)}, with ${bounceCount} immediate restarts`);
     this.bounce(node, bounceCount);
   }
 
@@ -38,7 +38,7 @@ export class ProcessFaults {
     scope.world.crash(node, 'crash');
     if (count === 0) return;
     scope.restart(node);
-    scope.later(scope.random.int(BOUNCE_MS_MAX), () => {
+    scope.schedule(scope.random.int(BOUNCE_MS_MAX), () => {
       if (count > 1 && scope.world.isUp(node)) this.bounce(node, count - 1);
     });
   }
@@ -47,16 +47,16 @@ export class ProcessFaults {
    * Keeps a node down for so long that the others compare their copies, and try to collect deleted
    * keys, several times.
    */
-  leave(): void {
+  keepDown(): void {
     const { scope } = this;
     const node = scope.pickUp();
     if (node === null) return;
     const { antiEntropyMs, collectMs } = scope.plan;
     const periodCount = 1 + scope.random.int(ABSENCE_PERIOD_COUNT_MAX);
     const durationMs = periodCount * Math.max(antiEntropyMs, collectMs);
-    scope.did('absence', `${describeAddress(node)} for ${durationMs} ms`);
+    scope.recordFault('absence', `${describeAddress(node)} for ${durationMs} ms`);
     scope.world.crash(node, 'absence');
-    scope.restUntilMs.set(node, scope.world.nowMs + durationMs);
+    scope.downUntilMs.set(node, scope.world.nowMs + durationMs);
   }
 
   killThread(): void {
@@ -64,7 +64,7 @@ export class ProcessFaults {
     const { world } = scope;
     const thread = scope.random.int(world.threadCount);
     if (!world.nodesOfThread(thread).some((node) => world.isUp(node))) return;
-    scope.did('thread-death', `thread ${thread}`);
+    scope.recordFault('thread-death', `thread ${thread}`);
     world.killThread(thread, true);
   }
 
@@ -74,9 +74,9 @@ export class ProcessFaults {
     const node = scope.pickUp();
     if (node === null || world.isPaused(node)) return;
     const durationMs = scope.durationMs();
-    scope.did('pause', `${describeAddress(node)} for ${durationMs} ms`);
+    scope.recordFault('pause', `${describeAddress(node)} for ${durationMs} ms`);
     world.pause(node);
-    scope.later(durationMs, () => {
+    scope.schedule(durationMs, () => {
       if (world.isPaused(node)) world.resume(node);
     });
   }
@@ -86,9 +86,9 @@ export class ProcessFaults {
     const { world } = scope;
     const thread = scope.random.int(world.threadCount);
     const turnMs = 1 + scope.random.int(30);
-    scope.did('slow-node', `thread ${thread}, ${turnMs} ms per turn`);
+    scope.recordFault('slow-node', `thread ${thread}, ${turnMs} ms per turn`);
     world.slowThread(thread, turnMs);
-    scope.later(scope.durationMs(), () => world.slowThread(thread, 0));
+    scope.schedule(scope.durationMs(), () => world.slowThread(thread, 0));
   }
 
   shiftClock(kind: 'clock-skew' | 'clock-jump' | 'clock-freeze'): void {
@@ -98,8 +98,8 @@ export class ProcessFaults {
     const reachMs = random.pick([10, 1_000, SKEW_MS_MAX]);
     const skewMs = random.int(2 * reachMs + 1) - reachMs;
     const isFrozen = kind === 'clock-freeze';
-    scope.did(kind, `${describeAddress(node)}, ${isFrozen ? 'frozen' : `${skewMs} ms`}`);
+    scope.recordFault(kind, `${describeAddress(node)}, ${isFrozen ? 'frozen' : `${skewMs} ms`}`);
     world.setClock(node, isFrozen ? { isFrozen } : { skewMs });
-    if (kind !== 'clock-skew') scope.later(scope.durationMs(), () => world.setClock(node, {}));
+    if (kind !== 'clock-skew') scope.schedule(scope.durationMs(), () => world.setClock(node, {}));
   }
 }

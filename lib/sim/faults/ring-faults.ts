@@ -112,7 +112,7 @@ export class RingFaults {
 
   private ask(kind: FaultKind, request: ChangeRequest): void {
     this.changeCount++;
-    this.scope.did(kind, describeChange(request));
+    this.scope.recordFault(kind, describeChange(request));
     this.open.set(1 + this.scope.random.uint32(), request);
     this.askOpen();
   }

@@ -15,7 +15,7 @@ const kinds = ['full', 'hanging', 'gone', 'gone', 'empty', 'older'] as const;
 /** The longest faults outlast the time after which writes do without a silent disk. */
 const DURATIONS_MS_MAX = [50, 500, 2_000, 8_000];
 /** The nodes of a disk that fails die within this time, each when it next uses its files. */
-const DEATHS_MS_MAX = [0, 5, 1_000];
+const CRASH_WINDOWS_MS = [0, 5, 1_000];
 
 export class SharedDiskFaults {
   private readonly scope: FaultScope;
@@ -33,7 +33,7 @@ export class SharedDiskFaults {
     const { scope, random } = this;
     const { diskFaultsPerSecond = 0 } = scope.plan;
     if (diskFaultsPerSecond === 0) return;
-    scope.later((random.float() * 2_000) / diskFaultsPerSecond, () => {
+    scope.schedule((random.float() * 2_000) / diskFaultsPerSecond, () => {
       const disk = plannedDiskOf(scope.plan, random.pick(scope.world.nodes))!;
       const durationMs = 1 + random.int(random.pick(DURATIONS_MS_MAX));
       this[random.pick(kinds)](disk, durationMs);
@@ -46,7 +46,7 @@ export class SharedDiskFaults {
     return world.nodes.filter((node) => plannedDiskOf(plan, node) === disk);
   }
 
-  private did(kind: (typeof kinds)[number], disk: string, durationMs: number): void {
+  private recordFault(kind: (typeof kinds)[number], disk: string, durationMs: number): void {
     const nodes = describeNodes(this.nodesOf(disk));
     this.sometimes(`disks: a whole disk is ${kind}`, true);
     this.scope.note(`nemesis: ${disk} (${nodes}) is ${kind} for ${durationMs} ms`);
@@ -56,32 +56,32 @@ export class SharedDiskFaults {
     const set = (isFull: boolean) => {
       for (const node of this.nodesOf(disk)) this.scope.world.disk(node).isFull = isFull;
     };
-    this.did('full', disk, durationMs);
+    this.recordFault('full', disk, durationMs);
     set(true);
-    this.scope.later(durationMs, () => set(false));
+    this.scope.schedule(durationMs, () => set(false));
   }
 
   private hanging(disk: string, durationMs: number): void {
     const { world } = this.scope;
-    this.did('hanging', disk, durationMs);
+    this.recordFault('hanging', disk, durationMs);
     for (const node of this.nodesOf(disk)) if (world.isUp(node)) world.pause(node);
-    this.scope.later(durationMs, () => {
+    this.scope.schedule(durationMs, () => {
       for (const node of this.nodesOf(disk)) if (world.isPaused(node)) world.resume(node);
     });
   }
 
   private gone(disk: string, durationMs: number): void {
     const { scope, random } = this;
-    const deathsMs = random.pick(DEATHS_MS_MAX);
-    this.did('gone', disk, durationMs);
+    const crashWindowMs = random.pick(CRASH_WINDOWS_MS);
+    this.recordFault('gone', disk, durationMs);
     for (const node of this.nodesOf(disk)) {
-      scope.later(random.float() * deathsMs, () => this.stop([node], durationMs));
+      scope.schedule(random.float() * crashWindowMs, () => this.stop([node], durationMs));
     }
   }
 
   private empty(disk: string, durationMs: number): void {
     if (!this.lose(disk, durationMs)) return;
-    this.did('empty', disk, durationMs);
+    this.recordFault('empty', disk, durationMs);
     for (const node of this.nodesOf(disk)) this.scope.world.disk(node).wipe();
   }
 
@@ -93,9 +93,9 @@ export class SharedDiskFaults {
     const { scope } = this;
     const { world } = scope;
     const images = new Map(this.nodesOf(disk).map((node) => [node, world.disk(node).takeImage()]));
-    scope.later(scope.durationMs(), () => {
+    scope.schedule(scope.durationMs(), () => {
       if (!this.lose(disk, durationMs)) return;
-      this.did('older', disk, durationMs);
+      this.recordFault('older', disk, durationMs);
       for (const node of this.nodesOf(disk)) {
         world.disk(node).putBack(images.get(node) ?? { file: null, mark: null });
         world.disk(node).wipe('mark');
@@ -117,7 +117,7 @@ export class SharedDiskFaults {
     const { scope } = this;
     for (const node of nodes) {
       scope.stopIfUp(node, 'its disk is gone');
-      scope.restUntilMs.set(node, scope.world.nowMs + durationMs);
+      scope.downUntilMs.set(node, scope.world.nowMs + durationMs);
     }
   }
 }

@@ -31,7 +31,7 @@ export interface LivenessOptions extends LastPhase {
   /**
    * Starts nodes of the core that stopped: a sync that began before all was healed may still fail.
    */
-  readonly revive: () => void;
+  readonly restartStopped: () => void;
   /** A change of the ring was asked for, and no member has confirmed it. */
   readonly isAskingForRing: boolean;
   /** Ends nodes for ever. */
@@ -133,7 +133,7 @@ function isSound(world: World, { key, partition }: LocatedKey, node: ActorAddres
 }
 
 export function checkServed(
-  { world, workload, report, revive, isOver }: LivenessOptions,
+  { world, workload, report, restartStopped, isOver }: LivenessOptions,
   located: LocatedKey,
 ): void {
   const { replication } = located.bucket;
@@ -147,7 +147,7 @@ export function checkServed(
   let last: RingletError | null = null;
   let isServed = false;
   const attempt = () => {
-    revive();
+    restartStopped();
     workload.update(located, settings, (error) => {
       last = error;
       isServed = error === null;

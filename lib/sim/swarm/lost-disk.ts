@@ -12,14 +12,15 @@ const EVEN_MS_MAX = 120_000;
 
 /** All nodes must be up, and all copies equal. */
 export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void {
-  const { world, plan, keys, random, kill, revive, note, report, sometimes, isOver } = options;
+  const { world, plan, keys, random, kill, restartStopped, note, report, sometimes, isOver } =
+    options;
   const { cover } = world.diskWatch!;
   const { members } = world.ring;
   const disks = [...new Set(members.flatMap(({ rack, weight }) => (weight > 0 ? [rack!] : [])))];
   // Beyond the model all copies of a record may be damaged, and then its partition stays owed.
   if (disks.length < 2 || !plan.isWithinModel) return;
   const isEven = () => {
-    revive();
+    restartStopped();
     return cover.state.alone.length === 0;
   };
   if (!waitFor(options, EVEN_MS_MAX, isEven)) {

@@ -259,7 +259,7 @@ class Run {
     const maps = new MapSessions({ ...shared, random: this.split('maps'), note });
     const invariants = new Invariants({
       ...shared,
-      revive: () => nemesis.revive(),
+      restartStopped: () => nemesis.restartStopped(),
       tendRing: () => nemesis.ring.tend(),
     });
     this.maps = maps;
@@ -287,14 +287,14 @@ class Run {
       if (this.isOver) return;
     }
     sometimes('liveness: a core goes on in the middle of things', !hasRest);
-    const kill = nemesis.killForEver.bind(nemesis);
-    const revive = nemesis.revive.bind(nemesis);
+    const kill = nemesis.killPermanently.bind(nemesis);
+    const restartStopped = nemesis.restartStopped.bind(nemesis);
     const last = {
       ...shared,
       workload,
       random,
       kill,
-      revive,
+      restartStopped,
       isAskingForRing: nemesis.ring.isAsking,
       note: (line: string) => this.note(line),
     };

@@ -150,10 +150,10 @@ export function isQuiet(message: Message): boolean {
 
 function describePut({ space, partition, key, record }: CommittedPut): string {
   if (space === 'notes') return `noted p${partition} ${key}`;
-  const place = `${space === 'hints' ? 'hint ' : ''}p${partition} ${describeKey(key)}`;
-  if (record === null) return `removed ${place}`;
+  const location = `${space === 'hints' ? 'hint ' : ''}p${partition} ${describeKey(key)}`;
+  if (record === null) return `removed ${location}`;
   const held = space === 'hints' ? decodeHint(record).record : record;
-  return `committed ${place} ${describeRecord(held)}`;
+  return `committed ${location} ${describeRecord(held)}`;
 }
 
 function describeVerdict(verdict: Exclude<Verdict, { type: 'deliver' }>): string {
