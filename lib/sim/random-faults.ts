@@ -26,7 +26,7 @@ interface RandomFaultsOptions {
 }
 
 /** Virtual milliseconds between two looks whether a change of the ring was confirmed. */
-const ASK_AGAIN_MS = 40;
+const RING_POLL_MS = 40;
 
 export class RandomFaults implements FaultSource {
   readonly observer: WorldObserver;
@@ -79,9 +79,9 @@ export class RandomFaults implements FaultSource {
    */
   private finishRing(): void {
     const { world, nemesis } = this;
-    if (world === null || nemesis?.ring.isAsking !== true) return;
-    nemesis.ring.tend();
-    world.at(world.nowMs + ASK_AGAIN_MS, () => this.finishRing());
+    if (world === null || nemesis?.ring.hasPendingChange !== true) return;
+    nemesis.ring.advance();
+    world.at(world.nowMs + RING_POLL_MS, () => this.finishRing());
   }
 }
 

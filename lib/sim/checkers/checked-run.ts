@@ -28,7 +28,7 @@ export interface CheckedRun extends SharedRun {
    */
   readonly restartStopped: () => boolean;
   /** Does an administrator's part in ring changes. @returns `true` once no change is under way */
-  readonly tendRing: () => boolean;
+  readonly advanceRing: () => boolean;
 }
 
 /** Virtual milliseconds between two tests of a condition that a run waits for. */

@@ -70,13 +70,13 @@ export class RingAgreement {
    */
   awaitChange(): void {
     const { run } = this;
-    const { world, tendRing, report, isOver, restartStopped } = run;
+    const { world, advanceRing, report, isOver, restartStopped } = run;
     const { antiEntropyMs, syncMs, threads } = run.plan;
     const syncCount = (SYNC_COUNT_MAX * world.nodes.length) / threads;
     const boundMs = CHANGE_MS_MAX + COMPARISON_COUNT_MAX * antiEntropyMs + syncCount * syncMs;
     const isSettled = () => {
       restartStopped();
-      return tendRing();
+      return advanceRing();
     };
     if (waitFor(run, boundMs, isSettled) || isOver()) return this.checkReplicas();
     report('I17 liveness', `a ring change did not complete: ${this.describeStages()}`);

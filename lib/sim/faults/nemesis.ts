@@ -125,7 +125,7 @@ export class Nemesis {
         scope.restart(node);
       }
     }
-    this.ring.tend();
+    this.ring.advance();
     scope.schedule(SUPERVISE_MS, () => this.supervise());
   }
 

@@ -25,13 +25,13 @@ const MEMBER_COUNT_MIN = 3;
  * virtual hours.
  */
 const CHANGE_COUNT_MAX = 100;
-const ASK_MS = 1000;
+const CHANGE_TIMEOUT_MS = 1000;
 
 export class RingFaults {
   private readonly scope: FaultScope;
   /** By id, changes that no member has confirmed yet. */
-  private readonly open = new Map<number, ChangeRequest>();
-  private readonly asked = new Set<number>();
+  private readonly pending = new Map<number, ChangeRequest>();
+  private readonly inFlight = new Set<number>();
   /**
    * By node, the changes by which it came and went. They are kept to ask again: the member that
    * confirmed a change may be lost before it has told any other.
@@ -67,7 +67,7 @@ export class RingFaults {
     const rack = plannedDiskOf(this.scope.plan, address);
     const request: ChangeRequest = { type: 'join', member: { address, id, weight, rack } };
     this.joined.set(address, request);
-    this.ask('join', request);
+    this.submit('join', request);
   }
 
   leave(): void {
@@ -75,14 +75,14 @@ export class RingFaults {
     if (members.length <= this.countMin) return;
     const address = scope.random.pick(members);
     this.leaving.add(address);
-    this.ask('leave', { type: 'leave', address });
+    this.submit('leave', { type: 'leave', address });
   }
 
   reweigh(): void {
     const { members, scope } = this;
     if (members.length === 0) return;
     const address = scope.random.pick(members);
-    this.ask('reweigh', {
+    this.submit('reweigh', {
       type: 'adjust',
       address,
       weight: scope.random.pick([0.5, 1, 2, 4]),
@@ -101,7 +101,7 @@ export class RingFaults {
     world.retireNode(address);
     const request: ChangeRequest = { type: 'remove', address };
     this.removed.set(address, request);
-    this.ask('remove', request);
+    this.submit('remove', request);
   }
 
   /** Fewer members could not serve the plan's quorums. */
@@ -110,30 +110,30 @@ export class RingFaults {
     return Math.max(MEMBER_COUNT_MIN, r, w, Math.min(n, this.scope.plan.nodes));
   }
 
-  private ask(kind: FaultKind, request: ChangeRequest): void {
+  private submit(kind: FaultKind, request: ChangeRequest): void {
     this.changeCount++;
     this.scope.recordFault(kind, describeChange(request));
-    this.open.set(1 + this.scope.random.uint32(), request);
-    this.askOpen();
+    this.pending.set(1 + this.scope.random.uint32(), request);
+    this.sendPending();
   }
 
   /**
    * Asks for all changes that are not confirmed. A repeated question has the same id, so it changes
    * the ring only once.
    */
-  private askOpen(): void {
+  private sendPending(): void {
     const { world } = this.scope;
-    const settings = { timeoutMs: ASK_MS, signal: null };
-    for (const [id, request] of this.open) {
-      if (this.asked.has(id)) continue;
-      this.asked.add(id);
-      const onEnded = () => this.asked.delete(id);
+    const settings = { timeoutMs: CHANGE_TIMEOUT_MS, signal: null };
+    for (const [id, request] of this.pending) {
+      if (this.inFlight.has(id)) continue;
+      this.inFlight.add(id);
+      const onEnded = () => this.inFlight.delete(id);
       world.clients.at(-1)!.startChangeRing(
         [{ id, request }],
         settings,
         () => {
           onEnded();
-          this.open.delete(id);
+          this.pending.delete(id);
         },
         onEnded,
       );
@@ -141,20 +141,20 @@ export class RingFaults {
   }
 
   /** A change was asked for, and no member has confirmed it. */
-  get isAsking(): boolean {
-    return this.open.size > 0;
+  get hasPendingChange(): boolean {
+    return this.pending.size > 0;
   }
 
   /** Does an administrator's part in all changes under way. @returns `true` if there is none */
-  tend(): boolean {
+  advance(): boolean {
     const { world, note } = this.scope;
-    this.askOpen();
+    this.sendPending();
     for (const node of world.nodes) {
       if (!world.isUp(node) || !world.node(node).gossip.hasDeparted) continue;
       note(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);
     }
-    return !this.askAgain() && this.open.size === 0 && this.isSettled;
+    return !this.resendLost() && this.pending.size === 0 && this.isSettled;
   }
 
   /** All members act by the latest ring, and none of them is about to leave. */
@@ -173,14 +173,14 @@ export class RingFaults {
    *
    * @returns `false` if there is none
    */
-  private askAgain(): boolean {
+  private resendLost(): boolean {
     const { world } = this.scope;
     const { ring, nodes } = world;
-    if (this.open.size > 0 || !nodes.every((node) => world.isUp(node))) return false;
+    if (this.pending.size > 0 || !nodes.every((node) => world.isUp(node))) return false;
     const isMember = (address: ActorAddress) =>
       ring.members.some((member) => member.address === address);
     const waiting = nodes.flatMap((node) => world.node(node).gossip.record.state.changes);
-    const isHeard = ({ type }: ChangeRequest, node: ActorAddress) =>
+    const isKnown = ({ type }: ChangeRequest, node: ActorAddress) =>
       waiting.some(({ request }) => request.type === type && addressIn(request) === node);
     const hasLeft = (node: ActorAddress) => world.node(node).gossip.isDeparting;
     const lost = [
@@ -188,9 +188,9 @@ export class RingFaults {
         ([node]) => nodes.includes(node) && !isMember(node) && !hasLeft(node),
       ),
       ...[...this.removed].filter(([node]) => isMember(node)),
-    ].filter(([node, request]) => !isHeard(request, node));
-    for (const [, request] of lost) this.open.set(1 + this.scope.random.uint32(), request);
-    this.askOpen();
+    ].filter(([node, request]) => !isKnown(request, node));
+    for (const [, request] of lost) this.pending.set(1 + this.scope.random.uint32(), request);
+    this.sendPending();
     return lost.length > 0;
   }
 }

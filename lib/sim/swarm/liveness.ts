@@ -33,17 +33,17 @@ export interface LivenessOptions extends LastPhase {
    */
   readonly restartStopped: () => void;
   /** A change of the ring was asked for, and no member has confirmed it. */
-  readonly isAskingForRing: boolean;
+  readonly hasPendingRingChange: boolean;
   /** Ends nodes for ever. */
   readonly kill: (nodes: readonly ActorAddress[]) => void;
 }
 
 /** Kills all nodes but a core, and then reads and writes every key that the core can serve. */
 export function checkLiveness(options: LivenessOptions): void {
-  const { world, keys, random, kill, note, isOver, sometimes, isAskingForRing } = options;
+  const { world, keys, random, kill, note, isOver, sometimes, hasPendingRingChange } = options;
   // While a ring changes strict writes need owners by both rings, which are more nodes than a core
   // has.
-  const isChanging = isAskingForRing || !world.isRingSettled;
+  const isChanging = hasPendingRingChange || !world.isRingSettled;
   const open = keys.filter(({ bucket }) => !isChanging || !bucket.replication.strict);
   const served = (nodes: readonly ActorAddress[]) =>
     open.filter((located) => isServable(world, located, nodes));

@@ -260,7 +260,7 @@ class Run {
     const invariants = new Invariants({
       ...shared,
       restartStopped: () => nemesis.restartStopped(),
-      tendRing: () => nemesis.ring.tend(),
+      advanceRing: () => nemesis.ring.advance(),
     });
     this.maps = maps;
     this.nemesis = nemesis;
@@ -295,7 +295,7 @@ class Run {
       random,
       kill,
       restartStopped,
-      isAskingForRing: nemesis.ring.isAsking,
+      hasPendingRingChange: nemesis.ring.hasPendingChange,
       note: (line: string) => this.note(line),
     };
     if (hasDisks(plan)) checkLostDisk(last, maps);
