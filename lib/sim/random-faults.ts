@@ -57,7 +57,7 @@ export class RandomFaults implements FaultSource {
     });
     const random = new Prng(plan.seed).split('nemesis');
     this.world = world;
-    this.nemesis = new Nemesis({ world, plan, model, random, note: () => {}, onWrongOpen });
+    this.nemesis = new Nemesis({ world, plan, model, random, log: () => {}, onWrongOpen });
     this.options.onWorld(world, model);
   }
 

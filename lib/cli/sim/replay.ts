@@ -102,7 +102,7 @@ function runObserved(
       worlds.push(world);
       lines.follow(world);
     },
-    ...(trace === null ? {} : { trace: (line) => lines.note(line) }),
+    ...(trace === null ? {} : { trace: (line) => lines.log(line) }),
   });
   const busySeconds = (performance.now() - startMs) / 1000;
   if (trace !== null) write('');

@@ -45,7 +45,7 @@ export class DiskFaults {
   failCommit(kind: CommitFailure): void {
     const node = this.scope.random.pick(this.scope.world.nodes);
     const count = this.scope.random.int(20);
-    this.scope.note(`nemesis: ${kind} of ${describeAddress(node)} after ${count} more commits`);
+    this.scope.log(`nemesis: ${kind} of ${describeAddress(node)} after ${count} more commits`);
     this.scope.world.disk(node).failCommit(count, kind);
     this.armed.set(node, kind);
   }

@@ -22,7 +22,7 @@ export interface FaultScopeOptions {
   readonly model: FaultModel;
   readonly random: Prng;
   /** Takes a line for each fault. */
-  readonly note: (line: string) => void;
+  readonly log: (line: string) => void;
   /** A node opened another node's store, or refused its own. */
   readonly onWrongOpen: (message: string) => void;
 }
@@ -35,7 +35,7 @@ export class FaultScope {
   readonly plan: Plan;
   readonly model: FaultModel;
   readonly random: Prng;
-  readonly note: (line: string) => void;
+  readonly log: (line: string) => void;
   readonly onWrongOpen: (message: string) => void;
   /** By kind, how often a fault really happened. */
   readonly counts = new Map<FaultKind, number>();
@@ -50,7 +50,7 @@ export class FaultScope {
     this.plan = options.plan;
     this.model = options.model;
     this.random = options.random;
-    this.note = options.note;
+    this.log = options.log;
     this.onWrongOpen = options.onWrongOpen;
   }
 
@@ -79,7 +79,7 @@ export class FaultScope {
 
   recordFault(kind: FaultKind, what: string): void {
     this.count(kind);
-    this.note(`nemesis: ${kind}, ${what}`);
+    this.log(`nemesis: ${kind}, ${what}`);
   }
 
   /** Called while the world announces the event, so it must not call the world. */

@@ -81,7 +81,7 @@ export class Nemesis {
     world.heal();
     this.disks.onHealed();
     for (const node of world.nodes) if (!world.isUp(node)) scope.restart(node);
-    scope.note('nemesis: all faults are healed');
+    scope.log('nemesis: all faults are healed');
   }
 
   /** Starts the nodes that have stopped since {@link heal}. @returns `false` if there was none */

@@ -147,11 +147,11 @@ export class RingFaults {
 
   /** Does an administrator's part in all changes under way. @returns `true` if there is none */
   advance(): boolean {
-    const { world, note } = this.scope;
+    const { world, log } = this.scope;
     this.sendPending();
     for (const node of world.nodes) {
       if (!world.isUp(node) || !world.node(node).gossip.hasDeparted) continue;
-      note(`nemesis: ${describeAddress(node)} has left the ring`);
+      log(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);
     }
     return !this.resendLost() && this.pending.size === 0 && this.isSettled;

@@ -49,7 +49,7 @@ export class SharedDiskFaults {
   private recordFault(kind: (typeof kinds)[number], disk: string, durationMs: number): void {
     const nodes = describeNodes(this.nodesOf(disk));
     this.sometimes(`disks: a whole disk is ${kind}`, true);
-    this.scope.note(`nemesis: ${disk} (${nodes}) is ${kind} for ${durationMs} ms`);
+    this.scope.log(`nemesis: ${disk} (${nodes}) is ${kind} for ${durationMs} ms`);
   }
 
   private full(disk: string, durationMs: number): void {

@@ -19,7 +19,7 @@ import type { Workload } from './sessions.ts';
 export interface LastPhase extends SharedRun {
   readonly workload: Workload;
   readonly random: Prng;
-  readonly note: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 const TIMEOUT_MS = 10_000;
@@ -33,7 +33,7 @@ const KEY_COUNT_MAX = 4;
 
 /** Cuts a node off, uses some keys, and heals the links. All nodes must be up, and all copies equal. */
 export function checkCutOff(options: LastPhase): void {
-  const { world, keys, random, note, isOver } = options;
+  const { world, keys, random, log, isOver } = options;
   // As hosts do. All nodes that a client knows may have left, and then nobody else can tell it.
   world.tellClients();
   const lost = random.pick(world.nodes);
@@ -41,7 +41,7 @@ export function checkCutOff(options: LastPhase): void {
   const served = keys.filter((located) => isServable(world, located, lost));
   if (served.length === 0) return;
   const directions = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
-  note(
+  log(
     `network partition: all messages ${directions.join(' or ')} ${describeAddress(lost)} are dropped`,
   );
   const set = (type: 'block' | 'unblock') => {

@@ -40,7 +40,7 @@ export interface LivenessOptions extends LastPhase {
 
 /** Kills all nodes but a core, and then reads and writes every key that the core can serve. */
 export function checkLiveness(options: LivenessOptions): void {
-  const { world, keys, random, kill, note, isOver, sometimes, hasPendingRingChange } = options;
+  const { world, keys, random, kill, log, isOver, sometimes, hasPendingRingChange } = options;
   // While a ring changes strict writes need owners by both rings, which are more nodes than a core
   // has.
   const isChanging = hasPendingRingChange || !world.isRingSettled;
@@ -53,7 +53,7 @@ export function checkLiveness(options: LivenessOptions): void {
   const core = new Set(drawCore(world, chosen, random));
   for (const node of world.nodes) if (random.chance(0.1)) core.add(node);
   const dead = world.nodes.filter((node) => !core.has(node));
-  note(`liveness: only ${[...core].map(describeAddress).join(' ')} stay up`);
+  log(`liveness: only ${[...core].map(describeAddress).join(' ')} stay up`);
   kill(dead);
   // A client may have heard of a newer ring from nodes that are dead now. The core cannot change to
   // that ring without them.

@@ -12,7 +12,7 @@ const EVEN_MS_MAX = 120_000;
 
 /** All nodes must be up, and all copies equal. */
 export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void {
-  const { world, plan, keys, random, kill, restartStopped, note, report, sometimes, isOver } =
+  const { world, plan, keys, random, kill, restartStopped, log, report, sometimes, isOver } =
     options;
   const { cover } = world.diskWatch!;
   const { members } = world.ring;
@@ -33,7 +33,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   }
   world.tellClients();
   const lost = random.pick(disks);
-  note(`liveness: ${lost} fails permanently`);
+  log(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
   const isExcused = cover.excusable === lost;

@@ -40,7 +40,7 @@ import type { Plan } from '../plan/plan.ts';
 
 interface MapSessionsOptions extends SharedRun {
   readonly random: Prng;
-  readonly note: ((line: string) => void) | null;
+  readonly log: ((line: string) => void) | null;
 }
 
 const KEY_COUNT = 4;
@@ -391,12 +391,12 @@ export class MapSessions {
     steps: Steps<Result>,
     onDone: (result: Result) => void,
   ): void {
-    const { world, note, sometimes } = this.options;
+    const { world, log, sometimes } = this.options;
     const { underWay } = this.process;
     const end = (finish: () => void) => {
       underWay.delete(giveUp);
       finish();
-      note?.(`map: o${operation.id} ${operation.outcome}`);
+      log?.(`map: o${operation.id} ${operation.outcome}`);
       this.rest();
     };
     const giveUp = () => end(() => operation.end('open', world.nowMs));
@@ -416,7 +416,7 @@ export class MapSessions {
             return;
           }
           if (!isRingletError(error)) throw error;
-          note?.(`map: o${operation.id}: ${problemOf(error)}`);
+          log?.(`map: o${operation.id}: ${problemOf(error)}`);
           sometimes('maps: a change is in doubt', !error.definite);
           operation.end(error.definite ? 'failed' : 'open', world.nowMs);
         }),

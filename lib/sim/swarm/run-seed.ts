@@ -182,7 +182,7 @@ export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): Seed
 }
 
 /** A story begins with the latest faults: this many lines of them. */
-const NOTE_COUNT_MAX = 24;
+const FAULT_LINE_COUNT_MAX = 24;
 /** Virtual milliseconds between two checks of the invariants that always hold. */
 const CHECK_EVERY_MS = 50;
 
@@ -200,7 +200,7 @@ class Run {
   private diskFaults: SharedDiskFaults | null = null;
   private invariants: Invariants | null = null;
   private violation: Violation | null = null;
-  private readonly notes: string[] = [];
+  private readonly recentFaults: string[] = [];
 
   constructor(plan: Plan, hooks: RunHooks & Partial<StoryHooks>) {
     this.plan = plan;
@@ -246,17 +246,17 @@ class Run {
     const isOver = () => this.isOver;
     const { oracle, dots } = this;
     const shared = { world, plan, keys, oracle, model, report, sometimes, isOver };
-    const note = this.hooks.trace ?? null;
-    const workload = new Workload({ ...shared, dots, random: this.split('sessions'), note });
+    const log = this.hooks.trace ?? null;
+    const workload = new Workload({ ...shared, dots, random: this.split('sessions'), log });
     const nemesis = new Nemesis({
       world,
       plan,
       model,
       random: this.split('nemesis'),
-      note: (line) => this.note(line),
+      log: (line) => this.log(line),
       onWrongOpen: (message) => report('I6 identity', message),
     });
-    const maps = new MapSessions({ ...shared, random: this.split('maps'), note });
+    const maps = new MapSessions({ ...shared, random: this.split('maps'), log });
     const invariants = new Invariants({
       ...shared,
       restartStopped: () => nemesis.restartStopped(),
@@ -282,8 +282,8 @@ class Run {
     if (this.isOver) return;
     // A write waits for a second disk that it hears from, even if its own messages do not get there.
     if (hasRest && !hasDisks(plan)) {
-      const note = (line: string) => this.note(line);
-      checkCutOff({ ...shared, workload, random: this.split('cut off'), note });
+      const log = (line: string) => this.log(line);
+      checkCutOff({ ...shared, workload, random: this.split('cut off'), log });
       if (this.isOver) return;
     }
     sometimes('liveness: a core goes on in the middle of things', !hasRest);
@@ -296,7 +296,7 @@ class Run {
       kill,
       restartStopped,
       hasPendingRingChange: nemesis.ring.hasPendingChange,
-      note: (line: string) => this.note(line),
+      log: (line: string) => this.log(line),
     };
     if (hasDisks(plan)) checkLostDisk(last, maps);
     else checkLiveness(last);
@@ -419,10 +419,10 @@ class Run {
     this.probe.sometimes('world: a store is suspect', status === 'suspect');
   }
 
-  private note(line: string): void {
+  private log(line: string): void {
     const timeMs = this.world?.nowMs ?? 0;
-    this.notes.push(`${timeMs.toFixed(3)} ms  ${line}`);
-    if (this.notes.length > NOTE_COUNT_MAX) this.notes.shift();
+    this.recentFaults.push(`${timeMs.toFixed(3)} ms  ${line}`);
+    if (this.recentFaults.length > FAULT_LINE_COUNT_MAX) this.recentFaults.shift();
     this.hooks.trace?.(line);
   }
 
@@ -431,7 +431,7 @@ class Run {
     if (this.violation !== null) return;
     const step = this.world?.stepCount ?? 0;
     const timeMs = this.world?.nowMs ?? 0;
-    this.violation = { checker, message, step, timeMs, story: [...this.notes, ...story] };
+    this.violation = { checker, message, step, timeMs, story: [...this.recentFaults, ...story] };
   }
 
   private summary(): SeedReport {

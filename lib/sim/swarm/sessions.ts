@@ -43,7 +43,7 @@ interface WorkloadOptions extends SharedRun {
   readonly dots: DotBinder;
   readonly random: Prng;
   /** Takes a line for each request that ends; `null` if there is no trace. */
-  readonly note: ((line: string) => void) | null;
+  readonly log: ((line: string) => void) | null;
 }
 
 /** A context, and the writes that were in the reply that brought it. */
@@ -274,7 +274,7 @@ class SwarmSession {
     const seen = oracle.endRead(this.judged(located, read), set, world.nowMs);
     sometimes('sessions: a read returned siblings', seen.length > 1);
     const count = set?.siblings.length ?? 0;
-    this.note(() => `read ${describeKey(located.key)}: ${count} siblings`);
+    this.log(() => `read ${describeKey(located.key)}: ${count} siblings`);
     const context = set === null ? [] : contextOf(set);
     this.remember(located, (memory) => {
       const { known } = memory;
@@ -310,7 +310,7 @@ class SwarmSession {
     sometimes('sessions: a session has seen more than can be reached', isBehind);
     if (!error.definite)
       report('I18 dishonest error', `a read failed with an indefinite error: ${error.message}`);
-    this.note(() => `read failed: ${error.code}`);
+    this.log(() => `read failed: ${error.code}`);
     this.rest(FAILURE_REST_MS);
   }
 
@@ -388,7 +388,7 @@ class SwarmSession {
     const { oracle, world } = this.workload.options;
     this.end('put');
     oracle.endWrite(write, 'ok', world.nowMs);
-    this.note(() => `wrote w${write.id} to ${describeKey(located.key)}`);
+    this.log(() => `wrote w${write.id} to ${describeKey(located.key)}`);
     this.remember(located, (memory) => {
       memory.known.onWritten(written, context, dot);
       memory.seen = context === null ? write.seen : write.coveredWrites;
@@ -411,7 +411,7 @@ class SwarmSession {
     sometimes('sessions: a write met too much load', error.code === 'RINGLET_OVERLOADED');
     sometimes('sessions: a write met too few nodes', error.code === 'RINGLET_UNAVAILABLE');
     sometimes('sessions: a write lost its coordinator', error.code === 'RINGLET_NODE_STOPPED');
-    this.note(() => `write w${write.id} failed: ${error.code}`);
+    this.log(() => `write w${write.id} failed: ${error.code}`);
     this.rest(FAILURE_REST_MS);
   }
 
@@ -449,7 +449,7 @@ class SwarmSession {
     this.workload.share(knowledge);
   }
 
-  private note(text: () => string): void {
-    this.workload.options.note?.(`session ${this.index}: ${text()}`);
+  private log(text: () => string): void {
+    this.workload.options.log?.(`session ${this.index}: ${text()}`);
   }
 }

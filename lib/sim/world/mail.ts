@@ -69,7 +69,7 @@ interface MailOptions {
   readonly clock: { readonly nowMs: number; readonly stepCount: number };
   readonly network: Network;
   readonly runQueue: RunQueue;
-  readonly log: Fingerprint;
+  readonly hasher: Fingerprint;
   readonly onMessage: ((envelope: ObservedEnvelope) => void) | undefined;
   /** Called when a message arrives at its node or client. */
   readonly deliver: (envelope: Envelope) => void;
@@ -107,14 +107,14 @@ export class Mail {
 
   /** Sends a message past the links, or one that they have let through. */
   readonly forward = (source: ActorAddress, target: ActorAddress, message: Message): void => {
-    const { log, onMessage, clock } = this.options;
+    const { hasher, onMessage, clock } = this.options;
     writeMessage(this.writer, message);
     const encoded = this.writer.takeSmall();
     const copy = this.decode(encoded);
     const envelope = { source, target, message: copy };
     this.messageCount++;
-    log.word((source << 16) | target);
-    log.bytes(encoded);
+    hasher.word((source << 16) | target);
+    hasher.bytes(encoded);
     const { nowMs: timeMs, stepCount: step } = clock;
     onMessage?.({ source, target, message: copy, timeMs, step, encoded });
     const sourceEnd = this.endOf(source);

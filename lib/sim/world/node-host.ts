@@ -67,7 +67,7 @@ interface NodeHostOptions {
   readonly memory: HostMemory;
   readonly observer: WorldObserver;
   readonly probe: Probe;
-  readonly log: Fingerprint;
+  readonly hasher: Fingerprint;
   /** Calls back at a time. */
   readonly schedule: (timeMs: number, action: () => void) => void;
   /** Tells the clients that a node started or stopped. */
@@ -225,7 +225,7 @@ export class NodeHost {
   }
 
   private openStore(node: ActorAddress, random: Prng): SimulatedStore | null {
-    const { clock, log, observer } = this.options;
+    const { clock, hasher, observer } = this.options;
     const machine = this.machines[node]!;
     try {
       const store = machine.disk.open({
@@ -237,8 +237,8 @@ export class NodeHost {
       });
       if (!store.stats().isReadOnly) machine.isSuspect = false;
       store.onCommitted = (puts) => {
-        log.word(node);
-        log.number(store.commitNumber);
+        hasher.word(node);
+        hasher.number(store.commitNumber);
         observer.onCommitted?.(node, puts);
       };
       return store;

@@ -87,17 +87,17 @@ export class MessageTrace {
     this.observer = {
       onMessage: ({ source, target, message }) => {
         const text = `${describeAddress(source)} > ${describeAddress(target)}  ${describe(message)}`;
-        this.note(text, isQuiet(message) ? kindName(message.kind) : null);
+        this.log(text, isQuiet(message) ? kindName(message.kind) : null);
       },
-      onVerdict: (event) => this.noteVerdict(event),
-      onTurn: (thread) => this.noteTurn(`thread ${thread}  turn`),
+      onVerdict: (event) => this.logVerdict(event),
+      onTurn: (thread) => this.logTurn(`thread ${thread}  turn`),
       onCommitted: (node, puts) => {
         for (const put of puts) {
           const text = `${describeAddress(node)}  ${describePut(put)}`;
-          this.note(text, put.space === 'notes' ? 'noted' : null);
+          this.log(text, put.space === 'notes' ? 'noted' : null);
         }
       },
-      onNode: (event) => this.note(`${describeAddress(event.node)}  ${describeNodeEvent(event)}`),
+      onNode: (event) => this.log(`${describeAddress(event.node)}  ${describeNodeEvent(event)}`),
     };
   }
 
@@ -111,7 +111,7 @@ export class MessageTrace {
    *
    * @param noise The word by which to ask for it, if it is noise
    */
-  note(text: string, noise: string | null = null): void {
+  log(text: string, noise: string | null = null): void {
     if (!this.filter(text, noise)) return;
     const { stepCount } = this.clock;
     if (this.turn !== null && this.turnStep === stepCount) this.writeLine(this.turn);
@@ -124,7 +124,7 @@ export class MessageTrace {
     this.write(`${String(stepCount).padStart(7)} ${nowMs.toFixed(3).padStart(12)}  ${text}`);
   }
 
-  private noteTurn(text: string): void {
+  private logTurn(text: string): void {
     if (this.filter(text, 'turn')) {
       this.writeLine(text);
     } else if (this.filter(text, null)) {
@@ -134,11 +134,11 @@ export class MessageTrace {
   }
 
   /** A message that its link delivers at once has a line already. */
-  private noteVerdict({ source, target, kind, verdict }: VerdictEvent): void {
+  private logVerdict({ source, target, kind, verdict }: VerdictEvent): void {
     if (verdict.type === 'deliver') return;
     const link = `${describeAddress(source)} > ${describeAddress(target)}`;
     const name = kindName(kind);
-    this.note(`${link}  ${name} ${describeVerdict(verdict)}`, isHeartbeat(kind) ? name : null);
+    this.log(`${link}  ${name} ${describeVerdict(verdict)}`, isHeartbeat(kind) ? name : null);
   }
 }
 

@@ -163,7 +163,7 @@ export class World {
   private awaitedCount = 0;
   /** See {@link linkFaults}; `null` if they have changed. */
   private standingFaults: readonly NetworkCommand[] | null = null;
-  private readonly log = new Fingerprint();
+  private readonly hasher = new Fingerprint();
 
   /** Creates a world and starts its nodes. Applications should use `SimulatedCluster.open`. */
   constructor(options: WorldOptions) {
@@ -201,13 +201,13 @@ export class World {
       this.createThread(index),
     );
     const schedule = (timeMs: number, action: () => void) => this.schedule(timeMs, action);
-    const { mail, threads, memory, log, diskRandom } = this;
+    const { mail, threads, memory, hasher, diskRandom } = this;
     const shared = { config, ring, mail, probe, clock: this, schedule };
     this.host = new NodeHost({
       ...shared,
       threads,
       memory,
-      log,
+      hasher,
       observer,
       diskRandom,
       syncMs,
@@ -234,7 +234,7 @@ export class World {
 
   /** A hash of everything that has happened so far, as 16 hexadecimal digits. */
   get fingerprint(): string {
-    return this.log.toString();
+    return this.hasher.toString();
   }
 
   /**
@@ -242,7 +242,7 @@ export class World {
    * after every step, for example to find where two runs diverge.
    */
   get digest(): number {
-    return this.log.digest;
+    return this.hasher.digest;
   }
 
   /** The number of messages that the network has let through, including those of clients. */
@@ -460,8 +460,8 @@ export class World {
     this.stepCount++;
     this.observer.onStep?.(this.stepCount);
     const task = this.runQueue.take();
-    this.log.word(task);
-    this.log.number(this.nowMs);
+    this.hasher.word(task);
+    this.hasher.number(this.nowMs);
     // Tasks are numbered: first the turns of all threads, then the arrivals of all channels.
     const thread = this.threads[task];
     if (thread === undefined) {
@@ -500,7 +500,7 @@ export class World {
       clock: this,
       network: this.network,
       runQueue: this.runQueue,
-      log: this.log,
+      hasher: this.hasher,
       onMessage: this.observer.onMessage?.bind(this.observer),
       deliver: this.deliver,
       announce: (thread, announcement) => this.host.tellNodes(thread, announcement),

@@ -38,9 +38,9 @@ function linesOf(use: (trace: MessageTrace) => void, filter = ''): string[] {
 test('a line has step, virtual milliseconds and what happened', (t) => {
   const lines: string[] = [];
   const trace = new MessageTrace({ write: (line) => lines.push(line) });
-  trace.note('before the world tells the time');
+  trace.log('before the world tells the time');
   trace.follow({ stepCount: 1234, nowMs: 56.78901 });
-  trace.note('crash a');
+  trace.log('crash a');
   t.deepEqual(lines, [
     '      0        0.000  before the world tells the time',
     '   1234       56.789  crash a',
@@ -134,13 +134,13 @@ test('a turn has a line if something of its step has one', (t) => {
   const turn = (step: number, note: string | null) => {
     trace.follow({ stepCount: step, nowMs: 1 });
     trace.observer.onTurn?.(step);
-    if (note !== null) trace.note(note);
+    if (note !== null) trace.log(note);
   };
   turn(1, null);
   turn(2, 'two');
   turn(3, null);
   trace.follow({ stepCount: 4, nowMs: 1 });
-  trace.note('four');
+  trace.log('four');
   t.deepEqual(
     lines.map((line) => line.replace(/^(\d+) +1\.000 {2}/, '$1 ')),
     ['2 thread 2  turn', '2 two', '4 four'],
@@ -151,7 +151,7 @@ test('a filter keeps lines with one of its texts, in upper or lower case', (t) =
   const notes = ['crash a', 'a > b  Ping #1', 'heal', 'carts/k17'];
   const kept = (filter: string) =>
     linesOf((trace) => {
-      for (const note of notes) trace.note(note);
+      for (const note of notes) trace.log(note);
     }, filter);
   t.deepEqual(kept(''), notes);
   t.deepEqual(kept(' , '), notes);
