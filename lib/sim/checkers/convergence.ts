@@ -112,12 +112,12 @@ export function mergeReplicas(
   key: RecordKey,
   owners: readonly ActorAddress[],
 ) {
-  const sound = world
+  const intact = world
     .recordsOf(partition, key)
     .flatMap(({ node, record }) =>
       owners.includes(node) && record instanceof Uint8Array ? [record] : [],
     );
-  return sound.length === 0 ? null : decodeVersionSet(sound.reduce(mergeRecords));
+  return intact.length === 0 ? null : decodeVersionSet(intact.reduce(mergeRecords));
 }
 
 /** True for a record that holds nothing but tombstones. */

@@ -25,11 +25,11 @@ export function checkHashTrees({ world, report }: CheckedRun): void {
 
 function differentTrees(world: World, node: ActorAddress): string[] {
   const { trees } = world.node(node);
-  const { damaged, byPartition } = treesOfRecords(world, node);
+  const { damaged: corrupt, byPartition } = treesOfRecords(world, node);
   const different: string[] = [];
   for (const partition of new Set([...trees.heldPartitions(), ...byPartition.keys()])) {
     // The tree still has a damaged record until the node comes across the damage.
-    if (!trees.isComplete(partition) || damaged.has(partition)) continue;
+    if (!trees.isComplete(partition) || corrupt.has(partition)) continue;
     const expected = byPartition.get(partition) ?? new Map<number, HashTree>();
     const factors = new Set([...trees.factorsOf(partition), ...expected.keys()]);
     for (const replicationFactor of factors) {
@@ -47,11 +47,11 @@ function differentTrees(world: World, node: ActorAddress): string[] {
  * damaged record.
  */
 function treesOfRecords(world: World, node: ActorAddress) {
-  const damaged = new Set<PartitionId>();
+  const corrupt = new Set<PartitionId>();
   const byPartition = new Map<PartitionId, Map<number, HashTree>>();
   for (const { partition, key, record } of world.store(node).all()) {
     if (record === CORRUPT) {
-      damaged.add(partition);
+      corrupt.add(partition);
       continue;
     }
     const replicationFactor = replicationFactorOf(record);
@@ -61,5 +61,5 @@ function treesOfRecords(world: World, node: ActorAddress) {
     byFactor.set(replicationFactor, tree);
     byPartition.set(partition, byFactor);
   }
-  return { damaged, byPartition };
+  return { damaged: corrupt, byPartition };
 }

@@ -43,13 +43,13 @@ export function isDiskError(error: unknown): boolean {
   return error instanceof Error && diskErrors.has(error);
 }
 
-export function noted<T extends Error>(error: T): T {
+export function markInjected<T extends Error>(error: T): T {
   diskErrors.add(error);
   return error;
 }
 
 export function diskFull(): RingletError {
-  return noted(
+  return markInjected(
     new RingletError(
       'RINGLET_DISK_FULL',
       'Cannot write to the store because the simulated disk is full',
@@ -58,7 +58,7 @@ export function diskFull(): RingletError {
 }
 
 export function storeFailed(action: string, cause: unknown = 'injected'): RingletError {
-  return noted(
+  return markInjected(
     new RingletError(
       'RINGLET_STORE_FAILED',
       `Cannot ${action} the store because of a simulated I/O error`,

@@ -8,7 +8,7 @@
  *
  * Invariants:
  * 1. The log has no gaps: if a commit is there, so are all before it. Only
- *    {@link DiskFile.damageCommit} makes one, and the file tells so when it is opened.
+ *    {@link DiskFile.corruptCommit} makes one, and the file tells so when it is opened.
  * 2. Losing power takes nothing that was synced. Meta data is always synced.
  * 3. The log is no longer than {@link LOG_COUNT_MAX}.
  */
@@ -18,8 +18,8 @@ import type { Prng } from '../../core/base/prng.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import type { SessionMeta } from '../../core/store/opening.ts';
 import { bySpace, type SpaceName } from '../../core/store/place.ts';
-import { DiskMark } from './disk-mark.ts';
 import { RecordTable } from './record-table.ts';
+import { SimulatedMarkFile } from './simulated-mark-file.ts';
 
 /** A record that a commit wrote or removed. */
 export interface CommittedPut {
@@ -42,7 +42,7 @@ interface Commit {
   /**
    * The row of the commit fails its checksum: its puts are lost, those of later commits are not.
    */
-  readonly isDamaged: boolean;
+  readonly isCorrupt: boolean;
   /** The last commit that was synced when this one was written. */
   readonly syncedNumber: number;
 }
@@ -58,7 +58,7 @@ export class DiskFile {
   readonly nodeId: string;
   readonly tables: RecordTables;
   /** The header or the meta data cannot be read. */
-  isDamaged = false;
+  isCorrupt = false;
   meta: SessionMeta;
   private log: Commit[] = [];
   /** The last commit that is no longer in the log. */
@@ -84,12 +84,12 @@ export class DiskFile {
   }
 
   get damagedCount(): number {
-    return this.log.filter(({ isDamaged }) => isDamaged).length;
+    return this.log.filter(({ isCorrupt }) => isCorrupt).length;
   }
 
   /** Logs a commit whose puts are in the tables. They must not change afterwards. */
   commit(puts: readonly CommittedPut[]): void {
-    this.log.push({ puts, isDamaged: false, syncedNumber: this.durableNumber });
+    this.log.push({ puts, isCorrupt: false, syncedNumber: this.durableNumber });
     if (this.log.length >= LOG_COUNT_MAX) this.checkpoint(LOG_COUNT_KEPT);
   }
 
@@ -139,8 +139,8 @@ export class DiskFile {
    *
    * @returns commits lost
    */
-  cutLog(random: Prng): number {
-    const last = this.log.findLastIndex(({ isDamaged }) => !isDamaged);
+  truncateLogAtRandom(random: Prng): number {
+    const last = this.log.findLastIndex(({ isCorrupt }) => !isCorrupt);
     return last === -1 ? 0 : this.cut(this.originNumber + random.int(last + 1));
   }
 
@@ -148,7 +148,7 @@ export class DiskFile {
   private cut(end: number): number {
     const { commitNumber } = this;
     this.truncate(end);
-    while (this.log.at(-1)?.isDamaged) this.log.pop();
+    while (this.log.at(-1)?.isCorrupt) this.log.pop();
     this.sync();
     return commitNumber - this.commitNumber;
   }
@@ -163,16 +163,16 @@ export class DiskFile {
    *
    * @returns commits lost
    */
-  damageCommit(random: Prng): number {
-    const sound = [...this.log.keys()].filter((index) => !this.log[index]!.isDamaged);
-    if (sound.length === 0) return 0;
-    const damaged = random.pick(sound);
-    if (damaged === sound.at(-1)) return this.cut(this.originNumber + damaged);
-    const later = this.log.slice(damaged);
-    this.truncate(this.originNumber + damaged);
+  corruptCommit(random: Prng): number {
+    const intact = [...this.log.keys()].filter((index) => !this.log[index]!.isCorrupt);
+    if (intact.length === 0) return 0;
+    const corrupt = random.pick(intact);
+    if (corrupt === intact.at(-1)) return this.cut(this.originNumber + corrupt);
+    const later = this.log.slice(corrupt);
+    this.truncate(this.originNumber + corrupt);
     for (const [index, commit] of later.entries()) {
-      const isDamaged = commit.isDamaged || index === 0;
-      this.log.push({ ...commit, puts: isDamaged ? [] : this.redo(commit), isDamaged });
+      const isCorrupt = commit.isCorrupt || index === 0;
+      this.log.push({ ...commit, puts: isCorrupt ? [] : this.redo(commit), isCorrupt });
     }
     this.sync();
     return 1;
@@ -183,10 +183,10 @@ export class DiskFile {
    * have been synced: see `knownSyncedNumber`.
    */
   endAtUnsynced(knownNumber: number): void {
-    const sound = this.log.filter(({ isDamaged }) => !isDamaged);
-    const syncedNumber = Math.max(knownNumber, ...sound.map((commit) => commit.syncedNumber));
+    const intact = this.log.filter(({ isCorrupt }) => !isCorrupt);
+    const syncedNumber = Math.max(knownNumber, ...intact.map((commit) => commit.syncedNumber));
     const end = this.log.findIndex(
-      ({ isDamaged }, index) => isDamaged && this.originNumber + index >= syncedNumber,
+      ({ isCorrupt }, index) => isCorrupt && this.originNumber + index >= syncedNumber,
     );
     if (end !== -1) this.cut(this.originNumber + end);
   }
@@ -215,7 +215,7 @@ export class DiskFile {
     const { records, hints, notes } = this.tables;
     const tables = { records: records.fork(), hints: hints.fork(), notes: notes.fork() };
     const copy = new DiskFile(this.nodeId, this.meta, tables);
-    copy.isDamaged = this.isDamaged;
+    copy.isCorrupt = this.isCorrupt;
     copy.log = [...this.log];
     copy.originNumber = this.originNumber;
     copy.sync();
@@ -224,13 +224,13 @@ export class DiskFile {
 }
 
 /** The files themselves. */
-export interface Files {
+export interface DiskFiles {
   file: DiskFile | null;
-  mark: DiskMark;
+  mark: SimulatedMarkFile;
   /** Nothing can be written. */
   isFull: boolean;
 }
 
-export function createFiles(): Files {
-  return { file: null, mark: new DiskMark(null), isFull: false };
+export function createFiles(): DiskFiles {
+  return { file: null, mark: new SimulatedMarkFile(null), isFull: false };
 }

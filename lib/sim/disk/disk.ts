@@ -35,9 +35,9 @@ import {
 } from '../../core/store/opening.ts';
 import type { SpaceName } from '../../core/store/place.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
-import { createFiles, DiskFile, type Files } from './disk-file.ts';
-import { DiskMark } from './disk-mark.ts';
-import { SimulatedJournalStore, type SimulatedStore, type StartSync } from './simulated-store.ts';
+import { createFiles, DiskFile, type DiskFiles } from './disk-file.ts';
+import { SimulatedMarkFile } from './simulated-mark-file.ts';
+import { type SimulatedStore, SimulatedWalStore, type StartSync } from './simulated-store.ts';
 
 interface DiskOptions {
   readonly nodeId: string;
@@ -75,7 +75,7 @@ export class SimulatedDisk {
   private readonly options: DiskOptions;
   private readonly files = createFiles();
   private readonly failures = new PlannedFailure();
-  private store: SimulatedJournalStore | null = null;
+  private store: SimulatedWalStore | null = null;
 
   constructor(options: DiskOptions) {
     this.options = options;
@@ -102,7 +102,7 @@ export class SimulatedDisk {
     const { durability } = this.options;
     const files = durability === 'memory' ? createFiles() : this.files;
     const { file, report, incarnation } = this.openOrCreate(files, options);
-    this.store = new SimulatedJournalStore({
+    this.store = new SimulatedWalStore({
       files,
       file,
       failures: this.failures,
@@ -114,12 +114,12 @@ export class SimulatedDisk {
   }
 
   private openOrCreate(
-    files: Files,
+    files: DiskFiles,
     options: OpenDiskOptions,
   ): { file: DiskFile; report: OpenReport; incarnation: number } {
     const mark = files.mark.stored;
     const name = `the store of node ${this.options.nodeId}`;
-    if (files.file === null || files.file.isDamaged) {
+    if (files.file === null || files.file.isCorrupt) {
       const report: OpenReport =
         files.file === null
           ? judgeMissing(mark, false)
@@ -156,7 +156,7 @@ export class SimulatedDisk {
     };
   }
 
-  private create(files: Files, { createIncarnation, bootId }: OpenDiskOptions): DiskFile {
+  private create(files: DiskFiles, { createIncarnation, bootId }: OpenDiskOptions): DiskFile {
     if (files.isFull)
       throw new RingletError(
         'RINGLET_DISK_FULL',
@@ -235,20 +235,20 @@ export class SimulatedDisk {
     this.assertClosed();
     const { file } = this.files;
     if (file === null) return 0;
-    return how === 'hole' ? file.damageCommit(random) : file.cutLog(random);
+    return how === 'hole' ? file.corruptCommit(random) : file.truncateLogAtRandom(random);
   }
 
   /** Corrupts the store file's header or metadata, so that the next open quarantines the file. */
   rotMeta(): void {
     this.assertClosed();
-    if (this.files.file !== null) this.files.file.isDamaged = true;
+    if (this.files.file !== null) this.files.file.isCorrupt = true;
   }
 
   /** Deletes the store file and its high-water mark, or only one of the two. */
   wipe(what: 'directory' | 'file' | 'mark' = 'directory'): void {
     this.assertClosed();
     if (what !== 'mark') this.files.file = null;
-    if (what !== 'file') this.files.mark = new DiskMark(null);
+    if (what !== 'file') this.files.mark = new SimulatedMarkFile(null);
   }
 
   /** Takes a snapshot of the disk. This is cheap, because only later changes use more memory. */
@@ -264,7 +264,7 @@ export class SimulatedDisk {
   putBack(image: DiskImage, what: 'directory' | 'file' = 'directory'): void {
     this.assertClosed();
     this.files.file = image.file?.fork() ?? null;
-    if (what === 'directory') this.files.mark = new DiskMark(image.mark);
+    if (what === 'directory') this.files.mark = new SimulatedMarkFile(image.mark);
   }
 
   private assertClosed(): void {

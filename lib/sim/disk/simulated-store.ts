@@ -32,12 +32,12 @@ import {
 } from '../../core/store/place.ts';
 import {
   diskFull,
-  noted,
+  markInjected,
   type PlannedFailure,
   SimulatedCrash,
   storeFailed,
 } from './disk-failures.ts';
-import type { CommittedPut, DiskFile, Files } from './disk-file.ts';
+import type { CommittedPut, DiskFile, DiskFiles } from './disk-file.ts';
 import type { RecordTable } from './record-table.ts';
 
 /**
@@ -60,7 +60,7 @@ export interface SimulatedStore extends PartitionStore {
 }
 
 interface SimulatedStoreOptions {
-  readonly files: Files;
+  readonly files: DiskFiles;
   readonly file: DiskFile;
   readonly failures: PlannedFailure;
   readonly report: OpenReport;
@@ -69,14 +69,14 @@ interface SimulatedStoreOptions {
   readonly startSync: StartSync | null;
 }
 
-export class SimulatedJournalStore extends PlacedStore implements SimulatedStore {
+export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
   readonly openReport: OpenReport;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
   /** Somebody waits for the next commit to be durable. */
   private isUrgent = false;
   onCommitted: SimulatedStore['onCommitted'] = null;
-  private readonly files: Files;
+  private readonly files: DiskFiles;
   private readonly file: DiskFile;
   private readonly failures: PlannedFailure;
   private readonly startSync: StartSync | null;
@@ -234,7 +234,7 @@ export class SimulatedJournalStore extends PlacedStore implements SimulatedStore
     this.file.commit(puts);
     this.commitCount++;
     this.onCommitted?.(puts);
-    if (failure === 'lost-send') throw this.fail(noted(new SimulatedCrash()));
+    if (failure === 'lost-send') throw this.fail(markInjected(new SimulatedCrash()));
     if (this.startSync !== null) {
       if (failure === 'sync-error') this.failingNumber = this.file.commitNumber;
       if (this.isUrgent) this.requestSync();

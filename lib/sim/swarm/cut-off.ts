@@ -89,8 +89,8 @@ function use(
   const beganMs = world.nowMs;
   world.runUntil(beganMs + SOON_MS, () => end !== null || isOver());
   // The other copies may have been damaged beyond what can be repaired.
-  const isDamaged = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
-  if (end === 'done' || isDamaged || isOver()) return;
+  const isCorrupt = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
+  if (end === 'done' || isCorrupt || isOver()) return;
   const problem = end === null ? 'no response' : (end as RingletError).message;
   const durationMs = Math.round(world.nowMs - beganMs);
   report(

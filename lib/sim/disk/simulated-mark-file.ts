@@ -15,7 +15,7 @@ interface MarkRun {
   lastNumber: number;
 }
 
-export class DiskMark {
+export class SimulatedMarkFile {
   /** Every mark that may be on the disk. The first one of the first run was synced. */
   private runs: MarkRun[] = [];
 
