@@ -32,8 +32,8 @@ import type { SimulatedStore } from '../disk/simulated-store.ts';
 import { DiskWatch } from './disk-watch.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import { Machine } from './machine.ts';
-import type { Announcement, Mail } from './mail.ts';
 import type { WorldObserver } from './observers.ts';
+import type { Announcement, SimulatedRouter } from './simulated-router.ts';
 import type { VirtualThread } from './virtual-thread.ts';
 
 /** An error that stopped a node without an injected fault. It indicates a bug in Ringlet. */
@@ -55,7 +55,7 @@ interface NodeHostOptions {
   readonly config: ClusterConfig;
   readonly clock: { readonly nowMs: number; readonly bootCount: number };
   readonly threads: readonly VirtualThread[];
-  readonly mail: Mail;
+  readonly router: SimulatedRouter;
   /** The ring that the cluster is founded with. */
   readonly ring: Ring;
   /** Chance in what nodes do, and in what disks do. */
@@ -193,10 +193,10 @@ export class NodeHost {
    * @returns how its store was found; `null` if the store did not open
    */
   start(address: ActorAddress): OpenReport | null {
-    const { config, threads, mail, memory, probe, observer } = this.options;
+    const { config, threads, router, memory, probe, observer } = this.options;
     const thread = threads[this.threadOf(address)]!;
-    mail.deliverAnnouncements(thread.index);
-    mail.deliverLocally();
+    router.deliverAnnouncements(thread.index);
+    router.deliverLocally();
     const random = this.options.random.split(`node ${address} ${this.startCount++}`);
     const store = this.openStore(address, random);
     if (store === null) return null;
@@ -317,18 +317,18 @@ export class NodeHost {
     if (status === 'down') this.down.add(member);
     else this.down.delete(member);
     if (!this.isStoppingMany) this.diskWatch?.look();
-    const { threads, mail, onStatus } = this.options;
-    for (const { index } of threads) mail.announce(index, { member, status });
+    const { threads, router, onStatus } = this.options;
+    for (const { index } of threads) router.announce(index, { member, status });
     onStatus(member, statusForClients);
   }
 
   /** An announcement arrived at a thread: its nodes get it as a message. */
   tellNodes(thread: number, { member, status }: Announcement): void {
-    const { threads, mail } = this.options;
+    const { threads, router } = this.options;
     for (const { self } of threads[thread]!.runner.all()) {
       if (self === member) continue;
       const message = memberStatus({ member, status });
-      mail.postLocally({ source: member, target: self, message });
+      router.postLocally({ source: member, target: self, message });
     }
   }
 }

@@ -3,7 +3,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 import type { OpenReport } from '../../core/store/opening.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
-import type { ObservedEnvelope } from './mail.ts';
+import type { ObservedEnvelope } from './simulated-router.ts';
 
 /**
  * Reports that a simulated node `started`, `stopped`, or could not start because its store failed

@@ -9,7 +9,7 @@ import type { ClusterConfig } from '../../core/config/cluster-config.ts';
 import { memberStatus } from '../../core/protocol/messages.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
-import type { Envelope, Mail } from './mail.ts';
+import type { Envelope, SimulatedRouter } from './simulated-router.ts';
 
 /** How often a client looks for requests past their deadline while it has any. */
 const SWEEP_MS = 10;
@@ -23,7 +23,7 @@ interface WorldClientsOptions {
   readonly random: Prng;
   readonly direct: DirectReads | null;
   readonly probe: Probe;
-  readonly mail: Mail;
+  readonly router: SimulatedRouter;
   readonly clock: { readonly nowMs: number };
   readonly threadOf: (node: ActorAddress) => number;
   /** Calls back at a time. */
@@ -44,12 +44,12 @@ export class WorldClients {
   }
 
   private createClient(index: number): Client {
-    const { config, ring, random, direct, probe, mail, clock, threadOf, schedule } = this.options;
+    const { config, ring, random, direct, probe, router, clock, threadOf, schedule } = this.options;
     return new Client({
       address: clientAddress(index),
       link: {
         send: (source, target, message) => {
-          mail.forward(source, target, message);
+          router.forward(source, target, message);
           return true;
         },
         keepSweeping: () => this.sweepLater(index),
@@ -99,7 +99,7 @@ export class WorldClients {
       }
       const target = clientAddress(index + 1);
       const message = memberStatus({ member, status: status === 'up' ? 'up' : 'down' });
-      this.options.mail.postFromHost({ source: member, target, message });
+      this.options.router.postFromHost({ source: member, target, message });
     }
   }
 }

@@ -62,18 +62,18 @@ import type { DiskWatch } from './disk-watch.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { withForbiddenGlobals } from './forbidden-globals.ts';
 import type { NodeClock } from './machine.ts';
-import { type Envelope, Mail } from './mail.ts';
 import { type Failure, NodeHost, type RunningNode } from './node-host.ts';
 import type { WorldObserver } from './observers.ts';
 import { RunQueue } from './run-queue.ts';
 import { createScheduler, type SchedulerOptions } from './scheduler.ts';
+import { type Envelope, SimulatedRouter } from './simulated-router.ts';
 import { VirtualThread } from './virtual-thread.ts';
 import { WorldClients } from './world-clients.ts';
 
 export type { NodeClock } from './machine.ts';
-export type { ObservedEnvelope } from './mail.ts';
 export type { Failure } from './node-host.ts';
 export type { NodeEvent, WorldObserver } from './observers.ts';
+export type { ObservedEnvelope } from './simulated-router.ts';
 
 /** Options for a {@link World}: those of a cluster, plus the settings of the simulation. */
 export interface WorldOptions extends ClusterOptions {
@@ -151,7 +151,7 @@ export class World {
   private readonly diskRandom: Prng;
   private readonly network: Network;
   private readonly runQueue: RunQueue;
-  private readonly mail: Mail;
+  private readonly router: SimulatedRouter;
   private readonly threads: readonly VirtualThread[];
   private readonly host: NodeHost;
   private readonly memory: HostMemory;
@@ -196,13 +196,13 @@ export class World {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
     this.memory = new HostMemory(readsDirectly ? READ_CACHE_BYTES : null);
-    this.mail = this.createMail(clients);
+    this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),
     );
     const schedule = (timeMs: number, action: () => void) => this.schedule(timeMs, action);
-    const { mail, threads, memory, hasher, diskRandom } = this;
-    const shared = { config, ring, mail, probe, clock: this, schedule };
+    const { router, threads, memory, hasher, diskRandom } = this;
+    const shared = { config, ring, router, probe, clock: this, schedule };
     this.host = new NodeHost({
       ...shared,
       threads,
@@ -247,7 +247,7 @@ export class World {
 
   /** The number of messages that the network has let through, including those of clients. */
   get messageCount(): number {
-    return this.mail.messageCount;
+    return this.router.messageCount;
   }
 
   /**
@@ -465,12 +465,12 @@ export class World {
     // Tasks are numbered: first the turns of all threads, then the arrivals of all channels.
     const thread = this.threads[task];
     if (thread === undefined) {
-      this.mail.deliverFrame(task);
+      this.router.deliverFrame(task);
     } else {
       this.observer.onTurn?.(task);
       thread.runTurn(this.wallMs);
     }
-    this.mail.deliverLocally();
+    this.router.deliverLocally();
     return true;
   }
 
@@ -478,11 +478,11 @@ export class World {
   private wake(): void {
     while (this.events.dueMs <= this.nowMs) {
       this.events.pop()();
-      this.mail.deliverLocally();
+      this.router.deliverLocally();
     }
     if (this.network.dueMs() <= this.nowMs) {
-      this.network.releaseDue(this.nowMs, this.mail.forward);
-      this.mail.deliverLocally();
+      this.network.releaseDue(this.nowMs, this.router.forward);
+      this.router.deliverLocally();
     }
     for (const thread of this.threads) {
       if (thread.timerDueMs <= this.nowMs) thread.scheduleTurn();
@@ -491,9 +491,9 @@ export class World {
 
   // ------------------------------------------------------------------------------- parts
 
-  private createMail(clientCount: number): Mail {
+  private createRouter(clientCount: number): SimulatedRouter {
     const threadCount = threadCountOf(this.config);
-    return new Mail({
+    return new SimulatedRouter({
       threadCount,
       clientCount,
       firstTask: threadCount,
@@ -514,7 +514,7 @@ export class World {
       runQueue: this.runQueue,
       clock: this,
       environment: {
-        route: this.mail.route,
+        route: this.router.route,
         onCellFailed: (cell, error) => this.host.onCellFailed(cell, error),
       },
       skewOf: (node, wallMs) => this.host.machine(node).skewAt(wallMs),
@@ -562,7 +562,7 @@ export class World {
         machine.isSuspect = false;
       }
     });
-    for (const { index } of this.threads) this.mail.loseSentTo(index);
+    for (const { index } of this.threads) this.router.dropSentTo(index);
   }
 
   /**
@@ -632,7 +632,7 @@ export class World {
         if (this.isUp(node)) this.host.crash(node, 'its thread died', willRestart);
       }
     });
-    this.mail.loseSentTo(thread);
+    this.router.dropSentTo(thread);
   }
 
   /** Restarts the nodes on a thread that are down. */
@@ -699,8 +699,8 @@ export class World {
    * Delivers a message directly, bypassing the network links. Use it to forge or replay a message.
    */
   inject({ source, target, message }: Envelope): void {
-    this.mail.forward(source, target, message);
-    this.mail.deliverLocally();
+    this.router.forward(source, target, message);
+    this.router.deliverLocally();
   }
 
   /**
@@ -710,14 +710,14 @@ export class World {
    */
   applyNetwork(command: NetworkCommandOptions): void {
     const resolved = resolveCommand(command, this.host.machineCount);
-    this.network.apply(resolved, this.nowMs, this.mail.forward);
+    this.network.apply(resolved, this.nowMs, this.router.forward);
     this.standingFaults = null;
     // Direct reads bypass the links, so a client would not notice their faults: links with faults
     // switch such reads off. In some runs the probe leaves them on, to show that they are right
     // beside faulty links too. An observer is no fault: a trace must change nothing.
     const isOff = !this.network.isSound && !this.probe.buggify('host: read directly beside links');
     this.memory.setWatched(isOff);
-    this.mail.deliverLocally();
+    this.router.deliverLocally();
   }
 }
 

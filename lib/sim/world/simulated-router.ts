@@ -61,7 +61,7 @@ interface Channel {
   last: Frame | null;
 }
 
-interface MailOptions {
+interface SimulatedRouterOptions {
   readonly threadCount: number;
   readonly clientCount: number;
   /** The task number of the first channel. The others follow. */
@@ -77,10 +77,10 @@ interface MailOptions {
   readonly announce: (thread: number, announcement: Announcement) => void;
 }
 
-export class Mail {
-  private readonly options: MailOptions;
-  private readonly endCount: number;
-  private readonly hostEnd: number;
+export class SimulatedRouter {
+  private readonly options: SimulatedRouterOptions;
+  private readonly endpointCount: number;
+  private readonly hostEndpoint: number;
   private readonly channels: readonly Channel[];
   private readonly writer = new ByteWriter();
   private reader = new ByteReader(new Uint8Array(0));
@@ -92,11 +92,11 @@ export class Mail {
   /** Messages that the links let through. */
   messageCount = 0;
 
-  constructor(options: MailOptions) {
+  constructor(options: SimulatedRouterOptions) {
     this.options = options;
-    this.hostEnd = options.threadCount + options.clientCount;
-    this.endCount = this.hostEnd + 1;
-    this.channels = createChannels(this.endCount, options.firstTask);
+    this.hostEndpoint = options.threadCount + options.clientCount;
+    this.endpointCount = this.hostEndpoint + 1;
+    this.channels = createChannels(this.endpointCount, options.firstTask);
   }
 
   /** Sends a message over the links, which may lose, delay or repeat it. */
@@ -117,20 +117,20 @@ export class Mail {
     hasher.bytes(encoded);
     const { nowMs: timeMs, stepCount: step } = clock;
     onMessage?.({ source, target, message: copy, timeMs, step, encoded });
-    const sourceEnd = this.endOf(source);
-    const targetEnd = this.endOf(target);
-    if (sourceEnd === targetEnd) this.local.push(envelope);
-    else this.post(sourceEnd, targetEnd, envelope);
+    const sourceEndpoint = this.endpointOf(source);
+    const targetEndpoint = this.endpointOf(target);
+    if (sourceEndpoint === targetEndpoint) this.local.push(envelope);
+    else this.post(sourceEndpoint, targetEndpoint, envelope);
   };
 
   /** Sends an announcement to all nodes of a thread. */
   announce(thread: number, announcement: Announcement): void {
-    this.post(this.hostEnd, thread, announcement);
+    this.post(this.hostEndpoint, thread, announcement);
   }
 
   /** Sends a message from the host to a client. No link is between them. */
   postFromHost(envelope: Envelope): void {
-    this.post(this.hostEnd, this.endOf(envelope.target), envelope);
+    this.post(this.hostEndpoint, this.endpointOf(envelope.target), envelope);
   }
 
   /** Lets a message arrive when the present step ends. */
@@ -151,7 +151,7 @@ export class Mail {
     return message;
   }
 
-  private endOf(address: ActorAddress): number {
+  private endpointOf(address: ActorAddress): number {
     const { threadCount } = this.options;
     if (isClientAddress(address)) return threadCount + address - CLIENT_ADDRESS_MIN;
     return address % threadCount;
@@ -176,7 +176,7 @@ export class Mail {
   }
 
   private channelOf(source: number, target: number): Channel {
-    return this.channels[source * this.endCount + target]!;
+    return this.channels[source * this.endpointCount + target]!;
   }
 
   /** Runs a task: the oldest frame of a channel arrives. */
@@ -211,7 +211,7 @@ export class Mail {
    * older than itself.
    */
   deliverAnnouncements(thread: number): void {
-    const channel = this.channelOf(this.hostEnd, thread);
+    const channel = this.channelOf(this.hostEndpoint, thread);
     const { first } = channel;
     this.clear(channel);
     for (let frame = first; frame !== null; frame = frame.next) {
@@ -220,9 +220,9 @@ export class Mail {
   }
 
   /** Loses all messages under way to a thread, but not the host's announcements. */
-  loseSentTo(thread: number): void {
+  dropSentTo(thread: number): void {
     for (const channel of this.channels) {
-      if (channel.target === thread && channel.source !== this.hostEnd) this.clear(channel);
+      if (channel.target === thread && channel.source !== this.hostEndpoint) this.clear(channel);
     }
   }
 
@@ -234,11 +234,11 @@ export class Mail {
 }
 
 /** Channels from every endpoint to every endpoint, ordered by source, then by target. */
-function createChannels(endCount: number, firstTask: number): Channel[] {
-  return Array.from({ length: endCount * endCount }, (_, index) => ({
+function createChannels(endpointCount: number, firstTask: number): Channel[] {
+  return Array.from({ length: endpointCount * endpointCount }, (_, index) => ({
     task: firstTask + index,
-    source: Math.floor(index / endCount),
-    target: index % endCount,
+    source: Math.floor(index / endpointCount),
+    target: index % endpointCount,
     first: null,
     last: null,
   }));
