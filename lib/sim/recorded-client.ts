@@ -70,8 +70,8 @@ export class RecordedClient {
     return this.recorded.world.clients[this.index]!;
   }
 
-  readonly get: Client['get'] = (...asked) =>
-    new Promise((resolve, reject) => this.startGet(...asked, resolve, reject));
+  readonly get: Client['get'] = (...args) =>
+    new Promise((resolve, reject) => this.startGet(...args, resolve, reject));
 
   readonly startGet: Client['startGet'] = (partition, key, fanout, settings, onDone, onFailed) => {
     const { watch, lastWriterWins } = this.options;
@@ -81,8 +81,8 @@ export class RecordedClient {
     this.request(settings.signal, watched, start, onDone, onFailed);
   };
 
-  readonly put: Client['put'] = (...asked) =>
-    new Promise((resolve, reject) => void this.startPut(...asked, resolve, reject));
+  readonly put: Client['put'] = (...args) =>
+    new Promise((resolve, reject) => void this.startPut(...args, resolve, reject));
 
   /** As {@link Client.startPut}, but the id of the request is not known. */
   readonly startPut: Client['startPut'] = (partition, key, write, settings, onDone, onFailed) => {
@@ -97,8 +97,8 @@ export class RecordedClient {
     return NOT_SENT;
   };
 
-  readonly scan: Client['scan'] = (...asked) =>
-    new Promise((resolve, reject) => this.startScan(...asked, resolve, reject));
+  readonly scan: Client['scan'] = (...args) =>
+    new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 
   readonly startScan: Client['startScan'] = (wanted, settings, onDone, onFailed) => {
     const start: Start<ScanResult> = (client, signal, onDone, onFailed) =>
@@ -128,11 +128,11 @@ export class RecordedClient {
       queueMicrotask(() => reject(error));
     };
     const startAt: StartAt = (target, ownSignal, onEnd) => {
-      const end = <Value>(tell: (value: Value) => void) => {
+      const end = <Value>(notify: (value: Value) => void) => {
         return (value: Value): void => {
           onEnd();
           if (target !== this.recorded.target) return;
-          tell(value);
+          notify(value);
           this.options.onEnded();
         };
       };

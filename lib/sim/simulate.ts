@@ -158,7 +158,7 @@ export interface SimulateReport {
 }
 
 /** The settings of links without faults. They are a little slow, so that requests overlap. */
-const calmLinks: Partial<LinkSettings> = Object.freeze({
+const defaultLinks: Partial<LinkSettings> = Object.freeze({
   latencyMs: 0.5,
   jitterMs: 1,
   jitterDistribution: 'exponential',
@@ -323,7 +323,7 @@ class SeedRun<Result> {
    * not count.
    */
   private createFaults(plan: Plan): RandomFaults {
-    const { links = calmLinks } = this.options;
+    const { links = defaultLinks } = this.options;
     const isFork = this.faults !== null;
     const watch = isFork ? null : this.watch;
     const faults = new RandomFaults({

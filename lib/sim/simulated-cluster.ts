@@ -107,7 +107,7 @@ interface SimulatedClusterCompany {
   readonly isEndless?: boolean;
 }
 
-const bare: SimulatedClusterCompany = { createFaults: () => null, watch: null };
+const noExtensions: SimulatedClusterCompany = { createFaults: () => null, watch: null };
 
 /** One of the clients of a simulated cluster. Get one with {@link SimulatedCluster.client}. */
 export interface SimulatedClient {
@@ -167,7 +167,7 @@ export class SimulatedCluster extends MapAccess {
   /** Writes that wait for earlier ones to the same key, by client. */
   private readonly queues: WriteQueue[] = [];
   /** Events that listeners have not been told yet. */
-  private readonly untold: (() => void)[] = [];
+  private readonly pendingEvents: (() => void)[] = [];
 
   /**
    * Creates a simulated cluster. It holds no external resources, so it need not be closed.
@@ -178,7 +178,7 @@ export class SimulatedCluster extends MapAccess {
    * const cluster = SimulatedCluster.open({ seed: 7, links: { latencyMs: 2, loss: 0.01 } });
    */
   static open(options: SimulatedClusterOptions = {}): SimulatedCluster {
-    return new SimulatedCluster(options, null, bare);
+    return new SimulatedCluster(options, null, noExtensions);
   }
 
   /**
@@ -209,9 +209,9 @@ export class SimulatedCluster extends MapAccess {
     const trace = write === undefined ? null : new MessageTrace({ write, filter });
     let isPresent = origin === null;
     const own: WorldObserver = { onNode: (event) => this.onNode(event) };
-    const onlookers = [own, company.watch?.observer, trace?.observer, observer];
+    const observers = [own, company.watch?.observer, trace?.observer, observer];
     const faults = company.createFaults();
-    const shown = joinObservers(onlookers, () => isPresent);
+    const shown = joinObservers(observers, () => isPresent);
     const all = joinObservers([faults?.observer, shown]);
     this.world = new World({ ...worldOptions, seed, clients, syncMs, observer: all });
     trace?.follow(this.world);
@@ -296,7 +296,7 @@ export class SimulatedCluster extends MapAccess {
     lastWriterWins: boolean,
     watch: RequestWatch | null,
   ): RecordedClient {
-    const onEnded = () => this.time.noteEnded();
+    const onEnded = () => this.time.recordCompletion();
     return new RecordedClient({ recorded: this.recorded, index, lastWriterWins, watch, onEnded });
   }
 
@@ -383,7 +383,7 @@ export class SimulatedCluster extends MapAccess {
       this.recorded.act((target) => {
         target.world.at(endMs, () => {
           if (target !== own) return;
-          this.time.noteEnded();
+          this.time.recordCompletion();
           resolve();
         });
       });
@@ -493,7 +493,7 @@ export class SimulatedCluster extends MapAccess {
       networkCounters: async () => this.world.linkCounters,
       observeNetwork: async (filter, listener) => {
         const end = this.world.observeNetwork(filter, (event) => {
-          this.untold.push(() => listener(event));
+          this.pendingEvents.push(() => listener(event));
         });
         return async () => end();
       },
@@ -592,11 +592,11 @@ export class SimulatedCluster extends MapAccess {
   /** Something was done or has happened: lets listeners know, and gives callers time to react. */
   private onActed(): void {
     this.time.restartRounds();
-    for (const tell of this.untold.splice(0)) queueMicrotask(tell);
+    for (const notify of this.pendingEvents.splice(0)) queueMicrotask(notify);
   }
 
   private onNode(event: NodeEvent): void {
-    this.untold.push(() => {
+    this.pendingEvents.push(() => {
       for (const published of this.publicEvents(event)) this.events.publish(published);
     });
   }

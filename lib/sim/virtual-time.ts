@@ -39,7 +39,7 @@ const SETTLE_MS = 600_000;
  * opened last goes first: a workload may wait for time to pass in a fork, and its own cluster must
  * not run on meanwhile.
  */
-const moving: VirtualTime[] = [];
+const advancing: VirtualTime[] = [];
 
 /** Resolves when a caller in one of them has waited long enough. */
 let stopped = Promise.withResolvers<void>();
@@ -51,7 +51,7 @@ export class VirtualTime {
   /** Greater than that of all clusters opened before. */
   private readonly openingNumber = ++openedCount;
   /** A request has ended since callers last had their say. */
-  private hasNews = false;
+  private hasCompletion = false;
   /** Rounds that callers have had since something was done or ended. */
   private roundCount = 0;
 
@@ -65,8 +65,8 @@ export class VirtualTime {
   }
 
   /** Something has ended that a caller awaits. */
-  noteEnded(): void {
-    this.hasNews = true;
+  recordCompletion(): void {
+    this.hasCompletion = true;
   }
 
   /** Callers get all their rounds again, because something has happened to which they may react. */
@@ -78,7 +78,7 @@ export class VirtualTime {
   async run(durationMs: number): Promise<void> {
     const endMs = this.world.nowMs + checkNumber('durationMs', durationMs, 0, TIME_MS_MAX);
     const isOver = () => this.world.nowMs >= endMs && !this.isBusy;
-    await this.advance(endMs, isOver, () => this.hasNews);
+    await this.advance(endMs, isOver, () => this.hasCompletion);
   }
 
   /** See `SimulatedCluster.settle`. */
@@ -95,7 +95,7 @@ export class VirtualTime {
     const isLate = () => world.nowMs >= endMs && !this.isBusy;
     const isOver = () => state.hasEnded || isLate() || world.isAtRest;
     do {
-      await this.advance(endMs, isOver, () => this.hasNews || world.isAtRest);
+      await this.advance(endMs, isOver, () => this.hasCompletion || world.isAtRest);
       // A caller with much to compute may begin its next request only now.
       for (let round = 0; round < LAST_ROUNDS && !state.hasEnded; round++) {
         if (!(world.isAtRest || isLate())) break;
@@ -118,7 +118,7 @@ export class VirtualTime {
     const { world } = this;
     const endMs = world.nowMs + checkNumber('limitMs', limitMs, 0, TIME_MS_MAX);
     const isOver = () => world.isAtRest || (world.nowMs >= endMs && !this.isBusy);
-    await this.advance(endMs, isOver, () => this.hasNews || world.isAtRest);
+    await this.advance(endMs, isOver, () => this.hasCompletion || world.isAtRest);
     if (world.isAtRest) return;
     const problem = `runUntilQuiet(): the cluster did not become idle within ${limitMs} ms of virtual time`;
     const advice = 'Stop any loop that keeps sending requests or sleeping, or increase `limitMs`.';
@@ -139,24 +139,24 @@ export class VirtualTime {
     isOver: () => boolean,
     isPause: () => boolean,
   ): Promise<void> {
-    moving.push(this);
+    advancing.push(this);
     this.roundCount = 0;
     try {
       for (;;) {
         while (this.roundCount++ < CALLER_ROUNDS) {
           await null;
-          while (moving.some(({ openingNumber }) => openingNumber > this.openingNumber)) {
+          while (advancing.some(({ openingNumber }) => openingNumber > this.openingNumber)) {
             await stopped.promise;
             this.roundCount = 0;
           }
         }
         if (isOver()) return;
-        this.hasNews = false;
+        this.hasCompletion = false;
         this.world.runUntil(endMs, isPause);
         this.onPassed();
       }
     } finally {
-      moving.splice(moving.indexOf(this), 1);
+      advancing.splice(advancing.indexOf(this), 1);
       stopped.resolve();
       stopped = Promise.withResolvers();
     }

@@ -50,7 +50,7 @@ interface ForbiddenProperty {
   readonly holder: object;
   readonly name: string;
   /** Takes the property's place, or reads it: throws. */
-  readonly refuse: () => never;
+  readonly thrower: () => never;
 }
 
 /**
@@ -87,9 +87,9 @@ export function withForbiddenGlobals<T>(work: () => T): T {
 function forbid(): void {
   forbidden ??= findAll();
   originals = forbidden.map(({ holder, name }) => Object.getOwnPropertyDescriptor(holder, name)!);
-  for (const [index, { holder, name, refuse }] of forbidden.entries()) {
-    if (isMethod(holder, originals[index]!)) Reflect.set(holder, name, refuse);
-    else Object.defineProperty(holder, name, { get: refuse, configurable: true });
+  for (const [index, { holder, name, thrower }] of forbidden.entries()) {
+    if (isMethod(holder, originals[index]!)) Reflect.set(holder, name, thrower);
+    else Object.defineProperty(holder, name, { get: thrower, configurable: true });
   }
   stackDepth = Error.stackTraceLimit;
   Error.stackTraceLimit = Math.min(stackDepth, STACK_DEPTH);
@@ -125,12 +125,12 @@ function find(owner: unknown, name: string, shown: string): ForbiddenProperty | 
     const original = Object.getOwnPropertyDescriptor(holder, name);
     if (original === undefined) continue;
     if (original.configurable !== true) return null;
-    const refuse = (): never => {
+    const thrower = (): never => {
       throw new AssertionError(
         `${shown} is not allowed inside the simulation, because it is not determined by the seed`,
       );
     };
-    return { holder, name, refuse };
+    return { holder, name, thrower };
   }
   return null;
 }

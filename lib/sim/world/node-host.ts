@@ -93,8 +93,8 @@ export class NodeHost {
   private membership: MembershipRecord;
   private startCount = 0;
   /** All nodes have started once. */
-  private isFounded = false;
-  /** Several nodes stop at one instant: see {@link together}. */
+  private isBootstrapped = false;
+  /** Several nodes stop at one instant: see {@link stopTogether}. */
   private isStoppingMany = false;
 
   constructor(options: NodeHostOptions) {
@@ -110,9 +110,9 @@ export class NodeHost {
   }
 
   /** Starts all nodes of a new cluster. */
-  found(): void {
+  bootstrap(): void {
     for (const node of this.nodes) this.start(node);
-    this.isFounded = true;
+    this.isBootstrapped = true;
     this.diskWatch?.start();
   }
 
@@ -200,8 +200,8 @@ export class NodeHost {
     const random = this.options.random.split(`node ${address} ${this.startCount++}`);
     const store = this.openStore(address, random);
     if (store === null) return null;
-    this.learnRing();
-    const isFounding = !this.isFounded;
+    this.refreshMembership();
+    const isFounding = !this.isBootstrapped;
     const loss = lossOf(store.openReport, isFounding);
     const mustCatchUp = loss === 'nothing' && this.diskWatch?.mustCatchUp(address) === true;
     const actor = new Node({
@@ -252,7 +252,7 @@ export class NodeHost {
    * Takes over what running nodes know of the ring: a node that stops for good takes its knowledge
    * with it.
    */
-  learnRing(): void {
+  refreshMembership(): void {
     for (const running of this.running) {
       if (running === null) continue;
       const { state } = running.actor.gossip.record;
@@ -272,7 +272,7 @@ export class NodeHost {
   }
 
   /** Stops several nodes at one instant, so that none of them seems to have gone on without the others. */
-  together(stopNodes: () => void): void {
+  stopTogether(stopNodes: () => void): void {
     const { isStoppingMany } = this;
     this.isStoppingMany = true;
     stopNodes();
@@ -323,7 +323,7 @@ export class NodeHost {
   }
 
   /** An announcement arrived at a thread: its nodes get it as a message. */
-  tellNodes(thread: number, { member, status }: Announcement): void {
+  notifyNodes(thread: number, { member, status }: Announcement): void {
     const { threads, router } = this.options;
     for (const { self } of threads[thread]!.runner.all()) {
       if (self === member) continue;

@@ -51,18 +51,27 @@ export function joinObservers(
   isOpen: () => boolean = () => true,
 ): WorldObserver {
   const observers = given.filter((each) => each !== undefined);
-  const hears = (name: keyof WorldObserver) => observers.some((each) => each[name] !== undefined);
-  const tell = (call: (observer: WorldObserver) => void): void => {
+  const implementsMethod = (name: keyof WorldObserver) =>
+    observers.some((each) => each[name] !== undefined);
+  const notify = (call: (observer: WorldObserver) => void): void => {
     if (isOpen()) for (const observer of observers) call(observer);
   };
   return {
-    ...(hears('onStep') && { onStep: (step) => tell((each) => each.onStep?.(step)) }),
-    ...(hears('onMessage') && { onMessage: (sent) => tell((each) => each.onMessage?.(sent)) }),
-    ...(hears('onVerdict') && { onVerdict: (event) => tell((each) => each.onVerdict?.(event)) }),
-    ...(hears('onTurn') && { onTurn: (thread) => tell((each) => each.onTurn?.(thread)) }),
-    ...(hears('onCommitted') && {
-      onCommitted: (node, puts) => tell((each) => each.onCommitted?.(node, puts)),
+    ...(implementsMethod('onStep') && { onStep: (step) => notify((each) => each.onStep?.(step)) }),
+    ...(implementsMethod('onMessage') && {
+      onMessage: (sent) => notify((each) => each.onMessage?.(sent)),
     }),
-    ...(hears('onNode') && { onNode: (event) => tell((each) => each.onNode?.(event)) }),
+    ...(implementsMethod('onVerdict') && {
+      onVerdict: (event) => notify((each) => each.onVerdict?.(event)),
+    }),
+    ...(implementsMethod('onTurn') && {
+      onTurn: (thread) => notify((each) => each.onTurn?.(thread)),
+    }),
+    ...(implementsMethod('onCommitted') && {
+      onCommitted: (node, puts) => notify((each) => each.onCommitted?.(node, puts)),
+    }),
+    ...(implementsMethod('onNode') && {
+      onNode: (event) => notify((each) => each.onNode?.(event)),
+    }),
   };
 }

@@ -17,7 +17,7 @@ const SWEEP_MS = 10;
 interface WorldClientsOptions {
   readonly count: number;
   /** All clients hear of nodes at once. No message says that a node is excused. */
-  readonly hearAtOnce: boolean;
+  readonly notifiesDirectly: boolean;
   readonly config: ClusterConfig;
   readonly ring: Ring;
   readonly random: Prng;
@@ -93,7 +93,7 @@ export class WorldClients {
     const [first, ...others] = this.all;
     first!.onMemberStatus(member, status);
     for (const [index, client] of others.entries()) {
-      if (this.options.hearAtOnce) {
+      if (this.options.notifiesDirectly) {
         client.onMemberStatus(member, status);
         continue;
       }

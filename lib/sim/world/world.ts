@@ -221,13 +221,13 @@ export class World {
     this.clientHost = new WorldClients({
       ...shared,
       count: clients,
-      hearAtOnce: this.host.diskWatch !== null,
+      notifiesDirectly: this.host.diskWatch !== null,
       random,
       direct: this.direct,
       threadOf: (node) => this.threadOf(node),
     });
     this.clients = this.clientHost.all;
-    this.host.found();
+    this.host.bootstrap();
   }
 
   // ------------------------------------------------------------------------------- what there is
@@ -417,7 +417,7 @@ export class World {
     if (!this.runQueue.isEmpty || this.awaitedCount > 0) return false;
     return (
       this.clients.every(({ pendingCount }) => pendingCount === 0) &&
-      this.host.running.every((running) => running === null || isResting(running)) &&
+      this.host.running.every((running) => running === null || isNodeIdle(running)) &&
       !this.network.hasDelayed((kind) => !isHeartbeat(kind))
     );
   }
@@ -503,7 +503,7 @@ export class World {
       hasher: this.hasher,
       onMessage: this.observer.onMessage?.bind(this.observer),
       deliver: this.deliver,
-      announce: (thread, announcement) => this.host.tellNodes(thread, announcement),
+      announce: (thread, announcement) => this.host.notifyNodes(thread, announcement),
     });
   }
 
@@ -553,7 +553,7 @@ export class World {
    */
   losePower(): void {
     this.bootCount++;
-    this.host.together(() => {
+    this.host.stopTogether(() => {
       for (const node of this.nodes) {
         if (this.isUp(node)) this.crash(node, 'power loss');
         const machine = this.host.machine(node);
@@ -594,7 +594,7 @@ export class World {
   /** Removes a node permanently, together with all data on its disk. */
   retireNode(node: ActorAddress): void {
     // The node may be the only one that knows why it goes.
-    this.host.learnRing();
+    this.host.refreshMembership();
     if (this.isUp(node)) this.crash(node, 'gone for good');
     // Clients may have been told that it will be back.
     else this.clientHost.onMemberStatus(node, 'down');
@@ -614,7 +614,7 @@ export class World {
 
   /** Crashes all nodes and drops all messages in flight, as if the host process had died. */
   killProcess(): void {
-    this.host.together(() => {
+    this.host.stopTogether(() => {
       for (const { index } of this.threads) this.killThread(index);
     });
     this.network.loseWaiting();
@@ -627,7 +627,7 @@ export class World {
    * soon.
    */
   killThread(thread: number, willRestart = false): void {
-    this.host.together(() => {
+    this.host.stopTogether(() => {
       for (const node of this.nodesOfThread(thread)) {
         if (this.isUp(node)) this.host.crash(node, 'its thread died', willRestart);
       }
@@ -722,7 +722,7 @@ export class World {
 }
 
 /** True if a node has nothing under way. A paused node is at rest as it is. */
-function isResting({ actor, store, cell }: RunningNode): boolean {
+function isNodeIdle({ actor, store, cell }: RunningNode): boolean {
   if (cell.state !== 'running') return true;
   const { data, requests } = cell.mailbox;
   const hasHandled = data.count + requests.count === 0 && !cell.awaitsSync;
