@@ -22,7 +22,7 @@ import { queueMicrotask } from '../core/base/time.ts';
 import type { RingletError } from '../core/errors.ts';
 import type { Ring } from '../core/ring/ring.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
-import type { RequestWatch, WatchedRequest } from './request-watch.ts';
+import type { RequestChecker, TrackedRequest } from './request-checker.ts';
 
 /** Begins a request at a client. */
 type Start<Result> = (
@@ -43,7 +43,7 @@ interface RecordedClientOptions {
   readonly lastWriterWins: boolean;
   /** Called when a request has ended, so that its caller can go on. */
   readonly onEnded: () => void;
-  readonly watch: RequestWatch | null;
+  readonly requestChecker: RequestChecker | null;
 }
 
 /** A client whose requests are recorded. Its members work as those of a {@link Client}. */
@@ -74,11 +74,11 @@ export class RecordedClient {
     new Promise((resolve, reject) => this.startGet(...args, resolve, reject));
 
   readonly startGet: Client['startGet'] = (partition, key, fanout, settings, onDone, onFailed) => {
-    const { watch, lastWriterWins } = this.options;
-    const watched = watch?.beginGet(this.index, partition, key, settings, lastWriterWins);
+    const { requestChecker, lastWriterWins } = this.options;
+    const tracked = requestChecker?.beginGet(this.index, partition, key, settings, lastWriterWins);
     const start: Start<GetResult> = (client, signal, onDone, onFailed) =>
       client.startGet(partition, key, fanout, { ...settings, signal }, onDone, onFailed);
-    this.request(settings.signal, watched, start, onDone, onFailed);
+    this.request(settings.signal, tracked, start, onDone, onFailed);
   };
 
   readonly put: Client['put'] = (...args) =>
@@ -86,14 +86,14 @@ export class RecordedClient {
 
   /** As {@link Client.startPut}, but the id of the request is not known. */
   readonly startPut: Client['startPut'] = (partition, key, write, settings, onDone, onFailed) => {
-    const { watch } = this.options;
-    const watched = watch?.beginPut(this.index, partition, key, write, settings);
+    const { requestChecker } = this.options;
+    const tracked = requestChecker?.beginPut(this.index, partition, key, write, settings);
     const start: Start<ClientPutResult> = (client, signal, onDone, onFailed) => {
       const settled = { ...settings, signal };
       const requestId = client.startPut(partition, key, write, settled, onDone, onFailed);
-      watched?.onAsked(client.address, requestId);
+      tracked?.onSent(client.address, requestId);
     };
-    this.request(settings.signal, watched, start, onDone, onFailed);
+    this.request(settings.signal, tracked, start, onDone, onFailed);
     return NOT_SENT;
   };
 
@@ -114,17 +114,17 @@ export class RecordedClient {
 
   private request<Result>(
     signal: AbortSignal | null,
-    watched: WatchedRequest<Result> | undefined,
+    tracked: TrackedRequest<Result> | undefined,
     start: Start<Result>,
     resolve: (result: Result) => void,
     reject: (error: RingletError) => void,
   ): void {
     const onDone = (result: Result): void => {
-      watched?.onDone(result);
+      tracked?.onDone(result);
       queueMicrotask(() => resolve(result));
     };
     const onFailed = (error: RingletError): void => {
-      watched?.onFailed(error);
+      tracked?.onFailed(error);
       queueMicrotask(() => reject(error));
     };
     const startAt: StartAt = (target, ownSignal, onEnd) => {

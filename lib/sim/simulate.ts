@@ -18,7 +18,7 @@ import type { LinkSettings } from '../core/network/rules.ts';
 import { drawPlan } from './plan/draw-plan.ts';
 import type { FaultKind, Plan } from './plan/plan.ts';
 import { RandomFaults } from './random-faults.ts';
-import { RequestWatch } from './request-watch.ts';
+import { RequestChecker } from './request-checker.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts';
 import { schedulerOf } from './swarm/run-seed.ts';
 
@@ -286,7 +286,7 @@ class SeedRun<Result> {
   private readonly seed: number;
   private readonly limitMs: number;
   private readonly sessions: readonly SimulatedSession[];
-  private readonly watch: RequestWatch | null;
+  private readonly requestChecker: RequestChecker | null;
   private faults: RandomFaults | null = null;
   /** A node opened another node's store, or refused its own. */
   private wrongOpen: string | null = null;
@@ -297,12 +297,12 @@ class SeedRun<Result> {
     this.limitMs = checkNumber('limitMs', limitMs, 1, LIMIT_MS_MAX);
     this.options = options;
     this.seed = seed;
-    this.watch = checkBoolean('oracle', oracle) ? new RequestWatch() : null;
+    this.requestChecker = checkBoolean('oracle', oracle) ? new RequestChecker() : null;
     const plan = planOf(options, seed);
     const { clients = sessions } = options;
     this.cluster = SimulatedCluster.openWith(
       { ...clusterOptionsOf(options, plan), clients },
-      { watch: this.watch, createFaults: () => this.createFaults(plan) },
+      { watch: this.requestChecker, createFaults: () => this.createFaults(plan) },
     );
     const random = new Prng(seed).split('workload');
     this.sessions = Array.from({ length: sessions }, (_, index) => ({
@@ -325,12 +325,12 @@ class SeedRun<Result> {
   private createFaults(plan: Plan): RandomFaults {
     const { links = defaultLinks } = this.options;
     const isFork = this.faults !== null;
-    const watch = isFork ? null : this.watch;
+    const requestChecker = isFork ? null : this.requestChecker;
     const faults = new RandomFaults({
       plan,
       links,
-      onWorld: (world, model) => watch?.attach(world, model),
-      onModelExceeded: (partition) => watch?.onModelExceeded(partition),
+      onWorld: (world, model) => requestChecker?.attach(world, model),
+      onModelExceeded: (partition) => requestChecker?.onModelExceeded(partition),
       onWrongOpen: (message) => {
         if (!isFork) this.wrongOpen ??= message;
       },
@@ -363,7 +363,7 @@ class SeedRun<Result> {
       phase = 'check';
       await this.settle(() => check?.(cluster, result));
       await cluster.runUntilQuiet(limitMs);
-      this.watch?.checkAtRest();
+      this.requestChecker?.checkAtRest();
       return null;
     } catch (error) {
       return { phase, error };
@@ -379,8 +379,8 @@ class SeedRun<Result> {
    * it.
    */
   private findingOf(finding: Finding | null): Finding | null {
-    const { watch, wrongOpen } = this;
-    const [violation] = watch?.violations ?? [];
+    const { requestChecker, wrongOpen } = this;
+    const [violation] = requestChecker?.violations ?? [];
     if (violation !== undefined) {
       const { checker, message, ...where } = violation;
       return { phase: 'oracle', error: new Error(`${checker}: ${message}`), ...where };

@@ -35,7 +35,7 @@ import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.
 import { RecordedClient } from './recorded-client.ts';
 import { type FaultSource, RecordedWorld } from './recorded-world.ts';
 import { repairReplicas } from './repair-replicas.ts';
-import type { RequestWatch } from './request-watch.ts';
+import type { RequestChecker } from './request-checker.ts';
 import { SimulatedNode } from './simulated-node.ts';
 import { SimulatedTracing } from './simulated-tracing.ts';
 import { TIME_MS_MAX, VirtualTime } from './virtual-time.ts';
@@ -98,7 +98,7 @@ interface SimulatedClusterCompany {
    */
   readonly createFaults: () => FaultSource | null;
   /** Checks the results of requests against Ringlet's guarantees. Forks are not checked. */
-  readonly watch: RequestWatch | null;
+  readonly watch: RequestChecker | null;
   /**
    * Turns off recording, so that memory use stays constant but the cluster cannot be forked.
    *
@@ -294,10 +294,16 @@ export class SimulatedCluster extends MapAccess {
   private createClient(
     index: number,
     lastWriterWins: boolean,
-    watch: RequestWatch | null,
+    watch: RequestChecker | null,
   ): RecordedClient {
     const onEnded = () => this.time.recordCompletion();
-    return new RecordedClient({ recorded: this.recorded, index, lastWriterWins, watch, onEnded });
+    return new RecordedClient({
+      recorded: this.recorded,
+      index,
+      lastWriterWins,
+      requestChecker: watch,
+      onEnded,
+    });
   }
 
   // ------------------------------------------------------------------------------- time

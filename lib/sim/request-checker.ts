@@ -29,7 +29,7 @@ import type { FaultModel } from './faults/fault-model.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
 /** A promise that was broken. */
-interface WatchedViolation {
+interface RequestViolation {
   readonly checker: string;
   readonly message: string;
   readonly step: number;
@@ -38,17 +38,17 @@ interface WatchedViolation {
 }
 
 /** Callbacks for the end of a request. */
-export interface WatchedRequest<Result> {
+export interface TrackedRequest<Result> {
   onDone(result: Result): void;
   onFailed(error: RingletError): void;
 }
 
-interface WatchedWrite extends WatchedRequest<ClientPutResult> {
+interface TrackedWrite extends TrackedRequest<ClientPutResult> {
   /** Call this when the request has been sent. Nodes know it by this id. */
-  onAsked(client: ActorAddress, requestId: RequestId): void;
+  onSent(client: ActorAddress, requestId: RequestId): void;
 }
 
-interface WatchedKey {
+interface TrackedKey {
   readonly key: RecordKey;
   readonly partition: PartitionId;
   /** N of its requests. */
@@ -67,14 +67,14 @@ interface WatchedKey {
  */
 const CONTEXT_COUNT_MAX = 10_000;
 
-export class RequestWatch {
+export class RequestChecker {
   /** The violations that the oracle found, in order. */
-  readonly violations: WatchedViolation[] = [];
+  readonly violations: RequestViolation[] = [];
   /** Must be given to the world. */
   readonly observer: WorldObserver;
   private readonly oracle: Oracle;
   private readonly dots: DotBinder;
-  private readonly keys = new Map<RecordKey, WatchedKey>();
+  private readonly keys = new Map<RecordKey, TrackedKey>();
   private readonly lastWriterKeys = new Set<string>();
   private world: World | null = null;
   private model: FaultModel | null = null;
@@ -108,9 +108,9 @@ export class RequestWatch {
    * Call this when faults have taken more copies of a partition than its promises can survive.
    */
   onModelExceeded(partition: PartitionId): void {
-    for (const watched of this.keys.values()) {
-      if (watched.partition === partition)
-        this.waive(watched.key, 'faults destroyed more replicas than the quorums tolerate');
+    for (const tracked of this.keys.values()) {
+      if (tracked.partition === partition)
+        this.waive(tracked.key, 'faults destroyed more replicas than the quorums tolerate');
     }
   }
 
@@ -121,18 +121,18 @@ export class RequestWatch {
     key: RecordKey,
     { replication }: RequestSettings,
     lastWriterWins: boolean,
-  ): WatchedRequest<GetResult> {
-    const watched = this.watch(key, partition, replication.n, lastWriterWins);
-    const isRegular = this.isRegular(watched, replication);
+  ): TrackedRequest<GetResult> {
+    const tracked = this.track(key, partition, replication.n, lastWriterWins);
+    const isRegular = this.isRegular(tracked, replication);
     const read = this.oracle.beginRead(key, isRegular, this.nowMs, session);
     return {
       onDone: ({ record }) => {
         // A read is promised nothing if a copy was hurt while it was under way.
-        const isStill = isRegular && this.isRegular(watched, replication);
-        const judged = isStill ? read : this.oracle.beginRead(key, false, read.beganMs, session);
+        const isStill = isRegular && this.isRegular(tracked, replication);
+        const checked = isStill ? read : this.oracle.beginRead(key, false, read.beganMs, session);
         const set = record === null ? null : decodeVersionSet(record);
-        const seen = this.oracle.endRead(judged, set, this.nowMs);
-        if (set !== null) remember(watched, contextOf(set), seen);
+        const seen = this.oracle.endRead(checked, set, this.nowMs);
+        if (set !== null) remember(tracked, contextOf(set), seen);
       },
       onFailed: () => this.oracle.failRead(read, this.nowMs),
     };
@@ -145,22 +145,22 @@ export class RequestWatch {
     key: RecordKey,
     { value, context, lastWriterWins, expiresMs = NO_EXPIRY }: ClientWrite,
     { replication: { n, w, strict } }: RequestSettings,
-  ): WatchedWrite {
-    const watched = this.watch(key, partition, n, lastWriterWins);
-    watched.w = Math.min(watched.w, w);
-    watched.isStrict &&= strict;
+  ): TrackedWrite {
+    const tracked = this.track(key, partition, n, lastWriterWins);
+    tracked.w = Math.min(tracked.w, w);
+    tracked.isStrict &&= strict;
     if (w < (this.world?.config.replication.w ?? 1))
       this.waive(key, "a write used a lower W than the cluster's");
     if (expiresMs !== NO_EXPIRY) this.waive(key, 'a value was written with a TTL');
-    const seen = context.length === 0 ? [] : watched.contexts.get(nameOf(context));
+    const seen = context.length === 0 ? [] : tracked.contexts.get(nameOf(context));
     if (seen === undefined)
       this.waive(key, 'a write used a context that no response in this run returned');
     const write = this.oracle.beginWrite(key, value, seen ?? [], this.nowMs, session);
     return {
-      onAsked: (client, requestId) => this.dots.recordRequest(client, requestId, write),
+      onSent: (client, requestId) => this.dots.recordRequest(client, requestId, write),
       onDone: (result) => {
         this.oracle.endWrite(write, 'ok', this.nowMs);
-        if (result.context !== null) remember(watched, result.context, write.coveredWrites);
+        if (result.context !== null) remember(tracked, result.context, write.coveredWrites);
       },
       onFailed: ({ definite }) => {
         this.oracle.endWrite(write, definite ? 'fail' : 'info', this.nowMs);
@@ -168,12 +168,12 @@ export class RequestWatch {
     };
   }
 
-  private watch(
+  private track(
     key: RecordKey,
     partition: PartitionId,
     n: number,
     lastWriterWins: boolean,
-  ): WatchedKey {
+  ): TrackedKey {
     const found = this.keys.get(key);
     if (found !== undefined) {
       if (found.n !== n) this.waive(key, 'requests used different replication factors');
@@ -181,11 +181,11 @@ export class RequestWatch {
     }
     if (lastWriterWins) this.lastWriterKeys.add(key);
     const quorum = { w: Number.POSITIVE_INFINITY, isStrict: true };
-    const watched = { key, partition, n, ...quorum, contexts: new Map() };
-    this.keys.set(key, watched);
+    const tracked = { key, partition, n, ...quorum, contexts: new Map() };
+    this.keys.set(key, tracked);
     if (n !== this.world?.config.replication.n)
       this.waive(key, "the key's replication factor differs from the cluster's");
-    return watched;
+    return tracked;
   }
 
   private waive(key: RecordKey, reason: string): void {
@@ -193,7 +193,7 @@ export class RequestWatch {
   }
 
   private isRegular(
-    { partition, n, w, isStrict }: WatchedKey,
+    { partition, n, w, isStrict }: TrackedKey,
     { r, strict }: Replication,
   ): boolean {
     return isStrict && strict && r + w > n && this.model?.isIntact(partition) === true;
@@ -221,7 +221,7 @@ function nameOf(vector: VersionVector): string {
   return vector.map(({ actor, counter }) => `${actor}:${counter}`).join(' ');
 }
 
-function remember({ contexts }: WatchedKey, context: VersionVector, seen: readonly Write[]): void {
+function remember({ contexts }: TrackedKey, context: VersionVector, seen: readonly Write[]): void {
   const name = nameOf(context);
   contexts.delete(name);
   contexts.set(name, seen);
