@@ -25,7 +25,7 @@
  * | I18 | what failed for certain was applied nowhere | always | `lib/sim/checkers/oracle.ts` |
  * | I19 | an item of a map is changed in one step, and several as a whole | at the end of a round | `lib/sim/checkers/item-history.ts` |
  * | I20 | what a map says of an item changes by a write alone, also when its process has died | at the end of a round | the same |
- * | I21 | requests end soon if one node is cut off and the others have enough copies | at rest | `lib/sim/swarm/cut-off.ts` |
+ * | I21 | requests end soon if one node is cut off and the others have enough copies | at rest | `lib/sim/swarm/isolated-node.ts` |
  * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/checkers/watch-checker.ts` |
  * | I23 | an item is found by the indexes of its map | always | `lib/sim/checkers/index-entries.ts` |
  * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/checkers/disk-redundancy.ts` |

@@ -16,7 +16,7 @@ import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/contract.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
-import type { LastPhase } from './cut-off.ts';
+import type { FinalPhase } from './isolated-node.ts';
 
 /** A key must have been read and written within this virtual time. */
 const BOUND_MS = 10_000;
@@ -27,7 +27,7 @@ const HINT_BYTES = 1_000_000;
 /** Pause after a request that failed. */
 const RETRY_MS = 50;
 
-export interface LivenessOptions extends LastPhase {
+export interface LivenessOptions extends FinalPhase {
   /**
    * Starts nodes of the core that stopped: a sync that began before all was healed may still fail.
    */
@@ -84,19 +84,19 @@ export function isServable(
   nodes: readonly ActorAddress[],
 ): boolean {
   const { count, primaryCount } = needOf(world, located);
-  const sound = soundNodes(world, located).filter((node) => nodes.includes(node));
-  const primaries = primariesOf(world, located).filter((node) => sound.includes(node));
+  const healthy = healthyNodes(world, located).filter((node) => nodes.includes(node));
+  const primaries = primariesOf(world, located).filter((node) => healthy.includes(node));
   // A damaged record may be the newest. Nodes without any record cannot replace it, so a read
   // succeeds only if enough primaries have one.
-  const hasDamaged = primariesOf(world, located).some(
-    (node) => nodes.includes(node) && world.isUp(node) && !isSound(world, located, node),
+  const hasCorrupt = primariesOf(world, located).some(
+    (node) => nodes.includes(node) && world.isUp(node) && !isHealthy(world, located, node),
   );
   const holdsNothing = (node: ActorAddress) =>
     world.store(node).get(located.partition, located.key) === null;
-  if (hasDamaged && (primaries.length < count || primaries.some(holdsNothing))) return false;
+  if (hasCorrupt && (primaries.length < count || primaries.some(holdsNothing))) return false;
   // A request asks no more than N nodes.
   return (
-    Math.min(sound.length, located.bucket.replication.n) >= count &&
+    Math.min(healthy.length, located.bucket.replication.n) >= count &&
     primaries.length >= primaryCount
   );
 }
@@ -104,10 +104,10 @@ export function isServable(
 /** As few nodes as can serve a key. */
 function drawCore(world: World, located: LocatedKey, random: Prng): ActorAddress[] {
   const { count, primaryCount } = needOf(world, located);
-  const sound = random.shuffle(soundNodes(world, located));
-  const primaries = primariesOf(world, located).filter((node) => sound.includes(node));
+  const healthy = random.shuffle(healthyNodes(world, located));
+  const primaries = primariesOf(world, located).filter((node) => healthy.includes(node));
   const chosen = random.shuffle(primaries).slice(0, primaryCount);
-  const others = sound.filter((node) => !chosen.includes(node));
+  const others = healthy.filter((node) => !chosen.includes(node));
   return [...chosen, ...others.slice(0, count - chosen.length)];
 }
 
@@ -119,14 +119,14 @@ function primariesOf({ preferenceLists }: World, { partition, bucket }: LocatedK
  * The primaries and fallbacks of a key that are up and have no damaged record of it. A node that
  * owns no partition is neither.
  */
-function soundNodes(world: World, located: LocatedKey): ActorAddress[] {
+function healthyNodes(world: World, located: LocatedKey): ActorAddress[] {
   const { partition, bucket } = located;
   const fallbacks = world.preferenceLists.fallbacks(partition, bucket.replication.n);
   const nodes = [...primariesOf(world, located), ...fallbacks];
-  return nodes.filter((node) => isSound(world, located, node));
+  return nodes.filter((node) => isHealthy(world, located, node));
 }
 
-function isSound(world: World, { key, partition }: LocatedKey, node: ActorAddress): boolean {
+function isHealthy(world: World, { key, partition }: LocatedKey, node: ActorAddress): boolean {
   if (!world.isUp(node)) return false;
   const { hints } = world.store(node);
   return world.store(node).get(partition, key) !== CORRUPT && hints.get(partition, key) !== CORRUPT;

@@ -8,7 +8,7 @@ import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
 import type { MapSessions } from './map-sessions.ts';
 
 /** All that was owed is compared within this time. */
-const EVEN_MS_MAX = 120_000;
+const CATCH_UP_MS_MAX = 120_000;
 
 /** All nodes must be up, and all copies equal. */
 export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void {
@@ -19,11 +19,11 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   const disks = [...new Set(members.flatMap(({ rack, weight }) => (weight > 0 ? [rack!] : [])))];
   // Beyond the model all copies of a record may be damaged, and then its partition stays owed.
   if (disks.length < 2 || !plan.isWithinModel) return;
-  const isEven = () => {
+  const isRedundant = () => {
     restartStopped();
     return cover.state.alone.length === 0;
   };
-  if (!waitFor(options, EVEN_MS_MAX, isEven)) {
+  if (!waitFor(options, CATCH_UP_MS_MAX, isRedundant)) {
     if (!isOver())
       report(
         'I17 liveness',

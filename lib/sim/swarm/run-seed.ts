@@ -13,7 +13,7 @@
  *    invented, requests end, limits hold.
  * 2. **Rest.** All faults end, and nodes repair their copies by themselves. Then all copies must be
  *    equal, and no acknowledged write may be lost. A plan may have several rounds of these two
- *    phases. In the end one node is cut off, and the others must go on without it (`cut-off.ts`).
+ *    phases. In the end one node is cut off, and the others must go on without it (`isolated-node.ts`).
  * 3. **Liveness.** All nodes but a few die for ever (`liveness.ts`). Requests that the living can
  *    serve must succeed. In a plan with disks one whole disk goes instead (`lost-disk.ts`).
  *
@@ -43,7 +43,7 @@ import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';
 import { withForbiddenGlobals } from '../world/forbidden-globals.ts';
 import { joinObservers } from '../world/observers.ts';
 import { type NodeEvent, World, type WorldObserver, type WorldOptions } from '../world/world.ts';
-import { checkCutOff } from './cut-off.ts';
+import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
@@ -272,21 +272,21 @@ class Run {
     const random = this.split('liveness');
     // In half of the runs the liveness phase begins in the middle of things, in the others from
     // rest.
-    const hasRest = random.chance(0.5) || hasDisks(plan);
+    const hasRecovery = random.chance(0.5) || hasDisks(plan);
     for (let round = 1; round <= plan.rounds && !this.isOver; round++) {
       this.playRound(world, nemesis, workload, maps);
-      if (this.isOver || (round === plan.rounds && !hasRest)) break;
+      if (this.isOver || (round === plan.rounds && !hasRecovery)) break;
       invariants.checkAtRest();
       if (!this.isOver) maps.check(true);
     }
     if (this.isOver) return;
     // A write waits for a second disk that it hears from, even if its own messages do not get there.
-    if (hasRest && !hasDisks(plan)) {
+    if (hasRecovery && !hasDisks(plan)) {
       const log = (line: string) => this.log(line);
-      checkCutOff({ ...shared, workload, random: this.split('cut off'), log });
+      checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });
       if (this.isOver) return;
     }
-    sometimes('liveness: a core goes on in the middle of things', !hasRest);
+    sometimes('liveness: a core goes on in the middle of things', !hasRecovery);
     const kill = nemesis.killPermanently.bind(nemesis);
     const restartStopped = nemesis.restartStopped.bind(nemesis);
     const last = {

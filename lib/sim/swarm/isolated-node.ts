@@ -16,7 +16,7 @@ import type { World } from '../world/world.ts';
 import type { Workload } from './sessions.ts';
 
 /** The objects that the phases after the last rest share. */
-export interface LastPhase extends SharedRun {
+export interface FinalPhase extends SharedRun {
   readonly workload: Workload;
   readonly random: Prng;
   readonly log: (line: string) => void;
@@ -27,32 +27,32 @@ const TIMEOUT_MS = 10_000;
  * A read and a write together take no longer. A coordinator passes a request on after up to a
  * second without answers, and the next one may be on the wrong side too.
  */
-const SOON_MS = 5_000;
+const UPDATE_MS_MAX = 5_000;
 /** Keys that are tried in a run. */
 const KEY_COUNT_MAX = 4;
 
 /** Cuts a node off, uses some keys, and heals the links. All nodes must be up, and all copies equal. */
-export function checkCutOff(options: LastPhase): void {
+export function checkIsolatedNode(options: FinalPhase): void {
   const { world, keys, random, log, isOver } = options;
   // As hosts do. All nodes that a client knows may have left, and then nobody else can tell it.
   world.tellClients();
-  const lost = random.pick(world.nodes);
-  const others = world.nodes.filter((node) => node !== lost);
-  const served = keys.filter((located) => isServable(world, located, lost));
+  const isolated = random.pick(world.nodes);
+  const others = world.nodes.filter((node) => node !== isolated);
+  const served = keys.filter((located) => isServable(world, located, isolated));
   if (served.length === 0) return;
   const directions = random.pick([['from', 'to'], ['from', 'to'], ['from'], ['to']] as const);
   log(
-    `network partition: all messages ${directions.join(' or ')} ${describeAddress(lost)} are dropped`,
+    `network partition: all messages ${directions.join(' or ')} ${describeAddress(isolated)} are dropped`,
   );
   const set = (type: 'block' | 'unblock') => {
     for (const direction of directions) {
-      const [sources, targets] = direction === 'from' ? [[lost], others] : [others, [lost]];
+      const [sources, targets] = direction === 'from' ? [[isolated], others] : [others, [isolated]];
       world.applyNetwork({ type, sources, targets });
     }
   };
   set('block');
   for (const located of random.shuffle(served).slice(0, KEY_COUNT_MAX)) {
-    if (!isOver()) use(options, located, lost);
+    if (!isOver()) checkUpdate(options, located, isolated);
   }
   set('unblock');
 }
@@ -64,20 +64,20 @@ export function checkCutOff(options: LastPhase): void {
 function isServable(
   world: World,
   { partition, key, bucket }: LocatedKey,
-  lost: ActorAddress,
+  isolated: ActorAddress,
 ): boolean {
   const { n, r, w } = bucket.replication;
   const owners = world.preferenceLists
     .of(partition, n)
-    .filter((node) => node !== lost && world.store(node).get(partition, key) !== CORRUPT);
+    .filter((node) => node !== isolated && world.store(node).get(partition, key) !== CORRUPT);
   return owners.length >= Math.max(r, w);
 }
 
 /** Reads a key, and sends its next write to the node that is cut off. */
-function use(
-  { world, workload, report, isOver }: LastPhase,
+function checkUpdate(
+  { world, workload, report, isOver }: FinalPhase,
   located: LocatedKey,
-  lost: ActorAddress,
+  isolated: ActorAddress,
 ): void {
   const { replication } = located.bucket;
   const settings = { replication, timeoutMs: TIMEOUT_MS, signal: null, required: [] };
@@ -85,9 +85,9 @@ function use(
   const onEnded = (error: RingletError | null) => {
     end = error ?? 'done';
   };
-  workload.update(located, settings, onEnded, lost);
+  workload.update(located, settings, onEnded, isolated);
   const beganMs = world.nowMs;
-  world.runUntil(beganMs + SOON_MS, () => end !== null || isOver());
+  world.runUntil(beganMs + UPDATE_MS_MAX, () => end !== null || isOver());
   // The other copies may have been damaged beyond what can be repaired.
   const isCorrupt = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
   if (end === 'done' || isCorrupt || isOver()) return;
