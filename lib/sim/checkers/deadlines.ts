@@ -1,6 +1,6 @@
 /**
  * I13: every request ends, and nothing stays under way. Each request's own deadline is checked by
- * `lib/sim/swarm/sessions.ts`.
+ * `lib/sim/swarm/workload.ts`.
  */
 import { describeAddress } from '../../core/protocol/describe.ts';
 import type { World } from '../world/world.ts';

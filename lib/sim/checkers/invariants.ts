@@ -17,7 +17,7 @@
  * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
  * | I11 | each hash tree is that of the records | at rest | `lib/sim/checkers/hash-trees.ts` |
  * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
- * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/sessions.ts` |
+ * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/workload.ts` |
  * | I14 | mailboxes, hints and requests keep to their limits | always | `lib/sim/checkers/limits.ts` |
  * | I15 | each partition has as many distinct owners as it can, and all members of an epoch have one ring | always | `lib/sim/checkers/ring-agreement.ts` |
  * | I16 | the same seed gives the same run | in a sample of seeds | `lib/sim/swarm/run-seed.ts` |

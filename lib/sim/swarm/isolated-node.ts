@@ -13,7 +13,7 @@ import { CORRUPT } from '../../core/store/contract.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
-import type { Workload } from './sessions.ts';
+import type { Workload } from './workload.ts';
 
 /** The objects that the phases after the last rest share. */
 export interface FinalPhase extends SharedRun {

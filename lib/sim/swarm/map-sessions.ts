@@ -177,7 +177,7 @@ export class MapSessions {
       const startMs = this.options.world.nowMs;
       this.options.world.at(startMs + (endMs - startMs) / 40, () => this.declareIndexes());
     }
-    for (let index = 0; index < mapSessionsOf(this.options.plan); index++) this.rest();
+    for (let index = 0; index < mapSessionsOf(this.options.plan); index++) this.scheduleNext();
   }
 
   stop(): void {
@@ -284,7 +284,7 @@ export class MapSessions {
     });
   }
 
-  private rest(): void {
+  private scheduleNext(): void {
     const { world, plan, random } = this.options;
     const meanMs = (1_000 * mapSessionsOf(plan)) / plan.operationsPerSecond;
     const timeMs = world.nowMs + Math.max(1, meanMs * drawExponential(random));
@@ -295,11 +295,11 @@ export class MapSessions {
     const { plan, random } = this.options;
     if (random.chance(this.deathShare)) this.dieAndStart();
     if (this.process.isStarting) {
-      this.rest();
+      this.scheduleNext();
       return;
     }
     if (this.isIndexed && plan.isWithinModel && random.chance(ENTRY_SHARE)) {
-      this.readEntry(random.pick(this.locations), () => this.rest());
+      this.readEntry(random.pick(this.locations), () => this.scheduleNext());
       return;
     }
     const count = random.pick([1, 1, 1, 2, 3]);
@@ -397,7 +397,7 @@ export class MapSessions {
       underWay.delete(giveUp);
       finish();
       log?.(`map: o${operation.id} ${operation.outcome}`);
-      this.rest();
+      this.scheduleNext();
     };
     const giveUp = () => end(() => operation.end('open', world.nowMs));
     underWay.add(giveUp);

@@ -47,8 +47,8 @@ import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
 import { MapSessions, mapPartitionsOf, mapSessionsOf } from './map-sessions.ts';
-import { Workload } from './sessions.ts';
 import { SwarmProbe } from './swarm-probe.ts';
+import { Workload } from './workload.ts';
 
 /** A violation of one of Ringlet's guarantees that was found in a run. */
 export interface Violation {

@@ -47,7 +47,7 @@ interface WorkloadOptions extends SharedRun {
 }
 
 /** A context, and the writes that were in the reply that brought it. */
-interface Knowledge {
+interface KnownContext {
   readonly located: LocatedKey;
   readonly context: VersionVector;
   readonly preferred: ActorAddress;
@@ -55,7 +55,7 @@ interface Knowledge {
 }
 
 /** The writes to a key that a session with a token has seen. */
-interface Memory {
+interface SessionState {
   readonly known: SessionKey;
   /** The writes behind `known.seen`. */
   seen: readonly Write[];
@@ -70,7 +70,7 @@ const LATE_MS_MAX = 11;
  * A session rests this long after a request that failed. Where no node is up requests fail at once,
  * and sessions would do nothing else.
  */
-const FAILURE_REST_MS = 20;
+const FAILURE_BACKOFF_MS = 20;
 /** Contexts that a session keeps for later writes, and contexts that all sessions share. */
 const OWN_COUNT_MAX = 4;
 const SHARED_COUNT_MAX = 32;
@@ -85,11 +85,11 @@ const ALL_SHARE = 0.1;
 export class Workload {
   readonly options: WorkloadOptions;
   /** Contexts that any session may use. A new one overwrites the oldest. */
-  readonly shared: Knowledge[] = [];
+  readonly shared: KnownContext[] = [];
   isRunning = false;
   /** No request begins after this time. */
   endMs = 0;
-  underWay = 0;
+  inFlightCount = 0;
   private sharedCount = 0;
   private writeCount = 0;
   private readonly sessions: readonly SwarmSession[];
@@ -104,7 +104,7 @@ export class Workload {
   start(endMs: number): void {
     this.isRunning = true;
     this.endMs = endMs;
-    for (const session of this.sessions) session.rest();
+    for (const session of this.sessions) session.scheduleNext();
   }
 
   /** From now on no session begins a request. Those under way end. */
@@ -144,13 +144,13 @@ export class Workload {
         oracle.endWrite(write, 'ok', world.nowMs);
         onEnded(null);
       };
-      const onRefused = (error: RingletError) => {
+      const onFailed = (error: RingletError) => {
         oracle.endWrite(write, error.definite ? 'fail' : 'info', world.nowMs);
         onEnded(error);
       };
       const wanted = { value, context, preferred: writer ?? preferred, lastWriterWins };
       this.send(write, client, () =>
-        client.startPut(partition, key, wanted, settings, onStored, onRefused),
+        client.startPut(partition, key, wanted, settings, onStored, onFailed),
       );
     };
     client.startGet(partition, key, 'quorum', settings, onRead, onEnded);
@@ -166,8 +166,8 @@ export class Workload {
     return value;
   }
 
-  share(knowledge: Knowledge): void {
-    this.shared[this.sharedCount++ % SHARED_COUNT_MAX] = knowledge;
+  share(knownContext: KnownContext): void {
+    this.shared[this.sharedCount++ % SHARED_COUNT_MAX] = knownContext;
   }
 }
 
@@ -177,10 +177,10 @@ class SwarmSession {
   private readonly index: number;
   private readonly client: Client;
   private readonly random: Prng;
-  private readonly meanRestMs: number;
-  private readonly known: Knowledge[] = [];
+  private readonly meanThinkMs: number;
+  private readonly known: KnownContext[] = [];
   /** `null` if the session has no token. */
-  private readonly memories: Map<LocatedKey, Memory> | null;
+  private readonly states: Map<LocatedKey, SessionState> | null;
   private startedMs = 0;
   /** The deadline of its requests includes the time in which the client holds them back. */
   private readonly countsWaiting: boolean;
@@ -192,17 +192,17 @@ class SwarmSession {
     this.countsWaiting = index % 2 === 0;
     this.client = world.clients[index % world.clients.length]!;
     this.random = random.split(`session ${index}`);
-    this.memories = this.random.chance(plan.sessionShare) ? new Map() : null;
-    this.meanRestMs = (plan.sessions * 1_000) / plan.operationsPerSecond;
+    this.states = this.random.chance(plan.sessionShare) ? new Map() : null;
+    this.meanThinkMs = (plan.sessions * 1_000) / plan.operationsPerSecond;
   }
 
-  /** @param restMsMin It rests no shorter than this. */
-  rest(restMsMin = 0): void {
+  /** @param thinkMsMin It rests no shorter than this. */
+  scheduleNext(thinkMsMin = 0): void {
     const { workload } = this;
     const { world } = workload.options;
     const { burstMs } = workload.options.plan;
-    const restMs = Math.max(restMsMin, this.meanRestMs * drawExponential(this.random));
-    const dueMs = world.nowMs + restMs;
+    const thinkMs = Math.max(thinkMsMin, this.meanThinkMs * drawExponential(this.random));
+    const dueMs = world.nowMs + thinkMs;
     const timeMs = burstMs === 0 ? dueMs : Math.ceil(dueMs / burstMs) * burstMs;
     if (workload.isRunning && timeMs < workload.endMs) world.at(timeMs, this.wake);
   }
@@ -216,25 +216,25 @@ class SwarmSession {
     if (random.chance(plan.readShare)) return this.read(located, false);
     if (random.chance(plan.blindShare)) return this.write(located, null);
     if (!random.chance(plan.staleShare)) return this.read(located, true);
-    const knowledge = this.pickKnowledge();
-    if (knowledge === null) this.read(located, true);
-    else this.write(knowledge.located, knowledge);
+    const knownContext = this.pickContext();
+    if (knownContext === null) this.read(located, true);
+    else this.write(knownContext.located, knownContext);
   }
 
-  private pickKnowledge(): Knowledge | null {
+  private pickContext(): KnownContext | null {
     const pool = this.random.chance(0.5) ? this.known : this.workload.shared;
     return pool.length === 0 ? null : this.random.pick(pool);
   }
 
   /** `null` if the session has no token. */
-  private memoryOf(located: LocatedKey): Memory | null {
-    if (this.memories === null) return null;
-    let memory = this.memories.get(located);
-    if (memory === undefined) {
-      memory = { known: new SessionKey(NOTHING, NOTHING), seen: [] };
-      this.memories.set(located, memory);
+  private stateOf(located: LocatedKey): SessionState | null {
+    if (this.states === null) return null;
+    let state = this.states.get(located);
+    if (state === undefined) {
+      state = { known: new SessionKey(NOTHING, NOTHING), seen: [] };
+      this.states.set(located, state);
     }
-    return memory;
+    return state;
   }
 
   // --------------------------------------------------------------------------------------- reads
@@ -242,12 +242,12 @@ class SwarmSession {
   private read(located: LocatedKey, isWriteNext: boolean): void {
     const { oracle, world, model } = this.workload.options;
     const { key, partition, bucket } = located;
-    const memory = this.memoryOf(located);
-    const required = memory === null ? NOTHING : memory.known.required;
+    const state = this.stateOf(located);
+    const required = state === null ? NOTHING : state.known.required;
     const settings = this.drawSettings(located, required);
     const isQuorum = isQuorumRead(bucket, settings.replication.r);
     const isRegular = isQuorum && model.isIntact(partition);
-    const isToken = memory !== null;
+    const isToken = state !== null;
     const read = oracle.beginRead(key, isRegular, world.nowMs, this.index, isToken);
     const fanout = this.random.chance(ALL_SHARE) ? 'all' : 'quorum';
     this.begin();
@@ -271,32 +271,32 @@ class SwarmSession {
     const { oracle, world, sometimes } = this.workload.options;
     this.end('get');
     const set = record === null ? null : decodeVersionSet(record);
-    const seen = oracle.endRead(this.judged(located, read), set, world.nowMs);
+    const seen = oracle.endRead(this.downgradeIfDegraded(located, read), set, world.nowMs);
     sometimes('sessions: a read returned siblings', seen.length > 1);
     const count = set?.siblings.length ?? 0;
     this.log(() => `read ${describeKey(located.key)}: ${count} siblings`);
     const context = set === null ? [] : contextOf(set);
-    this.remember(located, (memory) => {
-      const { known } = memory;
+    this.remember(located, (state) => {
+      const { known } = state;
       known.onRead(context, required);
       // `onRead` takes over the context itself if the key's history was removed. What the session
       // had seen before is gone then.
       const isBeside = known.required !== context;
-      memory.seen = isBeside ? [...new Set([...memory.seen, ...seen])] : seen;
+      state.seen = isBeside ? [...new Set([...state.seen, ...seen])] : seen;
     });
-    const knowledge = { located, context, preferred, seen };
-    this.learn(knowledge);
-    if (isWriteNext && this.workload.isRunning) this.write(located, knowledge);
-    else this.rest();
+    const knownContext = { located, context, preferred, seen };
+    this.learn(knownContext);
+    if (isWriteNext && this.workload.isRunning) this.write(located, knownContext);
+    else this.scheduleNext();
   }
 
-  private remember(located: LocatedKey, learn: (memory: Memory) => void): void {
-    const memory = this.memoryOf(located);
-    if (memory !== null) learn(memory);
+  private remember(located: LocatedKey, learn: (state: SessionState) => void): void {
+    const state = this.stateOf(located);
+    if (state !== null) learn(state);
   }
 
   /** A read is promised nothing if a copy was hurt while it was under way. */
-  private judged(located: LocatedKey, read: Read): Read {
+  private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
     const { oracle, model } = this.workload.options;
     if (!read.isRegular || model.isIntact(located.partition)) return read;
     return oracle.beginRead(located.key, false, read.beganMs, this.index, read.isToken);
@@ -311,23 +311,23 @@ class SwarmSession {
     if (!error.definite)
       report('I18 dishonest error', `a read failed with an indefinite error: ${error.message}`);
     this.log(() => `read failed: ${error.code}`);
-    this.rest(FAILURE_REST_MS);
+    this.scheduleNext(FAILURE_BACKOFF_MS);
   }
 
   // -------------------------------------------------------------------------------------- writes
 
-  /** @param knowledge The context of the write; `null` for a blind write */
-  private write(located: LocatedKey, knowledge: Knowledge | null): void {
+  /** @param knownContext The context of the write; `null` for a blind write */
+  private write(located: LocatedKey, knownContext: KnownContext | null): void {
     const { oracle, world, plan } = this.workload.options;
     const { key, partition, bucket } = located;
-    const basis = this.basisOf(located, knowledge);
+    const basis = this.basisOf(located, knownContext);
     if (basis === null) {
       this.read(located, true);
       return;
     }
     const { context, preferred, seen } = basis;
     const settings = this.drawSettings(located, NOTHING);
-    const isInformed = knowledge !== null || seen.length > 0;
+    const isInformed = knownContext !== null || seen.length > 0;
     const isDelete = isInformed && this.random.chance(plan.deleteShare);
     const value = isDelete ? null : this.workload.createValue();
     const isReplacing = plan.setShare > 0 && isInformed && this.random.chance(plan.setShare);
@@ -355,20 +355,20 @@ class SwarmSession {
    * The context of a write and the writes that were really read with it. `null` if the session must
    * read first.
    */
-  private basisOf(located: LocatedKey, knowledge: Knowledge | null) {
-    const given = knowledge === null ? null : this.throughToken(knowledge);
+  private basisOf(located: LocatedKey, knownContext: KnownContext | null) {
+    const given = knownContext === null ? null : this.throughToken(knownContext);
     const { context = NOTHING, preferred = null } = given ?? {};
-    const seen = knowledge?.seen ?? [];
-    const memory = this.memoryOf(located);
-    if (memory === null) return { context, preferred, seen };
+    const seen = knownContext?.seen ?? [];
+    const state = this.stateOf(located);
+    if (state === null) return { context, preferred, seen };
     // The session's own write has left siblings that the session has not read.
-    if (memory.known.hasUnseen) return null;
-    const all = [...new Set([...memory.seen, ...seen])];
-    return { context: sessionContext(memory.known, context), preferred, seen: all };
+    if (state.known.hasUnseen) return null;
+    const all = [...new Set([...state.seen, ...seen])];
+    return { context: sessionContext(state.known, context), preferred, seen: all };
   }
 
   /** Some contexts are made into a token and read back, as applications do. */
-  private throughToken({ located, context, preferred }: Knowledge): {
+  private throughToken({ located, context, preferred }: KnownContext): {
     context: VersionVector;
     preferred: ActorAddress;
   } {
@@ -389,14 +389,14 @@ class SwarmSession {
     this.end('put');
     oracle.endWrite(write, 'ok', world.nowMs);
     this.log(() => `wrote w${write.id} to ${describeKey(located.key)}`);
-    this.remember(located, (memory) => {
-      memory.known.onWritten(written, context, dot);
-      memory.seen = context === null ? write.seen : write.coveredWrites;
+    this.remember(located, (state) => {
+      state.known.onWritten(written, context, dot);
+      state.seen = context === null ? write.seen : write.coveredWrites;
     });
     if (context !== null) {
       this.learn({ located, context, preferred: coordinator, seen: write.coveredWrites });
     }
-    this.rest();
+    this.scheduleNext();
   }
 
   private onWriteFailed(write: Write, error: RingletError): void {
@@ -412,7 +412,7 @@ class SwarmSession {
     sometimes('sessions: a write met too few nodes', error.code === 'RINGLET_UNAVAILABLE');
     sometimes('sessions: a write lost its coordinator', error.code === 'RINGLET_NODE_STOPPED');
     this.log(() => `write w${write.id} failed: ${error.code}`);
-    this.rest(FAILURE_REST_MS);
+    this.scheduleNext(FAILURE_BACKOFF_MS);
   }
 
   // --------------------------------------------------------------------------------------- both
@@ -427,12 +427,12 @@ class SwarmSession {
 
   private begin(): void {
     this.startedMs = this.workload.options.world.nowMs;
-    this.workload.underWay++;
+    this.workload.inFlightCount++;
   }
 
   private end(operation: 'get' | 'put'): void {
     const { world, plan, report } = this.workload.options;
-    this.workload.underWay--;
+    this.workload.inFlightCount--;
     const lateMs = world.nowMs - this.startedMs - plan.timeoutMs;
     // Other sessions' requests may wait at the client as long as answers to earlier ones come in.
     // They end too: at rest none is left.
@@ -443,10 +443,10 @@ class SwarmSession {
     );
   }
 
-  private learn(knowledge: Knowledge): void {
-    this.known.push(knowledge);
+  private learn(knownContext: KnownContext): void {
+    this.known.push(knownContext);
     if (this.known.length > OWN_COUNT_MAX) this.known.shift();
-    this.workload.share(knowledge);
+    this.workload.share(knownContext);
   }
 
   private log(text: () => string): void {
