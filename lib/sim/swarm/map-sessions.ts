@@ -45,13 +45,13 @@ interface MapSessionsOptions extends SharedRun {
 
 const KEY_COUNT = 4;
 /** Share of operations at which the process with the keeper dies, without its nodes and with them. */
-const DEATH_SHARE = 0.01;
-const WHOLE_DEATH_SHARE = 0.03;
+const CRASH_RATE = 0.01;
+const CRASH_WITH_NODES_RATE = 0.03;
 /**
  * With more operations a second than this the share is smaller, so that deaths come no more often. In a
  * cluster that dies all the time little is written.
  */
-const DEATH_RATE_MAX = 1_000;
+const OPERATIONS_PER_SECOND_MAX = 1_000;
 /** The first operations after the death of all nodes only read, so answers can be compared (I20). */
 const FIRST_READ_COUNT = 12;
 /** A process takes a while to start. */
@@ -62,7 +62,7 @@ const START_MS = 5;
  */
 const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
-const PAUSE_MS = 50;
+const RETRY_DELAY_MS = 50;
 /** Share of nodes that start at once after the death of their process. The nemesis starts the others. */
 const RESTART_SHARE = 0.8;
 /**
@@ -77,9 +77,9 @@ const INDEXED_RUNS = 2;
 /** Share of operations that look for the entry of an item there. */
 const ENTRY_SHARE = 0.2;
 /** All operations end within this time once there are no faults. */
-const REST_MS_MAX = 120_000;
+const DRAIN_MS_MAX = 120_000;
 /** The same while nodes may still lack records, and members may be missing. */
-const UNREST_MS_MAX = 2_000;
+const RECOVERING_DRAIN_MS_MAX = 2_000;
 const TTL_MS = Number.POSITIVE_INFINITY;
 
 /** How many sessions a plan has. None if there may not be a request for each item under way. */
@@ -109,9 +109,9 @@ export class MapSessions {
   private readonly options: MapSessionsOptions;
   private readonly locations: readonly ItemLocation[];
   private readonly history = new ItemHistory();
-  private process: Process;
+  private process: MapProcess;
   /** All until now. */
-  private readonly processes: Process[] = [];
+  private readonly processes: MapProcess[] = [];
   private readsLeft = 0;
   private isRunning = false;
   private hasReadAll = false;
@@ -130,23 +130,23 @@ export class MapSessions {
     this.process = this.startProcess();
   }
 
-  private startProcess(): Process {
-    const started = new Process(this.options);
+  private startProcess(): MapProcess {
+    const started = new MapProcess(this.options);
     if (this.options.plan.seed % UNWATCHED_RUNS !== 0) started.watch(this.options);
     this.processes.push(started);
     return started;
   }
 
   /** Nodes live as long as their keeper. */
-  private get isWhole(): boolean {
+  private get crashesNodes(): boolean {
     return this.options.plan.seed % 2 === 0;
   }
 
   /** The chance that the process dies before an operation. */
-  private get deathShare(): number {
+  private get crashRate(): number {
     const { operationsPerSecond } = this.options.plan;
-    const share = this.isWhole ? WHOLE_DEATH_SHARE : DEATH_SHARE;
-    return share * Math.min(1, DEATH_RATE_MAX / operationsPerSecond);
+    const share = this.crashesNodes ? CRASH_WITH_NODES_RATE : CRASH_RATE;
+    return share * Math.min(1, OPERATIONS_PER_SECOND_MAX / operationsPerSecond);
   }
 
   /** The time from the death of a process to the first operation of the next one. */
@@ -192,8 +192,8 @@ export class MapSessions {
   check(isAtRest: boolean): void {
     if (mapSessionsOf(this.options.plan) === 0) return;
     const { world, plan, model, report, isOver } = this.options;
-    const endMs = world.nowMs + (isAtRest ? REST_MS_MAX : UNREST_MS_MAX);
-    const isIdle = () => this.process.underWay.size === 0;
+    const endMs = world.nowMs + (isAtRest ? DRAIN_MS_MAX : RECOVERING_DRAIN_MS_MAX);
+    const isIdle = () => this.process.inFlight.size === 0;
     this.hasReadAll = false;
     while (!isOver()) {
       world.runUntil(endMs, () => isOver() || isIdle());
@@ -205,7 +205,7 @@ export class MapSessions {
         break;
       }
       // An attempt may fail at once, and the next one too unless time has passed.
-      world.runUntil(world.nowMs + PAUSE_MS, isOver);
+      world.runUntil(world.nowMs + RETRY_DELAY_MS, isOver);
       if (isIdle()) this.readAll();
     }
     const partitions = new Map(
@@ -215,7 +215,7 @@ export class MapSessions {
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
     const earlierTickets = this.processes.map(({ keeper }) => keeper.earlierTicket);
-    const found = this.history.check(isChecked, this.isWhole, earlierTickets);
+    const found = this.history.check(isChecked, this.crashesNodes, earlierTickets);
     if (found !== null) report(found.checker, found.problem);
   }
 
@@ -224,15 +224,15 @@ export class MapSessions {
     const { world, plan, report, isOver } = this.options;
     if (mapSessionsOf(plan) === 0) return;
     const { transactionCount } = this;
-    const endMs = world.nowMs + REST_MS_MAX;
+    const endMs = world.nowMs + DRAIN_MS_MAX;
     const keys = this.locations.map(({ recordKey }) => recordKey);
     while (this.transactionCount === transactionCount && !isOver()) {
       if (world.nowMs >= endMs) {
         report('I17 liveness', 'the items of a map cannot be written');
         return;
       }
-      if (this.process.underWay.size === 0) this.change(this.locations, this.begin(keys), false);
-      world.runUntil(world.nowMs + PAUSE_MS, isOver);
+      if (this.process.inFlight.size === 0) this.change(this.locations, this.begin(keys), false);
+      world.runUntil(world.nowMs + RETRY_DELAY_MS, isOver);
     }
   }
 
@@ -252,9 +252,9 @@ export class MapSessions {
   /** Looks for the entry of an item while nobody changes it (I23). */
   private readEntry(location: ItemLocation, then: () => void): void {
     const { world, report, sometimes } = this.options;
-    const { keeper, underWay } = this.process;
+    const { keeper, inFlight } = this.process;
     const end = () => {
-      underWay.delete(end);
+      inFlight.delete(end);
       then();
     };
     const onDone = (problem: string | null) => {
@@ -262,7 +262,7 @@ export class MapSessions {
       if (problem !== null) report('I23 indexes', problem);
       end();
     };
-    underWay.add(end);
+    inFlight.add(end);
     run(missingEntry(keeper, world.ring, location, this.settings), onDone, end);
   }
 
@@ -293,7 +293,7 @@ export class MapSessions {
 
   private act(): void {
     const { plan, random } = this.options;
-    if (random.chance(this.deathShare)) this.dieAndStart();
+    if (random.chance(this.crashRate)) this.crashAndRestart();
     if (this.process.isStarting) {
       this.scheduleNext();
       return;
@@ -312,11 +312,11 @@ export class MapSessions {
   }
 
   /** Ends the process and starts the next. Changes that were under way may or may not have taken effect. */
-  private dieAndStart(): void {
+  private crashAndRestart(): void {
     const { world, random } = this.options;
-    this.process.die();
-    if (this.isWhole) {
-      this.process.loseRequests();
+    this.process.crash();
+    if (this.crashesNodes) {
+      this.process.abortRequests();
       this.readsLeft = FIRST_READ_COUNT;
       const nodes = world.nodes.filter((node) => world.isUp(node));
       world.killProcess();
@@ -351,7 +351,7 @@ export class MapSessions {
     const kind = isReading ? 'read' : drawn;
     const decide = (items: readonly Item[]): (NewValue | null)[] => {
       operation.found = items.map(foundValueOf);
-      if (kind === 'refuse') throw REFUSAL;
+      if (kind === 'refuse') throw ABORTED_UPDATE;
       const isKept = (index: number) => kind === 'read' || (kind === 'some' && index > 0);
       operation.writes = operation.keys.filter((_, index) => !isKept(index));
       operation.deletes = operation.writes.filter(() => random.chance(0.1));
@@ -392,15 +392,15 @@ export class MapSessions {
     onDone: (result: Result) => void,
   ): void {
     const { world, log, sometimes } = this.options;
-    const { underWay } = this.process;
+    const { inFlight } = this.process;
     const end = (finish: () => void) => {
-      underWay.delete(giveUp);
+      inFlight.delete(giveUp);
       finish();
       log?.(`map: o${operation.id} ${operation.outcome}`);
       this.scheduleNext();
     };
     const giveUp = () => end(() => operation.end('open', world.nowMs));
-    underWay.add(giveUp);
+    inFlight.add(giveUp);
     run(
       steps,
       (result) =>
@@ -411,7 +411,7 @@ export class MapSessions {
         }),
       (error) =>
         end(() => {
-          if (error === REFUSAL) {
+          if (error === ABORTED_UPDATE) {
             operation.end('done', world.nowMs);
             return;
           }
@@ -425,13 +425,13 @@ export class MapSessions {
 }
 
 /** A decision against a change. */
-const REFUSAL = new Error('refused');
+const ABORTED_UPDATE = new Error('refused');
 
 /** A process with a keeper. When it dies, what it has sent stays on its way. */
-class Process {
+class MapProcess {
   readonly keeper: ItemKeeper;
   /** Gives up the operations that have not ended. */
-  readonly underWay = new Set<() => void>();
+  readonly inFlight = new Set<() => void>();
   isAlive = true;
   isStarting = false;
   /** `null` if nobody watches the items. */
@@ -511,13 +511,13 @@ class Process {
   }
 
   /** Ends its requests, also those that its client has not sent yet. */
-  loseRequests(): void {
+  abortRequests(): void {
     this.aborter.abort();
   }
 
-  die(): void {
+  crash(): void {
     this.isAlive = false;
-    for (const giveUp of [...this.underWay]) giveUp();
+    for (const giveUp of [...this.inFlight]) giveUp();
   }
 }
 
