@@ -57,7 +57,7 @@ export {
   withSiblings,
 } from './plan/plan-changes.ts';
 export { runSeedTwice, watchSeed } from './swarm/run-seed.ts';
-export { type RunPlan, type Shrunk, shrinking } from './swarm/shrink.ts';
+export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';
 export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
 export { joinObservers } from './world/observers.ts';
 export { storedKeys } from './world/stored-keys.ts';

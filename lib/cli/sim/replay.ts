@@ -18,7 +18,7 @@ import {
   type ObservedEnvelope,
   type RunPlan,
   reproduceCommand,
-  type Shrunk,
+  type ShrinkProgress,
   type StoredRecord,
   shrinking,
   type WorldObserver,
@@ -151,7 +151,7 @@ async function shrinkPlan(
   { plan, violation }: SeedReport,
   { runSeed, runSeedTwice }: SeedRunner,
   { output, signal }: Terminal,
-): Promise<Shrunk | null> {
+): Promise<ShrinkProgress | null> {
   if (violation === null) {
     output.say('The simulation passed, so there is nothing to shrink.');
     return null;
@@ -160,7 +160,7 @@ async function shrinkPlan(
   const isCompared = violation.checker.startsWith('I16');
   const runPlan: RunPlan = (candidate) =>
     (isCompared ? runSeedTwice(candidate) : runSeed(candidate)).violation;
-  let shrunk: Shrunk = { plan, violation, tried: 0 };
+  let shrunk: ShrinkProgress = { plan, violation, tried: 0 };
   using _progress = showProgress('shrink', SHRINK_RUNS_MAX, () => shrunk.tried);
   for (const next of shrinking(plan, runPlan, SHRINK_RUNS_MAX)) {
     shrunk = next;
@@ -177,7 +177,7 @@ async function shrinkPlan(
   return shrunk;
 }
 
-function shrunkSummary({ plan, violation, tried }: Shrunk) {
+function shrunkSummary({ plan, violation, tried }: ShrinkProgress) {
   const { checker, message, step, timeMs } = violation ?? {};
   return { checker, message, step, timeMs, tried, command: reproduceCommand(plan) };
 }

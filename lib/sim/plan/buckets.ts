@@ -41,10 +41,10 @@ export interface PlannedKey {
 }
 
 /** Share of further buckets in which the last writer wins although it does not in the first. */
-const LAST_WRITER_SHARE = 0.2;
+const LAST_WRITER_RATE = 0.2;
 /** Chance of each quorum of an overriding request to differ from the bucket's. */
-const OTHER_SHARE = 0.5;
-const STRICT_SHARE = 1 / 3;
+const OVERRIDE_RATE = 0.5;
+const STRICT_RATE = 1 / 3;
 
 /** The keys of a plan, spread evenly over its buckets. */
 export function planKeys(plan: Plan): readonly PlannedKey[] {
@@ -73,7 +73,7 @@ function createBucket(plan: Plan, index: number): PlannedBucket {
     countsUnsynced: used.some(({ w, dw = w }) => dw < w),
     isStrict: used.every((each) => each.strict),
     lastWriterWins:
-      plan.lastWriterWins || (index > 0 && random.split('last').chance(LAST_WRITER_SHARE)),
+      plan.lastWriterWins || (index > 0 && random.split('last').chance(LAST_WRITER_RATE)),
   };
 }
 
@@ -82,15 +82,15 @@ function drawReplication(n: number, random: Prng): Replication {
   const w = 1 + random.int(n);
   const pr = drawPrimaries(r, random);
   const pw = drawPrimaries(w, random);
-  const strict = random.chance(STRICT_SHARE);
+  const strict = random.chance(STRICT_RATE);
   return { n, r, w, pr, pw, dw: drawSynced(w, random), strict };
 }
 
 function drawOwn(own: Replication, random: Prng): Replication {
   const other = drawReplication(own.n, random);
-  const r = random.chance(OTHER_SHARE) ? other.r : own.r;
-  const w = random.chance(OTHER_SHARE) ? other.w : own.w;
-  const { strict } = random.chance(OTHER_SHARE) ? other : own;
+  const r = random.chance(OVERRIDE_RATE) ? other.r : own.r;
+  const w = random.chance(OVERRIDE_RATE) ? other.w : own.w;
+  const { strict } = random.chance(OVERRIDE_RATE) ? other : own;
   const dw = Math.min(w, other.dw ?? w);
   return { n: own.n, r, w, pr: Math.min(r, other.pr), pw: Math.min(w, other.pw), dw, strict };
 }

@@ -24,7 +24,7 @@ const number =
   (name, value) =>
     checkNumber(name, value, min, max);
 
-const share = number(0, 1);
+const fraction = number(0, 1);
 
 const oneOf =
   (...allowed: string[]): Check =>
@@ -47,21 +47,21 @@ const checks: { readonly [Name in keyof Plan]?: Check } = {
   sessions: whole(1, 1_000),
   keys: whole(1, 1_000),
   valueBytes: whole(4, 1_000_000),
-  readShare: share,
-  blindShare: share,
-  staleShare: share,
-  setShare: share,
-  deleteShare: share,
-  ownQuorumShare: share,
+  readShare: fraction,
+  blindShare: fraction,
+  staleShare: fraction,
+  setShare: fraction,
+  deleteShare: fraction,
+  ownQuorumShare: fraction,
   burstMs: number(0, 3_600_000),
-  sessionShare: share,
+  sessionShare: fraction,
   mapSessions: (name, value) => value === undefined || checkWhole(name, value, 0, 1_000),
   timeoutMs: number(1, 3_600_000),
   lastWriterWins: checkBoolean,
   hedgeAfterMs: checkHedge,
-  loss: share,
-  duplication: share,
-  reordering: share,
+  loss: fraction,
+  duplication: fraction,
+  reordering: fraction,
   latencyMs: number(0, 60_000),
   jitterMs: number(0, 60_000),
   bandwidth: whole(1, 2 ** 40),

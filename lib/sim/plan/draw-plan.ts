@@ -61,7 +61,7 @@ function draw(seed: number): Plan {
     rounds: of('rounds').pick([1, 1, 2, 3]),
     durationMs,
     operationsPerSecond: drawOperationsPerSecond(of('operationsPerSecond'), durationMs, n),
-    sessions: spread(of('sessions'), 1, 40),
+    sessions: drawLogUniform(of('sessions'), 1, 40),
     keys: of('keys').pick([1, 1, 2, 2, 3, 4, 5, 8, 12, 20]),
     valueBytes: of('valueBytes').pick([8, 8, 8, 16, 60, 500]),
     readShare: of('readShare').pick([0.05, 0.2, 0.3, 0.5, 0.8]),
@@ -73,7 +73,7 @@ function draw(seed: number): Plan {
     burstMs: of('burstMs').pick([0, 0, 0, 50, 1000]),
     sessionShare: of('sessionShare').pick([0, 0, 0.2, 0.5, 1]),
     mapSessions: of('mapSessions').pick([0, 0, 1, 3, 8]),
-    timeoutMs: spread(of('timeoutMs'), 100, 4_000),
+    timeoutMs: drawLogUniform(of('timeoutMs'), 100, 4_000),
     lastWriterWins: of('lastWriterWins').chance(0.08),
     siblingCountMax: of('siblingCountMax').pick([2, 4, 8, 100, 100, 100]),
     turnCountMax: of('turnCountMax').pick([1, 4, 64, 512, 512]),
@@ -89,14 +89,14 @@ function draw(seed: number): Plan {
     syncCountMax: of('syncCountMax').pick([256, 256, 256, 3, 1]),
     collectCountMax: of('collectCountMax').pick([256, 256, 3, 1]),
     spentCountMax: of('spentCountMax').pick([32, 32, 2, 1]),
-    probeMs: spread(of('probeMs'), 20, 250),
-    idleProbeMs: spread(of('idleProbeMs'), 100, 1_000),
-    downMs: spread(of('downMs'), 250, 2_000),
-    handoffMs: spread(of('handoffMs'), 10, 200),
-    antiEntropyMs: spread(of('antiEntropyMs'), 100, 5_000),
-    scrubPeriodMs: spread(of('scrubPeriodMs'), 500, 20_000),
-    collectMs: spread(of('collectMs'), 50, 2_000),
-    gossipMs: spread(of('gossipMs'), 20, 1_000),
+    probeMs: drawLogUniform(of('probeMs'), 20, 250),
+    idleProbeMs: drawLogUniform(of('idleProbeMs'), 100, 1_000),
+    downMs: drawLogUniform(of('downMs'), 250, 2_000),
+    handoffMs: drawLogUniform(of('handoffMs'), 10, 200),
+    antiEntropyMs: drawLogUniform(of('antiEntropyMs'), 100, 5_000),
+    scrubPeriodMs: drawLogUniform(of('scrubPeriodMs'), 500, 20_000),
+    collectMs: drawLogUniform(of('collectMs'), 50, 2_000),
+    gossipMs: drawLogUniform(of('gossipMs'), 20, 1_000),
     steward: of('steward').pick(['auto', 'off']),
     latencyMsMax: of('latencyMsMax').pick([1, 50, 50, 1_000]),
     latencyWindowMs: of('latencyWindowMs').pick([500, 5_000, 60_000]),
@@ -104,10 +104,10 @@ function draw(seed: number): Plan {
     duplication: of('duplication').float() * 0.5,
     reordering: of('reordering').float() * 0.5,
     latencyMs: of('latencyMs').pick([0, 0, 1, 5, 30]),
-    jitterMs: spread(of('jitterMs'), 1, 1_000) / 10,
-    bandwidth: spread(of('bandwidth'), 2_000, 1_000_000),
+    jitterMs: drawLogUniform(of('jitterMs'), 1, 1_000) / 10,
+    bandwidth: drawLogUniform(of('bandwidth'), 2_000, 1_000_000),
     faults: drawFaults(of('faults')),
-    faultsPerSecond: spread(of('faultsPerSecond'), 2, 64) / 2,
+    faultsPerSecond: drawLogUniform(of('faultsPerSecond'), 2, 64) / 2,
     diskFaultsPerSecond: of('diskFaultsPerSecond').pick([0.25, 0.5, 1, 2, 4]),
     isWithinModel: of('isWithinModel').chance(0.85),
     buggify: of('buggify').chance(0.5),
@@ -133,18 +133,18 @@ function drawReplication(random: Prng, nodes: number): Pick<Plan, 'n' | 'r' | 'w
 }
 
 /** Share of quorums that ask for primaries. */
-const PRIMARY_SHARE = 0.25;
+const PRIMARY_RATE = 0.25;
 /** Share of quorums in which copies count that are not synced. */
-const UNSYNCED_SHARE = 0.2;
+const UNSYNCED_RATE = 0.2;
 
 /** PR or PW: how many replies of a quorum must come from primaries. */
 export function drawPrimaries(quorum: number, random: Prng): number {
-  return random.chance(PRIMARY_SHARE) ? 1 + random.int(quorum) : 0;
+  return random.chance(PRIMARY_RATE) ? 1 + random.int(quorum) : 0;
 }
 
 /** DW: how many of the W copies must be synced. */
 export function drawSynced(w: number, random: Prng): number {
-  return random.chance(UNSYNCED_SHARE) ? 1 + random.int(w) : w;
+  return random.chance(UNSYNCED_RATE) ? 1 + random.int(w) : w;
 }
 
 /**
@@ -152,28 +152,28 @@ export function drawSynced(w: number, random: Prng): number {
  * simulate.
  */
 function drawDurationMs(random: Prng, nodes: number): number {
-  const durationMs = spread(random, 1_000, 16_000);
+  const durationMs = drawLogUniform(random, 1_000, 16_000);
   return nodes > 9 ? Math.ceil(durationMs / 4) : durationMs;
 }
 
 /** Short runs have more requests a second, so that each run has about as many messages. */
 function drawOperationsPerSecond(random: Prng, durationMs: number, n: number): number {
-  const messages = spread(random, 32_000, 512_000);
+  const messages = drawLogUniform(random, 32_000, 512_000);
   const messagesPerOperation = 3 + 2 * n;
   return Math.ceil((messages / messagesPerOperation / durationMs) * 1000);
 }
 
 /** Sometimes no faults, sometimes all, else a random subset. */
 function drawFaults(random: Prng): FaultKind[] {
-  const share = random.pick([0, 0.1, 0.2, 0.2, 0.3, 0.3, 0.5, 0.7, 1]);
-  return faultKinds.filter(() => share === 1 || random.chance(share));
+  const fraction = random.pick([0, 0.1, 0.2, 0.2, 0.3, 0.3, 0.5, 0.7, 1]);
+  return faultKinds.filter(() => fraction === 1 || random.chance(fraction));
 }
 
 /**
  * An integer from `min` to `max`. Each doubling is as likely as the next: 1 to 2 as 2 to 4 as 4 to
  * 8.
  */
-function spread(random: Prng, min: number, max: number): number {
+function drawLogUniform(random: Prng, min: number, max: number): number {
   let doublings = 1;
   while (min * 2 ** doublings < max) doublings++;
   const low = min * 2 ** random.int(doublings);

@@ -64,7 +64,7 @@ const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
 const RETRY_DELAY_MS = 50;
 /** Share of nodes that start at once after the death of their process. The nemesis starts the others. */
-const RESTART_SHARE = 0.8;
+const RESTART_RATE = 0.8;
 /**
  * In one run of this many, writes go to the node that the keeper prefers. In others any owner takes
  * them.
@@ -75,7 +75,7 @@ const UNWATCHED_RUNS = 3;
 /** In one run of this many the map has an index. */
 const INDEXED_RUNS = 2;
 /** Share of operations that look for the entry of an item there. */
-const ENTRY_SHARE = 0.2;
+const INDEX_CHECK_RATE = 0.2;
 /** All operations end within this time once there are no faults. */
 const DRAIN_MS_MAX = 120_000;
 /** The same while nodes may still lack records, and members may be missing. */
@@ -145,8 +145,8 @@ export class MapSessions {
   /** The chance that the process dies before an operation. */
   private get crashRate(): number {
     const { operationsPerSecond } = this.options.plan;
-    const share = this.crashesNodes ? CRASH_WITH_NODES_RATE : CRASH_RATE;
-    return share * Math.min(1, OPERATIONS_PER_SECOND_MAX / operationsPerSecond);
+    const fraction = this.crashesNodes ? CRASH_WITH_NODES_RATE : CRASH_RATE;
+    return fraction * Math.min(1, OPERATIONS_PER_SECOND_MAX / operationsPerSecond);
   }
 
   /** The time from the death of a process to the first operation of the next one. */
@@ -298,7 +298,7 @@ export class MapSessions {
       this.scheduleNext();
       return;
     }
-    if (this.isIndexed && plan.isWithinModel && random.chance(ENTRY_SHARE)) {
+    if (this.isIndexed && plan.isWithinModel && random.chance(INDEX_CHECK_RATE)) {
       this.readEntry(random.pick(this.locations), () => this.scheduleNext());
       return;
     }
@@ -320,7 +320,7 @@ export class MapSessions {
       this.readsLeft = FIRST_READ_COUNT;
       const nodes = world.nodes.filter((node) => world.isUp(node));
       world.killProcess();
-      for (const node of nodes) if (random.chance(RESTART_SHARE)) world.restart(node);
+      for (const node of nodes) if (random.chance(RESTART_RATE)) world.restart(node);
     }
     const next = this.startProcess();
     next.isStarting = true;

@@ -16,7 +16,7 @@ import { faultKinds, fitPlan, type Plan } from '../plan/plan.ts';
 import type { Violation } from './run-seed.ts';
 
 /** The state of a search. */
-export interface Shrunk {
+export interface ShrinkProgress {
   /** The smallest plan so far that fails in the same way. */
   readonly plan: Plan;
   /** How it fails; `null` if not even the first plan fails. */
@@ -34,7 +34,11 @@ export type RunPlan = (plan: Plan) => Violation | null;
  *
  * @param budget The most runs, the first one of the plan itself included. At least 1.
  */
-export function* shrinking(plan: Plan, run: RunPlan, budget: number): Generator<Shrunk, void> {
+export function* shrinking(
+  plan: Plan,
+  run: RunPlan,
+  budget: number,
+): Generator<ShrinkProgress, void> {
   let tried = 1;
   let violation = run(plan);
   yield { plan, violation, tried };
@@ -154,9 +158,9 @@ function downTo(name: NumericField, least: number): Move[] {
 }
 
 /** Lowers a field so that only a share is left of what is above its least value. */
-function lower(name: NumericField, least: number, share: number): Move {
+function lower(name: NumericField, least: number, fraction: number): Move {
   return (plan) => {
-    const value = least + Math.floor((plan[name] - least) * share);
+    const value = least + Math.floor((plan[name] - least) * fraction);
     return value < plan[name] ? changed(plan, { [name]: value }) : null;
   };
 }

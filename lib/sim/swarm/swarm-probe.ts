@@ -9,8 +9,8 @@
 import type { Prng } from '../../core/base/prng.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 
-const SITE_SHARE = 0.25;
-const FIRE_SHARE = 0.25;
+const SITE_RATE = 0.25;
+const FIRE_RATE = 0.25;
 
 export class SwarmProbe implements Probe {
   /** By id, how often the condition of `sometimes` held. */
@@ -29,10 +29,10 @@ export class SwarmProbe implements Probe {
     if (!this.isOn) return false;
     let isSiteOn = this.sites.get(site);
     if (isSiteOn === undefined) {
-      isSiteOn = this.random.split(site).chance(SITE_SHARE);
+      isSiteOn = this.random.split(site).chance(SITE_RATE);
       this.sites.set(site, isSiteOn);
     }
-    return isSiteOn && this.random.chance(FIRE_SHARE);
+    return isSiteOn && this.random.chance(FIRE_RATE);
   }
 
   sometimes(id: string, condition: boolean): void {

@@ -78,8 +78,8 @@ const SHARED_COUNT_MAX = 32;
  * Share of contexts that are made into a token and read back, and share of reads that ask all
  * replicas.
  */
-const TOKEN_SHARE = 0.25;
-const ALL_SHARE = 0.1;
+const TOKEN_RATE = 0.25;
+const READ_ALL_RATE = 0.1;
 
 /** All sessions of a run. */
 export class Workload {
@@ -249,7 +249,7 @@ class SwarmSession {
     const isRegular = isQuorum && model.isIntact(partition);
     const isToken = state !== null;
     const read = oracle.beginRead(key, isRegular, world.nowMs, this.index, isToken);
-    const fanout = this.random.chance(ALL_SHARE) ? 'all' : 'quorum';
+    const fanout = this.random.chance(READ_ALL_RATE) ? 'all' : 'quorum';
     this.begin();
     this.client.startGet(
       partition,
@@ -372,7 +372,7 @@ class SwarmSession {
     context: VersionVector;
     preferred: ActorAddress;
   } {
-    if (!this.random.chance(TOKEN_SHARE)) return { context, preferred };
+    if (!this.random.chance(TOKEN_RATE)) return { context, preferred };
     const { hash: keyHash } = located;
     const token = encodeContextToken({ vector: context, preferred, keyHash });
     const decoded = decodeContextToken(token, keyHash, Number.MAX_SAFE_INTEGER);

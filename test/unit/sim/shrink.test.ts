@@ -7,7 +7,7 @@ import test from 'ava';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import type { Violation } from '../../../lib/sim/swarm/run-seed.ts';
-import { type RunPlan, type Shrunk, shrinking } from '../../../lib/sim/swarm/shrink.ts';
+import { type RunPlan, type ShrinkProgress, shrinking } from '../../../lib/sim/swarm/shrink.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const BUDGET = 2000;
@@ -176,8 +176,8 @@ testProp(
 );
 
 /** Shrinks to the end. */
-function shrink(plan: Plan, run: RunPlan, budget: number): Shrunk {
-  let shrunk: Shrunk = { plan, violation: null, tried: 0 };
+function shrink(plan: Plan, run: RunPlan, budget: number): ShrinkProgress {
+  let shrunk: ShrinkProgress = { plan, violation: null, tried: 0 };
   for (shrunk of shrinking(plan, run, budget));
   return shrunk;
 }
