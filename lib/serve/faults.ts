@@ -15,7 +15,7 @@ import {
 } from '../core/base/check.ts';
 import { Prng } from '../core/base/prng.ts';
 import type { Cluster } from '../index.ts';
-import type { Lags } from './dynamo/tables/catalogue.ts';
+import type { Lags } from './dynamo/tables/catalog.ts';
 import {
   type DrawnFault,
   drawnFaults,

@@ -1,7 +1,7 @@
 /** The tables and keys that `ringlet serve` keeps in maps of its own, as their users know them. */
 import { bytes } from '../../core/base/codecs.ts';
 import { messageOf } from '../../core/errors.ts';
-import { Catalogue } from '../../serve/dynamo/tables/catalogue.ts';
+import { Catalog } from '../../serve/dynamo/tables/catalog.ts';
 import { otherMapOf } from '../../serve/redis/databases.ts';
 import { Keyspace, type MapSource } from '../../serve/redis/keyspace.ts';
 import { FIRST_BYTE_MAX } from '../../serve/redis/stored-value.ts';
@@ -31,7 +31,7 @@ export function openServedStores(cluster: MapSource): ServedStores {
   return {
     async split(maps, copy) {
       const hasTables = maps.includes('dynamodb tables');
-      const tables = hasTables ? await Catalogue.of(cluster).names(undefined, undefined, copy) : [];
+      const tables = hasTables ? await Catalog.of(cluster).names(undefined, undefined, copy) : [];
       const ofRedis: string[] = [];
       for (const name of [REDIS, REDIS_OTHERS]) {
         if (maps.includes(name) && (await isRedis(name, copy))) ofRedis.push(name);
@@ -53,7 +53,7 @@ export function openServedStores(cluster: MapSource): ServedStores {
     },
     open: ({ kind, name }, copy) =>
       kind === 'table'
-        ? explained(openTableStore(Catalogue.of(cluster), name, copy))
+        ? explained(openTableStore(Catalog.of(cluster), name, copy))
         : openRedisStore(keyspace, Number(name.slice(DATABASE.length)), copy),
   };
 }

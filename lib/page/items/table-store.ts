@@ -9,7 +9,7 @@ import {
 import { type View, viewOf } from '../../serve/dynamo/operations/views.ts';
 import { deleteItem, putItem } from '../../serve/dynamo/requests/item-requests.ts';
 import { readRequest } from '../../serve/dynamo/requests/shapes.ts';
-import type { Catalogue } from '../../serve/dynamo/tables/catalogue.ts';
+import type { Catalog } from '../../serve/dynamo/tables/catalog.ts';
 import type { SortRange } from '../../serve/dynamo/tables/item-places.ts';
 import {
   type KeyAttribute,
@@ -47,7 +47,7 @@ interface Place {
   readonly isExact: boolean;
 }
 
-export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownCopy): Store {
+export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy): Store {
   const reading: Reading = { copy, lag: null };
 
   function primaryKey({ keys }: TableRecord, json: ItemKeyJson): PrimaryKey {
@@ -58,7 +58,7 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
   async function write(planned: PlannedWrite, version: string | null): Promise<Item | undefined> {
     const { table, key, decide } = planned;
     let before: Item | undefined;
-    catalogue.transacting.checkFree(table.items, key);
+    catalog.transacting.checkFree(table.items, key);
     await table.items.change(key, (old) => {
       before = old;
       if (version === null && old !== undefined) throw stale('exists');
@@ -72,7 +72,7 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
 
   return {
     async list(filter, after) {
-      const table = await catalogue.table(name);
+      const table = await catalog.table(name);
       const { keys } = table.record;
       const keyNames = namesOf(keys);
       const items: ItemSummary[] = [];
@@ -87,7 +87,7 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
       return { items, next: null, keyNames };
     },
     async read(key) {
-      const { record, items } = await catalogue.table(name);
+      const { record, items } = await catalog.table(name);
       const item = await items.get(primaryKey(record, key), reading);
       if (item === undefined) return null;
       return {
@@ -99,7 +99,7 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
     },
     async save(key, { version, value }) {
       const request = readRequest(putItem, { TableName: name, Item: itemOfText(value) });
-      const planned = await planPut(catalogue, request);
+      const planned = await planPut(catalog, request);
       const isSame = () =>
         nameOfKey(planned.key) === nameOfKey(primaryKey(planned.table.record, key));
       if (version !== null && !isSame()) {
@@ -112,9 +112,9 @@ export function openTableStore(catalogue: Catalogue, name: string, copy?: ShownC
     },
     async remove(key, version) {
       const request = readRequest(deleteItem, { TableName: name, Key: key });
-      const before = await write(await planDelete(catalogue, request), version);
+      const before = await write(await planDelete(catalog, request), version);
       return async () => {
-        await write(await planPut(catalogue, { TableName: name, Item: before! }), null);
+        await write(await planPut(catalog, { TableName: name, Item: before! }), null);
       };
     },
   };

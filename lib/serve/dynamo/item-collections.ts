@@ -10,7 +10,7 @@ import type {
   TransactWriteItems,
   UpdateItem,
 } from './requests/item-requests.ts';
-import type { Catalogue } from './tables/catalogue.ts';
+import type { Catalog } from './tables/catalog.ts';
 import { partitionBytes } from './tables/key-schema.ts';
 import { entryKeyOf, projected } from './tables/secondary-index.ts';
 import type { TableRecord } from './tables/table-record.ts';
@@ -27,7 +27,7 @@ interface CollectionSize {
 
 /** Adds the sizes to the answer of a write. */
 export async function withItemCollections(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: WriteRequest,
   answer: object,
 ): Promise<object> {
@@ -35,7 +35,7 @@ export async function withItemCollections(
   try {
     const written = Map.groupBy(writtenItems(request, answer), ([name]) => name);
     for (const [name, items] of written) {
-      const found = await measure(catalogue, name, items);
+      const found = await measure(catalog, name, items);
       if (found.length > 0) sizes[name] = found;
     }
   } catch (error) {
@@ -78,11 +78,11 @@ function writtenBy(write: SingleWrite): Written {
 }
 
 async function measure(
-  catalogue: Catalogue,
+  catalog: Catalog,
   name: string,
   written: readonly Written[],
 ): Promise<CollectionSize[]> {
-  const table = await catalogue.find(name);
+  const table = await catalog.find(name);
   if (!table?.record.indexes.some(({ kind }) => kind === 'local')) return [];
   const { record, items } = table;
   const { partition } = record.keys;

@@ -12,7 +12,7 @@ import { conflict } from './changes/transaction-holds.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { canonicalText } from './operations/digests.ts';
 import { arnOf, tableNameOf } from './tables/arns.ts';
-import { type Catalogue, notFound } from './tables/catalogue.ts';
+import { type Catalog, notFound } from './tables/catalog.ts';
 import { keyOfItem, nameOfKey, namesOf, type PrimaryKey } from './tables/key-schema.ts';
 import type { Table } from './tables/table.ts';
 import { areNew, CURRENT, type Reading } from './tables/table-items.ts';
@@ -71,16 +71,16 @@ export interface RequestTarget {
  * before the request has begun; InternalServerError although it wrote; what the request throws
  */
 export async function withFaults(
-  catalogue: Catalogue,
+  catalog: Catalog,
   perform: PreparedRequest,
   target: RequestTarget,
   { operation, faults, client, sender }: RequestContext,
 ): Promise<object> {
   const { options } = faults;
   if (!faults.isOn) return perform({ ...unfailing, options, client, sender });
-  const request = faults.begin(operation, await nameOfRequest(catalogue, target.request), sender);
+  const request = faults.begin(operation, await nameOfRequest(catalog, target.request), sender);
   try {
-    const answer = await carryOut(catalogue, perform, target, request, { options, client, sender });
+    const answer = await carryOut(catalog, perform, target, request, { options, client, sender });
     request.end('ok');
     return answer;
   } catch (error) {
@@ -90,14 +90,14 @@ export async function withFaults(
 }
 
 async function carryOut(
-  catalogue: Catalogue,
+  catalog: Catalog,
   perform: PreparedRequest,
   target: RequestTarget,
   request: DrawnRequest,
   { options, client, sender }: Pick<RequestFaults, 'options' | 'client' | 'sender'>,
 ): Promise<object> {
   const { kind } = target;
-  await refuseSome(catalogue, target, request);
+  await refuseSome(catalog, target, request);
   let isAnswerLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
   const spending = Spending.begin(kind, options);
   // The decisions are noted, so that a read can be carried out once more to see whether its items were old.
@@ -128,7 +128,7 @@ async function carryOut(
       return lag;
     },
   };
-  if (spending !== null && !target.isBatch) await spendFirst(spending, catalogue, target, request);
+  if (spending !== null && !target.isBatch) await spendFirst(spending, catalog, target, request);
   const answer = await perform(spending === null ? given : { ...given, spending });
   spending?.settle((answer as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
   isAnswerLost ||= isRepeatNoticed && request.draw('lostAnswers');
@@ -148,16 +148,16 @@ async function carryOut(
 
 /** @throws {DynamoError} for a request that meets a fault before it has done anything */
 async function refuseSome(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { kind, tables, isBatch = false, request: given }: RequestTarget,
   request: DrawnRequest,
 ): Promise<void> {
-  const isCreating = tables.some((name) => catalogue.isCreating(name));
+  const isCreating = tables.some((name) => catalog.isCreating(name));
   if (isCreating && request.mayMeet('tableLagMs') && request.meet('tableLagMs')) throw notFound();
   if (request.draw('throttled')) {
     const reasonFor = async (name: string) => {
       // A table on demand has no provisioned throughput, but each of its partitions has a limit.
-      const isOnDemand = (await catalogue.find(name))?.record.billingMode === 'PAY_PER_REQUEST';
+      const isOnDemand = (await catalog.find(name))?.record.billingMode === 'PAY_PER_REQUEST';
       const limit = isOnDemand ? 'KeyRange' : 'Provisioned';
       return { reason: `Table${kind}${limit}ThroughputExceeded`, resource: arnOf(name) };
     };
@@ -165,8 +165,8 @@ async function refuseSome(
   }
   const isSingle = !isBatch && !('TransactItems' in given) && !('TransactStatements' in given);
   if (kind === 'Read' || !isSingle) return;
-  const table = await catalogue.table(tables[0]!);
-  if (!catalogue.transacting.hasWritten(table.items)) return;
+  const table = await catalog.table(tables[0]!);
+  if (!catalog.transacting.hasWritten(table.items)) return;
   if (request.isTried && (await isNew(table, given))) return;
   if (request.draw('conflicts')) throw conflict();
 }
@@ -203,12 +203,12 @@ const ANY_COPY: Reading = { copy: 'any', lag: null };
 /** Takes from each table what the smallest request costs. @throws {DynamoError} what {@link throttled} returns */
 async function spendFirst(
   spending: Spending,
-  catalogue: Catalogue,
+  catalog: Catalog,
   { tables, index }: RequestTarget,
   request: DrawnRequest,
 ): Promise<void> {
   for (const name of tables) {
-    const reason = spending.take(await catalogue.table(name), index);
+    const reason = spending.take(await catalog.table(name), index);
     if (reason === null) continue;
     request.meet('burstSeconds');
     throw throttled([reason]);
@@ -288,14 +288,14 @@ export type NamedRequest =
  * Names what a request is about, such as `carts {"user":{"S":"ann"}}`. Equal names share their draws, and people read them.
  * An item is named by its key, because its other attributes may differ from run to run of a test.
  */
-async function nameOfRequest(catalogue: Catalogue, request: NamedRequest): Promise<string> {
+async function nameOfRequest(catalog: Catalog, request: NamedRequest): Promise<string> {
   if ('Statement' in request) {
     const { Statement: statement, Parameters: parameters } = request;
     return parameters === undefined ? statement : `${statement} ${canonicalText(parameters)}`;
   }
   if ('TransactStatements' in request) return canonicalText(request.TransactStatements);
   const parts = partsOf(request);
-  const names = await Promise.all(parts.map((part) => nameOfPart(catalogue, part)));
+  const names = await Promise.all(parts.map((part) => nameOfPart(catalog, part)));
   return names.join(', ');
 }
 
@@ -316,13 +316,13 @@ function partsOf(request: Exclude<NamedRequest, { readonly Statement: string }>)
   return [request as ItemPart];
 }
 
-async function nameOfPart(catalogue: Catalogue, part: ItemPart): Promise<string> {
+async function nameOfPart(catalog: Catalog, part: ItemPart): Promise<string> {
   const { TableName: table = '', IndexName: index, Key: key, Item: item, Keys: keys } = part;
   const name = tableNameOf(table);
   if (key !== undefined) return `${name} ${canonicalText(key)}`;
   if (keys !== undefined) return `${name} ${canonicalText(keys)}`;
   if (item !== undefined) {
-    const { record } = await catalogue.table(table);
+    const { record } = await catalog.table(table);
     const found = namesOf(record.keys).map((one) => [one, (item as Record<string, unknown>)[one]]);
     return `${name} ${canonicalText(Object.fromEntries(found))}`;
   }

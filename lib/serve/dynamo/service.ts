@@ -34,7 +34,7 @@ import { toExpressions } from './requests/older-parameters.ts';
 import { readRequest, type Shape } from './requests/shapes.ts';
 import * as tableRequests from './requests/table-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';
-import { Catalogue } from './tables/catalogue.ts';
+import { Catalog } from './tables/catalog.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 import {
   type CountedRequest,
@@ -46,7 +46,7 @@ import {
 
 /** @param address The address at which the program reached the server. */
 type Operation = (
-  catalogue: Catalogue,
+  catalog: Catalog,
   given: unknown,
   context: RequestContext,
   address: string,
@@ -54,9 +54,9 @@ type Operation = (
 
 function onTables<T>(
   shape: Shape<T>,
-  answer: (catalogue: Catalogue, request: T) => Promise<object>,
+  answer: (catalog: Catalog, request: T) => Promise<object>,
 ): Operation {
-  return async (catalogue, given) => answer(catalogue, readRequest(shape, given));
+  return async (catalog, given) => answer(catalog, readRequest(shape, given));
 }
 
 type ItemRequest = CountedRequest & { readonly ReturnItemCollectionMetrics?: string } & (
@@ -73,22 +73,22 @@ type ItemRequest = CountedRequest & { readonly ReturnItemCollectionMetrics?: str
 function onItems<T extends ItemRequest>(
   kind: RequestKind,
   shape: Shape<T>,
-  prepare: (catalogue: Catalogue, request: T) => Promise<PreparedRequest>,
+  prepare: (catalog: Catalog, request: T) => Promise<PreparedRequest>,
 ): Operation {
-  return async (catalogue, given, context) => {
+  return async (catalog, given, context) => {
     // 1. The request is read, and its older parameters become expressions.
     const asked = toExpressions(readRequest(shape, given));
     // 2. While throughput is limited, each request has to say what it consumes.
     const isLimited = context.faults.options.burstSeconds != null;
     const request = isLimited ? counted(asked) : asked;
     // 3. It is checked against its tables.
-    const perform = await prepare(catalogue, request);
+    const perform = await prepare(catalog, request);
     // 4. It reads or writes, and may meet faults.
     const target = targetOf(kind, request);
-    let answer = await withFaults(catalogue, perform, target, context);
+    let answer = await withFaults(catalog, perform, target, context);
     // 5. The answer gets what the program has asked for, and no more.
     if (asked.ReturnItemCollectionMetrics === 'SIZE') {
-      answer = await withItemCollections(catalogue, asked as WriteRequest, answer);
+      answer = await withItemCollections(catalog, asked as WriteRequest, answer);
     }
     return isLimited || isCounted(asked.ReturnConsumedCapacity)
       ? withAskedCapacity(answer, asked, target.tables)
@@ -111,20 +111,20 @@ function tablesOf(request: ItemRequest): readonly string[] {
 /** Statements say themselves whether they read or write, and which table. */
 function onStatements<T extends CountedRequest>(
   shape: Shape<T>,
-  carryOut: (catalogue: Catalogue, request: T, context: RequestContext) => Promise<object>,
+  carryOut: (catalog: Catalog, request: T, context: RequestContext) => Promise<object>,
 ): Operation {
-  return async (catalogue, given, context) => {
+  return async (catalog, given, context) => {
     const asked = readRequest(shape, given);
-    if (context.faults.options.burstSeconds == null) return carryOut(catalogue, asked, context);
-    return withAskedCapacity(await carryOut(catalogue, counted(asked), context), asked, []);
+    if (context.faults.options.burstSeconds == null) return carryOut(catalog, asked, context);
+    return withAskedCapacity(await carryOut(catalog, counted(asked), context), asked, []);
   };
 }
 
 const operations: Readonly<Record<string, Operation>> = {
-  CreateTable: async (catalogue, given, { faults, sender }) => {
+  CreateTable: async (catalog, given, { faults, sender }) => {
     const request = readRequest(tableRequests.createTable, given);
-    const answer = await tables.createTable(catalogue, request);
-    if (faults.mayMeet('tableLagMs', sender)) catalogue.delay(request.TableName);
+    const answer = await tables.createTable(catalog, request);
+    if (faults.mayMeet('tableLagMs', sender)) catalog.delay(request.TableName);
     return answer;
   },
   DescribeTable: onTables(tableRequests.namedTable, tables.describeTable),
@@ -234,7 +234,7 @@ interface RequestSource {
 export class DynamoService {
   /** @throws {DynamoError} */
   readonly check: RequestCheck;
-  private readonly catalogue: Catalogue;
+  private readonly catalog: Catalog;
   private readonly faults: FaultDraws;
   private readonly unfollow: () => void;
   private readonly closing = new AbortController();
@@ -245,12 +245,12 @@ export class DynamoService {
   constructor(cluster: DynamoCluster, faults: FaultDraws, check: RequestCheck = () => {}) {
     this.check = check;
     this.faults = faults;
-    this.catalogue = Catalogue.of(cluster);
-    this.unfollow = this.catalogue.follow(() => lagsOf(faults.options));
+    this.catalog = Catalog.of(cluster);
+    this.unfollow = this.catalog.follow(() => lagsOf(faults.options));
     // An earlier process may have left some.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
     // What goes wrong here shows again when somebody uses the table.
-    void attempt(() => this.catalogue.open());
+    void attempt(() => this.catalog.open());
   }
 
   /**
@@ -272,7 +272,7 @@ export class DynamoService {
     faults.notes.requestCount++;
     try {
       const context = { operation: name, faults, client, sender };
-      const answer = await operations[name]!(this.catalogue, given, context, address);
+      const answer = await operations[name]!(this.catalog, given, context, address);
       // Either may leave items that nobody can reach.
       if (name === 'DeleteTable' || name === 'UpdateTable') this.clearLater();
       return answer;
@@ -283,7 +283,7 @@ export class DynamoService {
 
   /** Empties all tables at once, and deletes backups. Items of tables are removed in the background. */
   async clear(): Promise<void> {
-    await Promise.all([this.catalogue.clear(), backups.clearBackups(this.catalogue)]);
+    await Promise.all([this.catalog.clear(), backups.clearBackups(this.catalog)]);
     refill(this.faults.options);
     this.clearLater();
   }
@@ -298,7 +298,7 @@ export class DynamoService {
   }
 
   private clearLater(): void {
-    if (this.catalogue.droppedWriteCount >= CLEAR_WRITE_COUNT) this.clearNow();
+    if (this.catalog.droppedWriteCount >= CLEAR_WRITE_COUNT) this.clearNow();
     if (this.isClearingDue) return;
     this.isClearingDue = true;
     setTimeout(() => {
@@ -308,12 +308,12 @@ export class DynamoService {
   }
 
   private clearNow(): void {
-    this.catalogue.droppedWriteCount = 0;
+    this.catalog.droppedWriteCount = 0;
     this.clearing = this.clearing.then(() => this.clearDropped());
   }
 
   /** After a failure the rest is removed with the next deletion or start. */
   private clearDropped(): Promise<unknown> {
-    return attempt(() => this.catalogue.clearDropped(this.closing.signal));
+    return attempt(() => this.catalog.clearDropped(this.closing.signal));
   }
 }

@@ -445,11 +445,11 @@ function readWord(word: string): Buffer {
   );
 }
 
-test('all copies of the module find the same catalogue', async (t) => {
-  const path = '../../../lib/serve/dynamo/tables/catalogue.ts';
+test('all copies of the module find the same catalog', async (t) => {
+  const path = '../../../lib/serve/dynamo/tables/catalog.ts';
   const [one, other] = await Promise.all([import(path), import(`${path}?copy`)]);
-  t.not(one.Catalogue, other.Catalogue);
-  t.is(one.Catalogue.of(cluster), other.Catalogue.of(cluster));
+  t.not(one.Catalog, other.Catalog);
+  t.is(one.Catalog.of(cluster), other.Catalog.of(cluster));
 });
 
 test('mistakes are refused with a reason', async (t) => {

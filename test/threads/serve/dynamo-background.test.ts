@@ -11,7 +11,7 @@ import {
   scanIndex,
   scanTable,
 } from '../../../lib/serve/dynamo/operations/views.ts';
-import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
+import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { keyOfItem, sortBytes } from '../../../lib/serve/dynamo/tables/key-schema.ts';
 import {
@@ -38,9 +38,9 @@ test.after.always(() => shared.close());
 /** Called before a step. `name` is that of the map, or '' for a transaction. */
 type Hook = (name: string) => Promise<void> | void;
 
-/** A catalogue whose writes can be held up. Each has tables of its own. */
+/** A catalog whose writes can be held up. Each has tables of its own. */
 function openCatalogue(cluster = shared): {
-  catalogue: Catalogue;
+  catalog: Catalog;
   hooks: { before: Hook; after: Hook };
 } {
   const hooks: { before: Hook; after: Hook } = { before: () => {}, after: () => {} };
@@ -61,7 +61,7 @@ function openCatalogue(cluster = shared): {
       },
     });
   const transaction = around('', cluster.transaction.bind(cluster) as never);
-  return { catalogue: Catalogue.of({ map, transaction } as unknown as DynamoCluster), hooks };
+  return { catalog: Catalog.of({ map, transaction } as unknown as DynamoCluster), hooks };
 }
 
 /** Holds up the first step that `isMeant` finds. */
@@ -111,24 +111,20 @@ const withIndexes = (indexes: readonly SecondaryIndex[]) => (record: TableRecord
 const itemOf = (id: string) => ({ id: { S: id }, team: { S: 'red' } });
 const placeOf = (id: string) => keyOfItem(keys, itemOf(id));
 
-async function put(catalogue: Catalogue, name: string, id: string): Promise<void> {
-  await (await catalogue.table(name)).items.put(placeOf(id), itemOf(id));
+async function put(catalog: Catalog, name: string, id: string): Promise<void> {
+  await (await catalog.table(name)).items.put(placeOf(id), itemOf(id));
 }
 
 /** Waits for an item in the index of a table, and returns all that are there then. */
-async function indexedOnce(catalogue: Catalogue, name: string, id: string): Promise<string[]> {
+async function indexedOnce(catalog: Catalog, name: string, id: string): Promise<string[]> {
   return askUntil(
-    () => indexed(catalogue, name),
+    () => indexed(catalog, name),
     (ids) => ids.includes(id),
   );
 }
 
-async function indexed(
-  catalogue: Catalogue,
-  name: string,
-  lag: Lag | null = null,
-): Promise<string[]> {
-  const table = await catalogue.table(name);
+async function indexed(catalog: Catalog, name: string, lag: Lag | null = null): Promise<string[]> {
+  const table = await catalog.table(name);
   const [index] = table.record.indexes;
   const found: string[] = [];
   for await (const item of scanIndex(table, index!, { index: 0, count: 1 }, null, { lag }))
@@ -136,55 +132,55 @@ async function indexed(
   return found.sort();
 }
 
-async function untilFilled(catalogue: Catalogue, name: string): Promise<void> {
-  const table = await catalogue.table(name);
+async function untilFilled(catalog: Catalog, name: string): Promise<void> {
+  const table = await catalog.table(name);
   await askUntil(() => !table.record.indexes[0]!.isFilling);
 }
 
 test('a table may go while its index is filled', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  const record = await catalogue.create('gone', settings);
-  const table = await catalogue.table('gone');
-  await put(catalogue, 'gone', 'ann');
+  const { catalog, hooks } = openCatalogue();
+  const record = await catalog.create('gone', settings);
+  const table = await catalog.table('gone');
+  await put(catalog, 'gone', 'ann');
   const index = newIndex(true);
   let transactionCount = 0;
   // The first one adds the index, and the second one notes that it is filled.
   const held = holdOne((name) => name === '' && ++transactionCount === 2);
   hooks.before = held.hook;
-  await catalogue.update('gone', withIndexes([index]));
+  await catalog.update('gone', withIndexes([index]));
   await held.reached;
-  await catalogue.drop(record);
+  await catalog.drop(record);
   held.free.resolve();
   await t.notThrowsAsync(table.close());
-  t.is(await catalogue.find('gone'), undefined);
+  t.is(await catalog.find('gone'), undefined);
 });
 
 test('an index that is added again has all changes', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('again', settings);
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('again', settings);
   for (const indexes of [[newIndex(true)], [], [newIndex(true)]]) {
-    await catalogue.update('again', withIndexes(indexes));
-    if (indexes.length > 0) await untilFilled(catalogue, 'again');
+    await catalog.update('again', withIndexes(indexes));
+    if (indexes.length > 0) await untilFilled(catalog, 'again');
   }
-  await checkOrder(t, catalogue, hooks, 'again', async () => {
-    await put(catalogue, 'again', 'second');
+  await checkOrder(t, catalog, hooks, 'again', async () => {
+    await put(catalog, 'again', 'second');
   });
 });
 
 test('an index has changes that were under way when it was added', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('busy', { ...settings, stream });
-  await checkOrder(t, catalogue, hooks, 'busy', async () => {
-    await catalogue.update('busy', withIndexes([newIndex(true)]));
-    await untilFilled(catalogue, 'busy');
-    await put(catalogue, 'busy', 'second');
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('busy', { ...settings, stream });
+  await checkOrder(t, catalog, hooks, 'busy', async () => {
+    await catalog.update('busy', withIndexes([newIndex(true)]));
+    await untilFilled(catalog, 'busy');
+    await put(catalog, 'busy', 'second');
   });
 });
 
 /** Something happens while a first change is under way. The index has that change all the same. */
 async function checkOrder(
   t: ExecutionContext,
-  catalogue: Catalogue,
+  catalog: Catalog,
   hooks: { before: Hook },
   name: string,
   meanwhile: () => Promise<void>,
@@ -192,68 +188,68 @@ async function checkOrder(
   // A table with a stream is written by transactions.
   const held = holdOne((step) => step === '' || /^dynamodb \S{36}$/.test(step));
   hooks.before = held.hook;
-  const first = put(catalogue, name, 'first');
+  const first = put(catalog, name, 'first');
   await held.reached;
   await meanwhile();
   held.free.resolve();
   await first;
-  await put(catalogue, name, 'third');
-  t.deepEqual(await indexedOnce(catalogue, name, 'third'), ['first', 'second', 'third']);
+  await put(catalog, name, 'third');
+  t.deepEqual(await indexedOnce(catalog, name, 'third'), ['first', 'second', 'third']);
 }
 
 test('a stream read from its end has changes that were under way', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('latest', { ...settings, stream });
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('latest', { ...settings, stream });
   const held = holdOne((name) => name === '');
   hooks.before = held.hook;
-  const first = put(catalogue, 'latest', 'first');
+  const first = put(catalog, 'latest', 'first');
   await held.reached;
-  const { ShardIterator } = (await getShardIterator(catalogue, {
+  const { ShardIterator } = (await getShardIterator(catalog, {
     StreamArn: `arn:aws:dynamodb:ddblocal:000000000000:table/latest/stream/${stream.label}`,
     ShardId: 'shardId-00000000000000000001-00000000',
     ShardIteratorType: 'LATEST',
   })) as { ShardIterator: string };
   held.free.resolve();
   await first;
-  const { Records } = (await getRecords(catalogue, { ShardIterator })) as { Records: unknown[] };
+  const { Records } = (await getRecords(catalog, { ShardIterator })) as { Records: unknown[] };
   t.is(Records.length, 1);
 });
 
 test('a stream that is switched off has changes that were under way', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('ending', { ...settings, stream });
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('ending', { ...settings, stream });
   const StreamArn = `arn:aws:dynamodb:ddblocal:000000000000:table/ending/stream/${stream.label}`;
   const held = holdOne((name) => name === '');
   hooks.before = held.hook;
-  const first = put(catalogue, 'ending', 'first');
+  const first = put(catalog, 'ending', 'first');
   await held.reached;
-  await updateTable(catalogue, {
+  await updateTable(catalog, {
     TableName: 'ending',
     StreamSpecification: { StreamEnabled: false },
   });
   const ShardId = 'shardId-00000000000000000001-00000000';
   const start = { StreamArn, ShardId, ShardIteratorType: 'TRIM_HORIZON' } as const;
-  const { ShardIterator } = (await getShardIterator(catalogue, start)) as { ShardIterator: string };
+  const { ShardIterator } = (await getShardIterator(catalog, start)) as { ShardIterator: string };
   type Page = { readonly Records: readonly unknown[]; readonly NextShardIterator: string };
-  const early = (await getRecords(catalogue, { ShardIterator })) as Page;
+  const early = (await getRecords(catalog, { ShardIterator })) as Page;
   t.deepEqual(early.Records, []);
   held.free.resolve();
   await first;
-  const { catalogue: later } = openCatalogue();
-  for (const one of [catalogue, later]) {
+  const { catalog: later } = openCatalogue();
+  for (const one of [catalog, later]) {
     const late = await getRecords(one, { ShardIterator: early.NextShardIterator });
     t.is((late as Page).Records.length, 1);
   }
 });
 
 test('a transaction that could not begin holds up nothing', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('plain', settings);
-  await catalogue.create('logged', { ...settings, stream });
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('plain', settings);
+  await catalog.create('logged', { ...settings, stream });
   hooks.before = (name) => {
     if (name === 'dynamodb sequence') throw new RingletError('RINGLET_TIMEOUT', 'no node answers');
   };
-  const tables = await Promise.all([catalogue.table('plain'), catalogue.table('logged')]);
+  const tables = await Promise.all([catalog.table('plain'), catalog.table('logged')]);
   const changes = tables.map(({ items }) => ({
     items,
     key: placeOf('ann'),
@@ -263,23 +259,23 @@ test('a transaction that could not begin holds up nothing', async (t) => {
   hooks.before = () => {};
   // A new stream waits for the changes that are under way.
   const addBoth = (record: TableRecord) => ({ ...record, stream, indexes: [newIndex(true)] });
-  await within(catalogue.update('plain', addBoth), () => 'the failed transaction');
+  await within(catalog.update('plain', addBoth), () => 'the failed transaction');
   await within(changeItems(changes), () => 'the new stream');
-  t.deepEqual(await indexedOnce(catalogue, 'plain', 'ann'), ['ann']);
+  t.deepEqual(await indexedOnce(catalog, 'plain', 'ann'), ['ann']);
 });
 
 test('a transaction has its items to itself, also in a table that got a stream while it waited', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('first', { ...settings, stream });
-  await catalogue.create('second', settings);
-  const tables = await Promise.all([catalogue.table('first'), catalogue.table('second')]);
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('first', { ...settings, stream });
+  await catalog.create('second', settings);
+  const tables = await Promise.all([catalog.table('first'), catalog.table('second')]);
   const key = placeOf('ann');
   const changes = tables.map(({ items }) => ({ items, key, decide: () => itemOf('ann') }));
   const { changing } = tables[0].items.environment;
   const [first, second] = tables.map(({ items }) => nameOfItem(items, key)) as [string, string];
   t.true(changing.takeFree([first]));
   const transaction = changeItems(changes);
-  await catalogue.update('second', (record) => ({ ...record, stream }));
+  await catalog.update('second', (record) => ({ ...record, stream }));
   const wereFree: boolean[] = [];
   hooks.before = (name) => {
     if (name === '') wereFree.push(changing.takeFree([second]));
@@ -294,44 +290,44 @@ test('a table keeps settings that change while it is emptied', async (t) => {
   // All tables of a cluster are emptied.
   const cluster = await Cluster.open(options);
   t.teardown(() => cluster.close());
-  const { catalogue, hooks } = openCatalogue(cluster);
-  await catalogue.create('tagged', settings);
-  await put(catalogue, 'tagged', 'ann');
+  const { catalog, hooks } = openCatalogue(cluster);
+  await catalog.create('tagged', settings);
+  await put(catalog, 'tagged', 'ann');
   const held = holdOne((name) => name === '');
   hooks.before = held.hook;
-  const clearing = catalogue.clear();
+  const clearing = catalog.clear();
   await held.reached;
   const tags = { team: 'red' };
-  await catalogue.update('tagged', (record) => ({ ...record, tags }));
+  await catalog.update('tagged', (record) => ({ ...record, tags }));
   held.free.resolve();
   await clearing;
-  t.deepEqual((await catalogue.table('tagged')).record.tags, tags);
+  t.deepEqual((await catalog.table('tagged')).record.tags, tags);
   const stored: ClusterMap<TableRecord> = cluster.map('dynamodb tables');
   t.deepEqual((await stored.get(['all', 'tagged']))?.tags, tags);
 });
 
 test('an index is used although the answer to its creation was lost', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('unsure', settings);
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('unsure', settings);
   hooks.after = (name) => {
     if (name === '') throw new RingletError('RINGLET_TIMEOUT', 'no node answers');
   };
   const add = () =>
-    catalogue.update('unsure', (record) => {
+    catalog.update('unsure', (record) => {
       if (record.indexes.length > 0) throw new Error('duplicate');
       return { ...record, indexes: [newIndex(true)] };
     });
   await t.throwsAsync(add(), { code: 'RINGLET_TIMEOUT' });
   hooks.after = () => {};
   await t.throwsAsync(add(), { message: 'duplicate' });
-  await put(catalogue, 'unsure', 'ann');
-  t.deepEqual(await indexedOnce(catalogue, 'unsure', 'ann'), ['ann']);
+  await put(catalog, 'unsure', 'ann');
+  t.deepEqual(await indexedOnce(catalog, 'unsure', 'ann'), ['ann']);
 });
 
 test('an item that gets more time while it is deleted stays', async (t) => {
-  const { catalogue, hooks } = openCatalogue();
-  await catalogue.create('extended', { ...settings, expiryAttribute: 'end' });
-  const { items } = await catalogue.table('extended');
+  const { catalog, hooks } = openCatalogue();
+  await catalog.create('extended', { ...settings, expiryAttribute: 'end' });
+  const { items } = await catalog.table('extended');
   const seconds = Math.floor(Date.now() / 1000);
   const ending = (end: number) => ({ ...itemOf('ann'), end: { N: `${end}` } });
   await items.put(placeOf('ann'), ending(seconds - 1));
@@ -346,13 +342,13 @@ test('an item that gets more time while it is deleted stays', async (t) => {
   held.free.resolve();
   await ended.promise;
   t.deepEqual(await items.get(placeOf('ann'), CURRENT), ending(seconds + 3600));
-  await catalogue.drop((await catalogue.table('extended')).record);
+  await catalog.drop((await catalog.table('extended')).record);
 });
 
 test('only what has expired in the last five years is deleted, as at the service', async (t) => {
-  const { catalogue } = openCatalogue();
-  await catalogue.create('aged', { ...settings, expiryAttribute: 'end' });
-  const { items } = await catalogue.table('aged');
+  const { catalog } = openCatalogue();
+  await catalog.create('aged', { ...settings, expiryAttribute: 'end' });
+  const { items } = await catalog.table('aged');
   const seconds = Math.floor(Date.now() / 1000);
   const daySeconds = 24 * 3600;
   const ends: Readonly<Record<string, object>> = {
@@ -374,31 +370,31 @@ test('only what has expired in the last five years is deleted, as at the service
     await askUntil(async () => !(await idsLeft()).includes('expired'));
   }
   t.deepEqual(await idsLeft(), ['a mistake', 'in milliseconds', 'no number']);
-  await catalogue.drop((await catalogue.table('aged')).record);
+  await catalog.drop((await catalog.table('aged')).record);
 });
 
 test('an index waits for its lag, until there is none any more', async (t) => {
-  const { catalogue } = openCatalogue();
-  await catalogue.create('late', { ...settings, indexes: [newIndex(false)] });
-  await put(catalogue, 'late', 'first');
-  await indexedOnce(catalogue, 'late', 'first');
-  catalogue.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
-  await put(catalogue, 'late', 'second');
-  await (await catalogue.table('late')).items.put(placeOf('first'), undefined);
-  t.deepEqual(await indexed(catalogue, 'late', new Lag(3_600_000)), ['first']);
-  t.deepEqual(await indexed(catalogue, 'late'), ['second']);
+  const { catalog } = openCatalogue();
+  await catalog.create('late', { ...settings, indexes: [newIndex(false)] });
+  await put(catalog, 'late', 'first');
+  await indexedOnce(catalog, 'late', 'first');
+  catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
+  await put(catalog, 'late', 'second');
+  await (await catalog.table('late')).items.put(placeOf('first'), undefined);
+  t.deepEqual(await indexed(catalog, 'late', new Lag(3_600_000)), ['first']);
+  t.deepEqual(await indexed(catalog, 'late'), ['second']);
 });
 
 test('an index has a write at once, although a copy lacks it', async (t) => {
   const cluster = await Cluster.open({ ...options, nodes: 3 });
   t.teardown(() => cluster.close());
-  const { catalogue } = openCatalogue(cluster);
+  const { catalog } = openCatalogue(cluster);
   const index = newIndex(false);
-  await catalogue.create('cut off', { ...settings, indexes: [index] });
-  const table = await catalogue.table('cut off');
+  await catalog.create('cut off', { ...settings, indexes: [index] });
+  const table = await catalog.table('cut off');
   await cluster.network.partition([['a'], ['b', 'c']]);
   for (let count = 1; count <= 30; count++) {
-    await put(catalogue, 'cut off', `${count}`);
+    await put(catalog, 'cut off', `${count}`);
     const found: Item[] = [];
     const items = queryIndex(table, index, Buffer.from('red'), {}, {});
     for await (const item of items) found.push(item);
@@ -409,7 +405,7 @@ test('an index has a write at once, although a copy lacks it', async (t) => {
 test('old pages of a table and of its index show it as it was', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   const random = new Prng(seed);
-  const { catalogue } = openCatalogue();
+  const { catalog } = openCatalogue();
   const index = {
     ...newIndex(false),
     keys: { partition: { name: 'team', type: 'S' }, sort: { name: 'age', type: 'N' } },
@@ -418,8 +414,8 @@ test('old pages of a table and of its index show it as it was', async (t) => {
     partition: { name: 'town', type: 'S' },
     sort: { name: 'id', type: 'S' },
   } as const;
-  await catalogue.create('aging', { ...settings, keys: own, indexes: [index] });
-  const table = await catalogue.table('aging');
+  await catalog.create('aging', { ...settings, keys: own, indexes: [index] });
+  const table = await catalog.table('aging');
   const changeAny = async () => {
     const item = { town: { S: random.pick(['Ulm', 'Bern']) }, id: { S: `${random.int(15)}` } };
     const key = keyOfItem(own, item);
@@ -462,7 +458,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
   for (let count = 0; count < 60; count++) await changeAny();
   for (let round = 0; round < 3; round++) {
     const before = await readAll(null);
-    const unfollow = catalogue.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
+    const unfollow = catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
     for (let count = 0; count < 4; count++) {
       await changeAny();
       t.deepEqual(await readAll(new Lag(3_600_000)), before);
@@ -474,27 +470,27 @@ test('old pages of a table and of its index show it as it was', async (t) => {
 });
 
 test('entries of an index that was taken away go, also if the process ends right after', async (t) => {
-  const { catalogue } = openCatalogue();
+  const { catalog } = openCatalogue();
   const index = newIndex(false);
-  await catalogue.create('shed', { ...settings, indexes: [index] });
-  await put(catalogue, 'shed', 'ann');
-  await indexedOnce(catalogue, 'shed', 'ann');
-  await catalogue.update('shed', withIndexes([]));
-  const { catalogue: later } = openCatalogue();
+  await catalog.create('shed', { ...settings, indexes: [index] });
+  await put(catalog, 'shed', 'ann');
+  await indexedOnce(catalog, 'shed', 'ann');
+  await catalog.update('shed', withIndexes([]));
+  const { catalog: later } = openCatalogue();
   await later.clearDropped(AbortSignal.timeout(WAIT_MS_MAX));
-  const { items } = await catalogue.table('shed');
+  const { items } = await catalog.table('shed');
   await t.throwsAsync(items.map.count({ index: index.id }), { message: /The map has no index/ });
 });
 
 test('what earlier releases kept for indexes goes', async (t) => {
-  const { catalogue } = openCatalogue();
+  const { catalog } = openCatalogue();
   const index = newIndex(false);
-  const { id } = await catalogue.create('old', { ...settings, indexes: [index] });
+  const { id } = await catalog.create('old', { ...settings, indexes: [index] });
   const entries = shared.map(`dynamodb ${id} ${index.id}`);
   const positions = shared.map('dynamodb index positions');
   await Promise.all([entries.set('ann', itemOf('ann')), positions.set(id, 7)]);
-  await put(catalogue, 'old', 'ben');
-  const { catalogue: later } = openCatalogue();
+  await put(catalog, 'old', 'ben');
+  const { catalog: later } = openCatalogue();
   await later.clearDropped(AbortSignal.timeout(WAIT_MS_MAX));
   t.deepEqual([await entries.count(), await positions.count()], [0, 0]);
   t.deepEqual(await indexed(later, 'old'), ['ben']);

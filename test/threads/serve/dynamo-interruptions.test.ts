@@ -11,7 +11,7 @@ import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts'
 import { LateChanges } from '../../../lib/serve/dynamo/changes/late-changes.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { TableSpaces } from '../../../lib/serve/dynamo/table-spaces.ts';
-import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
+import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { ItemCounts } from '../../../lib/serve/dynamo/tables/item-counts.ts';
 import { mapName } from '../../../lib/serve/dynamo/tables/table.ts';
@@ -52,7 +52,7 @@ const itemOf = (id: string) => ({ id: { S: id }, at: { N: '1' } });
 /** A table with the items `a` and `b`. */
 async function open(settings: object = {}, isShared = false) {
   const cluster = openSmallCluster({ limits: { keyBytesMax: 8192, watchBytesMax: 5000 } });
-  /** Each call is another process, with a catalogue of its own. */
+  /** Each call is another process, with a catalog of its own. */
   const start = () => {
     const own: DynamoCluster = {
       map: cluster.map.bind(cluster),
@@ -66,7 +66,7 @@ async function open(settings: object = {}, isShared = false) {
     const call = <T = Record<string, unknown>>(operation: string, request: object = {}) =>
       cluster.settle(begin(operation, request)) as Promise<T>;
     return {
-      ...{ service, begin, call, catalogue: Catalogue.of(own) },
+      ...{ service, begin, call, catalog: Catalog.of(own) },
       put: (id: string) => call('PutItem', { TableName, Item: itemOf(id) }),
       /** The number of items, or the name of the error. */
       count: (name = TableName, more: object = { ConsistentRead: true }) =>
@@ -83,7 +83,7 @@ async function open(settings: object = {}, isShared = false) {
   const first = start();
   await first.call('CreateTable', tableRequest(TableName, settings));
   for (const id of ['a', 'b']) await first.put(id);
-  const table = await first.catalogue.table(TableName);
+  const table = await first.catalog.table(TableName);
   /** Lets both clocks go on: the service pauses by the real one. */
   const until = (isDone: () => unknown) =>
     askUntil(async () => {
@@ -124,15 +124,15 @@ test('a server knows what has become of a table whose change an outage interrupt
   };
   for (const [operation, request] of Object.entries(changes)) {
     const ends = await atEachMoment(async (interrupt, moment) => {
-      const { cluster, begin, catalogue, start } = await open();
+      const { cluster, begin, catalog, start } = await open();
       await interrupt(cluster, begin(operation, request));
-      const recordIn = (one: Catalogue) =>
+      const recordIn = (one: Catalog) =>
         cluster.settle(
           (async () => (await one.table(TableName)).record)().catch(({ name }) => name),
         );
       t.deepEqual(
-        await recordIn(catalogue),
-        await recordIn(start().catalogue),
+        await recordIn(catalog),
+        await recordIn(start().catalog),
         `${operation}, ${moment}`,
       );
     });
@@ -230,12 +230,12 @@ test('tables and backups are emptied by the next call after an outage', async (t
 
 test('what a deleted table has left goes with the next attempt after an outage', async (t) => {
   const ends = await atEachMoment(async (interrupt, moment) => {
-    const { cluster, call, catalogue, table } = await open(stream);
+    const { cluster, call, catalog, table } = await open(stream);
     await call('UpdateTable', newIndex);
     await cluster.run(100);
     await call('DeleteTable', { TableName });
-    await interrupt(cluster, catalogue.clearDropped(noSignal));
-    await cluster.settle(catalogue.clearDropped(noSignal));
+    await interrupt(cluster, catalog.clearDropped(noSignal));
+    await cluster.settle(catalog.clearDropped(noSignal));
     const { id, indexes } = table.record;
     for (const name of [mapName(id, ''), mapName(id, 'log'), 'dynamodb dropped tables']) {
       t.is(await cluster.settle(cluster.map(name).count()), 0, `${name}, ${moment}`);
@@ -369,7 +369,7 @@ test('a change that was meant for a deleted table leaves the next table of its n
 
 test('a table that is deleted while it gets an index leaves the next table of its name', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
-    const { cluster, call, count, catalogue, table } = await open();
+    const { cluster, call, count, catalog, table } = await open();
     await call('UpdateTable', newIndex);
     await interrupt(
       cluster,
@@ -381,13 +381,13 @@ test('a table that is deleted while it gets an index leaves the next table of it
     );
     await cluster.run(100);
     await atOnce(table.close());
-    t.deepEqual((await cluster.settle(catalogue.find(TableName)))!.record.indexes, [], moment);
+    t.deepEqual((await cluster.settle(catalog.find(TableName)))!.record.indexes, [], moment);
     t.is(await count(), 0, moment);
   }, 4);
 });
 
 test('servers of a shared folder follow what the others do to tables', async (t) => {
-  const { cluster, call, count, service, start, catalogue } = await open({}, true);
+  const { cluster, call, count, service, start, catalog } = await open({}, true);
   const other = start();
   await other.call('UpdateTable', { TableName, DeletionProtectionEnabled: true });
   await t.throwsAsync(call('DeleteTable', { TableName }), { message: /protected/ });
@@ -402,23 +402,23 @@ test('servers of a shared folder follow what the others do to tables', async (t)
   await cluster.settle(service.clear());
   t.deepEqual([await other.count('second'), await other.count('third')], [0, 0]);
 
-  await cluster.settle(catalogue.find(TableName));
+  await cluster.settle(catalog.find(TableName));
   // This change is more than a watch has room for.
   const tags = { long: 'x'.repeat(6000) };
-  await cluster.settle(other.catalogue.update(TableName, (record) => ({ ...record, tags })));
-  t.deepEqual((await cluster.settle(catalogue.find(TableName)))!.record.tags, tags);
+  await cluster.settle(other.catalog.update(TableName, (record) => ({ ...record, tags })));
+  t.deepEqual((await cluster.settle(catalog.find(TableName)))!.record.tags, tags);
   await other.call('DeleteTable', { TableName: 'second' });
   t.is(await count('second'), NOT_FOUND);
 });
 
 test('a token is refused while its transaction is under way, unless the tables were emptied', async (t) => {
-  const { cluster, catalogue } = await open();
+  const { cluster, catalog } = await open();
   const { promise, resolve } = Promise.withResolvers<void>();
   const run = (work = async () => {}) =>
-    catalogue.tokens.run({ token: 'once', digest: '', tables: [] }, work);
+    catalog.tokens.run({ token: 'once', digest: '', tables: [] }, work);
   const first = run(() => promise);
   t.is(await cluster.settle(endOf(run())), 'TransactionInProgressException');
-  await cluster.settle(catalogue.clear());
+  await cluster.settle(catalog.clear());
   t.is(await cluster.settle(endOf(run())), 'ok');
   resolve();
   await cluster.settle(first);
@@ -427,14 +427,14 @@ test('a token is refused while its transaction is under way, unless the tables w
 // ------------------------------------------------------------------------------- what is taken is given back
 
 test('the lags of a server end with it', async (t) => {
-  const { catalogue, table } = await open();
-  const unfollow = catalogue.follow(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
-  catalogue.delay(TableName);
-  t.deepEqual([catalogue.isCreating(TableName), table.items.late.isOn], [true, true]);
+  const { catalog, table } = await open();
+  const unfollow = catalog.follow(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
+  catalog.delay(TableName);
+  t.deepEqual([catalog.isCreating(TableName), table.items.late.isOn], [true, true]);
   unfollow();
-  t.deepEqual([catalogue.isCreating(TableName), table.items.late.isOn], [false, false]);
-  t.is(Reflect.get(catalogue, 'creating').size, 0);
-  t.is(Reflect.get(catalogue, 'lags').size, 0, 'the server of this test is closed');
+  t.deepEqual([catalog.isCreating(TableName), table.items.late.isOn], [false, false]);
+  t.is(Reflect.get(catalog, 'creating').size, 0);
+  t.is(Reflect.get(catalog, 'lags').size, 0, 'the server of this test is closed');
 });
 
 test('a table that is deleted, emptied or loses its time to live is no longer looked through', async (t) => {
@@ -500,23 +500,23 @@ test('a hundred servers have tables of their own, and further ones share those o
 });
 
 test('the items of more deleted tables than are cleared at once all go', async (t) => {
-  const { cluster, put, service, catalogue } = await open();
+  const { cluster, put, service, catalog } = await open();
   const ids: string[] = [];
   for (let count = 0; count < 5; count++) {
     await put('a');
-    ids.push((await catalogue.table(TableName)).record.id);
+    ids.push((await catalog.table(TableName)).record.id);
     await cluster.settle(service.clear());
   }
-  await cluster.settle(catalogue.clearDropped(noSignal));
+  await cluster.settle(catalog.clearDropped(noSignal));
   for (const id of ids) t.is(await cluster.settle(cluster.map(mapName(id, '')).count()), 0);
 });
 
 test('the items of a deleted table go without a delay after 10,000 writes, again and again', async (t) => {
   const cluster = openSmallCluster({ limits: { keyBytesMax: 8192 } });
   const service = new DynamoService(cluster, noFaults);
-  const catalogue = Catalogue.of(cluster);
+  const catalog = Catalog.of(cluster);
   let clearCount = 0;
-  catalogue.clearDropped = async () => {
+  catalog.clearDropped = async () => {
     clearCount++;
     throw unavailable();
   };
@@ -526,7 +526,7 @@ test('the items of a deleted table go without a delay after 10,000 writes, again
   for (const writeCount of [9999, 1, 1, 9999]) {
     await cluster.settle(service.request('CreateTable', tableRequest(TableName)));
     // A write counts when it begins and when it ends.
-    (await catalogue.table(TableName)).items.writeCount = 2 * writeCount;
+    (await catalog.table(TableName)).items.writeCount = 2 * writeCount;
     await cluster.settle(service.request('DeleteTable', { TableName }));
     counts.push(clearCount);
   }

@@ -13,7 +13,7 @@ import {
   readUnits,
   writeUnits,
 } from '../../../lib/serve/dynamo/operations/capacity.ts';
-import type { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
+import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
 import { itemSize, PageSize } from '../../../lib/serve/dynamo/values/item-size.ts';
@@ -127,7 +127,7 @@ test('a batch tells nothing of collections that it left unprocessed', async (t) 
   const items = { async *query() {} };
   const table = { record: { keys: localKeys, indexes: [byDay] }, items };
   const answer = await withItemCollections(
-    { find: async () => table } as unknown as Catalogue,
+    { find: async () => table } as unknown as Catalog,
     { RequestItems: { users: parts }, ReturnItemCollectionMetrics: 'SIZE' },
     { UnprocessedItems: { users: [parts[0]] } },
   );

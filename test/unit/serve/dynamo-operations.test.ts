@@ -4,7 +4,7 @@ import { unsupported } from '../../../lib/serve/dynamo/answers.ts';
 import { prepareBatchGet } from '../../../lib/serve/dynamo/operations/batches.ts';
 import { unfailing } from '../../../lib/serve/dynamo/request-faults.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import type { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
+import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 import { openSimulatedService, tableRequest } from '../../helpers/serve/simulated-service.ts';
@@ -28,10 +28,10 @@ test('a batch returns up to 16 MB, and leaves the rest to be asked for again', a
       },
     },
   });
-  const catalogue = { table: tableOf } as unknown as Catalogue;
+  const catalog = { table: tableOf } as unknown as Catalog;
   type Part = { readonly Keys: typeof keys; readonly ConsistentRead?: boolean };
   const read = async (RequestItems: Record<string, Part>) => {
-    const run = await prepareBatchGet(catalogue, { RequestItems });
+    const run = await prepareBatchGet(catalog, { RequestItems });
     return (await run(unfailing)) as {
       readonly Responses: Readonly<Record<string, typeof keys>>;
       readonly UnprocessedKeys: Record<string, Part>;

@@ -23,7 +23,7 @@ import type {
   RestoreTableToPointInTime,
 } from '../requests/tool-requests.ts';
 import { arnOf, tableNameOf } from '../tables/arns.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { itemCodec } from '../tables/item-codec.ts';
 import { itemKeyOf } from '../tables/item-places.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
@@ -49,7 +49,7 @@ interface Backup {
   readonly bytes: number;
 }
 
-/** As in the catalogue of tables. */
+/** As in the catalog of tables. */
 const ALL = 'all';
 /** The length of the service's ids before their dash. */
 const TIME_DIGITS = 14;
@@ -57,11 +57,11 @@ const LIST_COUNT_MAX = 100;
 /** Items that are copied at the same time. */
 const COPIED_COUNT = 64;
 
-function recordsOf({ cluster }: Catalogue): ClusterMap<Backup> {
+function recordsOf({ cluster }: Catalog): ClusterMap<Backup> {
   return cluster.map('dynamodb backups');
 }
 
-function itemsOf({ cluster }: Catalogue, { id }: Pick<Backup, 'id'>): ClusterMap<Item> {
+function itemsOf({ cluster }: Catalog, { id }: Pick<Backup, 'id'>): ClusterMap<Item> {
   return cluster.map(mapName(id, ''), { codec: itemCodec });
 }
 
@@ -88,18 +88,18 @@ export async function copyItems(
 }
 
 /** Operations about backups have an error of their own for a missing table. @throws {DynamoError} TableNotFoundException */
-export async function findBackedUp(catalogue: Catalogue, name: string): Promise<Table> {
-  const table = await catalogue.find(name);
+export async function findBackedUp(catalog: Catalog, name: string): Promise<Table> {
+  const table = await catalog.find(name);
   if (table !== undefined) return table;
   throw new DynamoError('TableNotFoundException', `Table not found: ${name}`);
 }
 
 /** @throws {DynamoError} TableNotFoundException */
 export async function createBackup(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName, BackupName: name }: CreateBackup,
 ): Promise<object> {
-  const source = await findBackedUp(catalogue, TableName);
+  const source = await findBackedUp(catalog, TableName);
   const createdMs = hostTime.wallMs;
   const id = `${String(createdMs).padStart(TIME_DIGITS, '0')}-${randomBytes(4).toString('hex')}`;
   const table = source.record;
@@ -107,9 +107,9 @@ export async function createBackup(
     ...{ id, name, status: 'CREATING', createdMs, table },
     ...{ itemCount: 0, bytes: 0 },
   };
-  const records = recordsOf(catalogue);
-  const copies = itemsOf(catalogue, begun);
-  catalogue.mayHaveBackups = true;
+  const records = recordsOf(catalog);
+  const copies = itemsOf(catalog, begun);
+  catalog.mayHaveBackups = true;
   await records.set([ALL, id], begun);
   let [itemCount, bytes] = [0, 0];
   try {
@@ -124,7 +124,7 @@ export async function createBackup(
       return { ...begun, status: 'AVAILABLE', itemCount, bytes };
     });
   } catch (error) {
-    await attempt(() => remove(catalogue, begun));
+    await attempt(() => remove(catalog, begun));
     throw error;
   }
   // Programs must wait until it is available, as they must with the service.
@@ -132,9 +132,9 @@ export async function createBackup(
 }
 
 /** @throws {DynamoError} BackupNotFoundException */
-async function findBackup(catalogue: Catalogue, arn: string): Promise<Backup> {
+async function findBackup(catalog: Catalog, arn: string): Promise<Backup> {
   const [, id] = arn.split('/backup/');
-  const backup = id === undefined ? undefined : await recordsOf(catalogue).get([ALL, id]);
+  const backup = id === undefined ? undefined : await recordsOf(catalog).get([ALL, id]);
   if (backup !== undefined && backup.status !== 'DELETED') return backup;
   throw notFound(arn);
 }
@@ -144,45 +144,45 @@ function notFound(arn: string): DynamoError {
 }
 
 export async function describeBackup(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { BackupArn: arn }: NamedBackup,
 ): Promise<object> {
-  return { BackupDescription: describe(await findBackup(catalogue, arn)) };
+  return { BackupDescription: describe(await findBackup(catalog, arn)) };
 }
 
 export async function deleteBackup(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { BackupArn: arn }: NamedBackup,
 ): Promise<object> {
-  const backup = await findBackup(catalogue, arn);
-  await remove(catalogue, backup);
+  const backup = await findBackup(catalog, arn);
+  await remove(catalog, backup);
   return { BackupDescription: describe({ ...backup, status: 'DELETED' }) };
 }
 
-async function remove(catalogue: Catalogue, backup: Backup): Promise<void> {
-  const records = recordsOf(catalogue);
+async function remove(catalog: Catalog, backup: Backup): Promise<void> {
+  const records = recordsOf(catalog);
   // Nobody may restore a part of it.
   await records.set([ALL, backup.id], { ...backup, status: 'DELETED' });
-  await itemsOf(catalogue, backup).clear();
+  await itemsOf(catalog, backup).clear();
   await records.delete([ALL, backup.id]);
 }
 
 /** Deletes all backups, also those whose deletion was not finished. */
-export async function clearBackups(catalogue: Catalogue): Promise<void> {
-  if (!catalogue.mayHaveBackups) return;
-  catalogue.mayHaveBackups = false;
+export async function clearBackups(catalog: Catalog): Promise<void> {
+  if (!catalog.mayHaveBackups) return;
+  catalog.mayHaveBackups = false;
   try {
-    for await (const backup of recordsOf(catalogue).values({ group: ALL })) {
-      await remove(catalogue, backup);
+    for await (const backup of recordsOf(catalog).values({ group: ALL })) {
+      await remove(catalog, backup);
     }
   } catch (error) {
-    catalogue.mayHaveBackups = true;
+    catalog.mayHaveBackups = true;
     throw error;
   }
 }
 
 export async function listBackups(
-  catalogue: Catalogue,
+  catalog: Catalog,
   {
     TableName,
     Limit: limit = LIST_COUNT_MAX,
@@ -198,7 +198,7 @@ export async function listBackups(
   const isListed = type === 'USER' || type === 'ALL';
   const gt = after?.split('/backup/')[1];
   if (isListed) {
-    for await (const backup of recordsOf(catalogue).values({ group: ALL, gt })) {
+    for await (const backup of recordsOf(catalog).values({ group: ALL, gt })) {
       const { createdMs, status } = backup;
       const isMeant = table === null || backup.table.name === table;
       if (!isMeant || status === 'DELETED') continue;
@@ -261,28 +261,28 @@ type RestoreRequest = Omit<RestoreTableFromBackup, 'BackupArn'>;
 
 /** @throws {DynamoError} BackupNotFoundException, TableAlreadyExistsException, ValidationException */
 export async function restoreFromBackup(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: RestoreTableFromBackup,
 ): Promise<object> {
   const { BackupArn: arn } = request;
-  const backup = await findBackup(catalogue, arn);
+  const backup = await findBackup(catalog, arn);
   if (backup.status !== 'AVAILABLE') {
     throw new DynamoError('BackupNotFoundException', `Backup is not complete: ${arn}`);
   }
-  const items = itemsOf(catalogue, backup).values();
-  return restore(catalogue, backup.table, items, request, { SourceBackupArn: arn });
+  const items = itemsOf(catalog, backup).values();
+  return restore(catalog, backup.table, items, request, { SourceBackupArn: arn });
 }
 
 /** Earlier states are not kept, so the only time is the latest. */
 export async function restoreToPointInTime(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: RestoreTableToPointInTime,
 ): Promise<object> {
   const name = request.SourceTableName ?? request.SourceTableArn;
   if (name === undefined) {
     throw invalidParameter('One of SourceTableName or SourceTableArn must be provided');
   }
-  const { record: table, items } = await findTable(catalogue, name);
+  const { record: table, items } = await findTable(catalog, name);
   if ((table.recoveryDays ?? null) === null) {
     const problem = `Point in time recovery is not enabled for table '${table.name}'`;
     throw new DynamoError('PointInTimeRecoveryUnavailableException', problem);
@@ -292,30 +292,30 @@ export async function restoreToPointInTime(
       'Ringlet cannot restore a table to a past point in time. Set UseLatestRestorableTime to restore its latest state.';
     throw new DynamoError('InvalidRestoreTimeException', problem);
   }
-  return restore(catalogue, table, items.all(), request);
+  return restore(catalog, table, items.all(), request);
 }
 
 async function restore(
-  catalogue: Catalogue,
+  catalog: Catalog,
   table: TableRecord,
   items: AsyncIterable<Item>,
   request: RestoreRequest,
   origin: object = {},
 ): Promise<object> {
   const { TargetTableName: name } = request;
-  if ((await catalogue.find(name)) !== undefined) {
+  if ((await catalog.find(name)) !== undefined) {
     throw new DynamoError('TableAlreadyExistsException', `Table already exists: ${name}`);
   }
   const settings = settingsOf(table, request);
   const id = randomUUID();
   let record: TableRecord;
   try {
-    record = await catalogue.create(name, settings, id);
-    const target = await findTable(catalogue, name);
+    record = await catalog.create(name, settings, id);
+    const target = await findTable(catalog, name);
     await copyItems(items, (item) => target.items.put(keyOfItem(record.keys, item), item));
   } catch (error) {
     // A client sends the request again, and finds no half of a table.
-    await abandon(catalogue, { id, name });
+    await abandon(catalog, { id, name });
     throw error;
   }
   return {
@@ -332,13 +332,10 @@ async function restore(
 }
 
 /** Deletes a table if it is there. The nodes are often still away, and then it tries again in the background. */
-async function abandon(
-  catalogue: Catalogue,
-  table: Pick<TableRecord, 'id' | 'name'>,
-): Promise<void> {
+async function abandon(catalog: Catalog, table: Pick<TableRecord, 'id' | 'name'>): Promise<void> {
   const dropped = new AbortController();
   const drop = async () => {
-    await catalogue.drop(table);
+    await catalog.drop(table);
     dropped.abort();
   };
   await attempt(drop);

@@ -12,7 +12,7 @@ import {
   type RequestFaults,
 } from '../request-faults.ts';
 import type { BatchGetItem, BatchWriteItem } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { keyOf, nameOfKey, type PrimaryKey, readKey } from '../tables/key-schema.ts';
 import { checkIndexKeys } from '../tables/secondary-index.ts';
 import type { Table } from '../tables/table.ts';
@@ -33,7 +33,7 @@ const WRITE_COUNT_MAX = 25;
 const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 
 export async function prepareBatchGet(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: BatchGetItem,
 ): Promise<PreparedRequest> {
   const requests = Object.entries(request.RequestItems);
@@ -45,7 +45,7 @@ export async function prepareBatchGet(
     requests.map(async ([name, part]) => {
       const show = readOwnProjection(part);
       const given = part.Keys.map((key) => readItem(key));
-      const table = await catalogue.table(name);
+      const table = await catalog.table(name);
       const keys = given.map((key) => readKey(table.record.keys, key));
       checkDistinct(keys);
       return { name, part, show, table, keys };
@@ -124,7 +124,7 @@ interface Write {
 }
 
 export async function prepareBatchWrite(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: BatchWriteItem,
 ): Promise<PreparedRequest> {
   const requests = Object.entries(request.RequestItems);
@@ -139,7 +139,7 @@ export async function prepareBatchWrite(
   }));
   const plans = await Promise.all(
     given.map(async ({ name, parts, contents }) => {
-      const table = await catalogue.table(name);
+      const table = await catalog.table(name);
       const writes = contents.map((content) => readWrite(table, content));
       checkDistinct(writes.map(({ key }) => key));
       return { name, parts, table, writes };

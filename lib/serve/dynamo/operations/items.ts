@@ -7,7 +7,7 @@ import { type Path, project } from '../expressions/paths.ts';
 import { JsonText } from '../json-text.ts';
 import { drawReading, type PreparedRequest } from '../request-faults.ts';
 import type { DeleteItem, GetItem, PutItem, UpdateItem } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { readKey } from '../tables/key-schema.ts';
 import type { Changed } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
@@ -17,11 +17,11 @@ import { NO_ITEM, type PlannedWrite, planDelete, planPut, planUpdate } from './p
 
 type Conditional = DeleteItem | PutItem | UpdateItem;
 
-export async function prepareGet(catalogue: Catalogue, request: GetItem): Promise<PreparedRequest> {
+export async function prepareGet(catalog: Catalog, request: GetItem): Promise<PreparedRequest> {
   const { TableName: name, ReturnConsumedCapacity: mode } = request;
   const key = readItem(request.Key);
   const show = readOwnProjection(request);
-  const { record, items } = await catalogue.table(name);
+  const { record, items } = await catalog.table(name);
   const place = readKey(record.keys, key);
   return async (faults) => {
     const reading = drawReading(faults, request.ConsistentRead);
@@ -39,30 +39,30 @@ export async function prepareGet(catalogue: Catalogue, request: GetItem): Promis
   };
 }
 
-export async function preparePut(catalogue: Catalogue, request: PutItem): Promise<PreparedRequest> {
+export async function preparePut(catalog: Catalog, request: PutItem): Promise<PreparedRequest> {
   checkReturnValues(request);
-  return prepareWrite(catalogue, request, await planPut(catalogue, request), needsOldItem(request));
+  return prepareWrite(catalog, request, await planPut(catalog, request), needsOldItem(request));
 }
 
 export async function prepareDelete(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: DeleteItem,
 ): Promise<PreparedRequest> {
   checkReturnValues(request);
-  const planned = await planDelete(catalogue, request);
-  return prepareWrite(catalogue, request, planned, needsOldItem(request));
+  const planned = await planDelete(catalog, request);
+  return prepareWrite(catalog, request, planned, needsOldItem(request));
 }
 
 export async function prepareUpdate(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: UpdateItem,
 ): Promise<PreparedRequest> {
-  return prepareWrite(catalogue, request, await planUpdate(catalogue, request), true);
+  return prepareWrite(catalog, request, await planUpdate(catalog, request), true);
 }
 
 /** @param needsOld The new item or the answer depends on the old item. */
 function prepareWrite(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: Conditional,
   planned: PlannedWrite,
   needsOld: boolean,
@@ -70,7 +70,7 @@ function prepareWrite(
   const { table, key, decide, paths } = planned;
   return async ({ sender, noteRepeat }) => {
     const { items, record } = table;
-    catalogue.transacting.checkFree(items, key);
+    catalog.transacting.checkFree(items, key);
     if (!needsOld) {
       await items.put(key, decide(undefined), sender);
       return {};

@@ -9,7 +9,7 @@ import { type Path, project } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
 import { drawReading, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
 import type { Query, Scan } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { segmentOf } from '../tables/item-places.ts';
 import {
   type KeySchema,
@@ -35,7 +35,7 @@ interface Output {
 
 /** @param mayFilterKeys A filter may name keys too, as those of statements do. */
 export async function prepareQuery(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: Query,
   mayFilterKeys = false,
 ): Promise<PreparedRequest> {
@@ -52,7 +52,7 @@ export async function prepareQuery(
   const read = readCondition('KeyConditionExpression', KeyConditionExpression, placeholders);
   placeholders.checkUnused();
   const parts = readKeyParts(read);
-  const table = await catalogue.table(request.TableName);
+  const table = await catalog.table(request.TableName);
   const view = readView(request, table, output);
   const { keys } = view;
   const condition = toKeyCondition(parts, keys);
@@ -123,7 +123,7 @@ function readStart(item: Item, view: View, condition: KeyCondition): Start {
   throw validationError('The provided starting key does not match the range key predicate');
 }
 
-export async function prepareScan(catalogue: Catalogue, request: Scan): Promise<PreparedRequest> {
+export async function prepareScan(catalog: Catalog, request: Scan): Promise<PreparedRequest> {
   const { FilterExpression, ProjectionExpression, Segment: index, TotalSegments: count } = request;
   const placeholders = new Placeholders(request, { FilterExpression, ProjectionExpression });
   const after = readStartKey(request);
@@ -145,7 +145,7 @@ export async function prepareScan(catalogue: Catalogue, request: Scan): Promise<
   }
   const output = readOutput(request, placeholders);
   placeholders.checkUnused();
-  const table = await catalogue.table(request.TableName);
+  const table = await catalog.table(request.TableName);
   const view = readView(request, table, output);
   const start = after === null ? null : view.readStart(after);
   if (start !== null && segmentOf(start.place.partition, segment.count) !== segment.index) {

@@ -12,7 +12,7 @@ import type { Path } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
 import { type Action, readUpdate } from '../expressions/update.ts';
 import type { DeleteItem, PutItem, UpdateItem } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import {
   type KeySchema,
   keyOfItem,
@@ -48,13 +48,13 @@ type Conditional = Pick<
 type Plan<T> = Pick<T, keyof Conditional & keyof T> & { readonly TableName: string };
 
 export async function planPut(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: Plan<PutItem> & Pick<PutItem, 'Item'>,
 ): Promise<PlannedWrite> {
   const item = readItem(request.Item);
   checkItemSize(item);
   const check = readOwnCondition(request);
-  const table = await catalogue.table(request.TableName);
+  const table = await catalog.table(request.TableName);
   const key = keyOfItem(table.record.keys, item);
   checkIndexKeys(table.record.indexes, item);
   const decide = (old: Item | undefined) => {
@@ -66,8 +66,8 @@ export async function planPut(
 
 type KeyRequest = Plan<DeleteItem> & Pick<DeleteItem, 'Key'>;
 
-export async function planDelete(catalogue: Catalogue, request: KeyRequest): Promise<PlannedWrite> {
-  const planned = await planCheck(catalogue, request);
+export async function planDelete(catalog: Catalog, request: KeyRequest): Promise<PlannedWrite> {
+  const planned = await planCheck(catalog, request);
   const decide = (old: Item | undefined) => {
     planned.decide(old);
     return undefined;
@@ -76,10 +76,10 @@ export async function planDelete(catalogue: Catalogue, request: KeyRequest): Pro
 }
 
 /** A write that leaves the item as it is, and only has a condition. */
-export async function planCheck(catalogue: Catalogue, request: KeyRequest): Promise<PlannedWrite> {
+export async function planCheck(catalog: Catalog, request: KeyRequest): Promise<PlannedWrite> {
   const given = readItem(request.Key);
   const check = readOwnCondition(request);
-  const { table, key } = await findKey(catalogue, request.TableName, given);
+  const { table, key } = await findKey(catalog, request.TableName, given);
   const decide = (old: Item | undefined) => {
     check(old);
     return old;
@@ -88,7 +88,7 @@ export async function planCheck(catalogue: Catalogue, request: KeyRequest): Prom
 }
 
 export async function planUpdate(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: Plan<UpdateItem> & Pick<UpdateItem, 'Key' | 'UpdateExpression'>,
 ): Promise<PlannedWrite> {
   const { UpdateExpression, ConditionExpression } = request;
@@ -96,7 +96,7 @@ export async function planUpdate(
   const placeholders = new Placeholders(request, { UpdateExpression, ConditionExpression });
   const actions = UpdateExpression === undefined ? [] : readUpdate(UpdateExpression, placeholders);
   const check = readOwnCondition(request, placeholders);
-  const { table, key } = await findKey(catalogue, request.TableName, given);
+  const { table, key } = await findKey(catalog, request.TableName, given);
   const { keys, indexes } = table.record;
   checkKeyStays(keys, actions);
   checkIndexValues(indexes, actions);
@@ -115,11 +115,11 @@ export async function planUpdate(
 }
 
 async function findKey(
-  catalogue: Catalogue,
+  catalog: Catalog,
   name: string,
   given: Item,
 ): Promise<{ readonly table: Table; readonly key: PrimaryKey }> {
-  const table = await catalogue.table(name);
+  const table = await catalog.table(name);
   return { table, key: readKey(table.record.keys, given) };
 }
 

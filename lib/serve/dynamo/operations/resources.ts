@@ -21,7 +21,7 @@ import {
   streamArnOf,
   type TableName,
 } from '../tables/arns.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import type { ResourcePolicy, TableRecord } from '../tables/table-record.ts';
 import { withoutTags, withTags } from '../tables/tags.ts';
 
@@ -38,19 +38,19 @@ interface Resource {
 }
 
 /** @throws {DynamoError} ValidationException, AccessDeniedException, ResourceNotFoundException */
-async function findResource(catalogue: Catalogue, given: string): Promise<Resource> {
+async function findResource(catalog: Catalog, given: string): Promise<Resource> {
   const stream = readStreamArn(given);
   const found = stream ?? readTableArn(given);
   if (found === null) throw invalidParameter(`Invalid resource arn provided: ${given}`);
-  const record = await findByArn(catalogue, found, given);
+  const record = await findByArn(catalog, found, given);
   const { name } = record;
   return { record, arn: stream === null ? arnOf(name) : streamArnOf(name, stream.label) };
 }
 
 /** @throws {DynamoError} AccessDeniedException, ResourceNotFoundException */
-async function findByArn(catalogue: Catalogue, name: TableName, arn: string): Promise<TableRecord> {
+async function findByArn(catalog: Catalog, name: TableName, arn: string): Promise<TableRecord> {
   checkAccount(name.account);
-  const table = await catalogue.find(name.table);
+  const table = await catalog.find(name.table);
   if (table !== undefined) return table.record;
   const problem = `Requested resource not found: ResourcArn: ${arn} not found`;
   throw new DynamoError('ResourceNotFoundException', problem);
@@ -86,12 +86,12 @@ function checkDocument(text: string): void {
 }
 
 export async function putPolicy(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ResourceArn: given, Policy: text, ExpectedRevisionId: expected }: PutResourcePolicy,
 ): Promise<object> {
-  const { record, arn } = await findResource(catalogue, given);
+  const { record, arn } = await findResource(catalog, given);
   const policy = newPolicy(text);
-  await catalogue.update(record.name, (present) => {
+  await catalog.update(record.name, (present) => {
     checkRevision(present.policies?.[arn], given, expected);
     return { ...present, policies: { ...present.policies, [arn]: policy } };
   });
@@ -99,22 +99,22 @@ export async function putPolicy(
 }
 
 export async function getPolicy(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ResourceArn: given }: GetResourcePolicy,
 ): Promise<object> {
-  const { record, arn } = await findResource(catalogue, given);
+  const { record, arn } = await findResource(catalog, given);
   const policy = record.policies?.[arn];
   if (policy === undefined) throw notFound(given);
   return { Policy: policy.text, RevisionId: policy.revision };
 }
 
 export async function deletePolicy(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ResourceArn: given, ExpectedRevisionId: expected }: DeleteResourcePolicy,
 ): Promise<object> {
-  const { record, arn } = await findResource(catalogue, given);
+  const { record, arn } = await findResource(catalog, given);
   const old = record.policies?.[arn];
-  await catalogue.update(record.name, (present) => {
+  await catalog.update(record.name, (present) => {
     checkRevision(present.policies?.[arn], given, expected);
     const { [arn]: _old, ...policies } = present.policies ?? {};
     return { ...present, policies };
@@ -123,7 +123,7 @@ export async function deletePolicy(
 }
 
 /** @throws {DynamoError} ValidationException, AccessDeniedException, ResourceNotFoundException */
-async function findTagged(catalogue: Catalogue, arn: string): Promise<TableRecord> {
+async function findTagged(catalog: Catalog, arn: string): Promise<TableRecord> {
   if (!isArn(arn)) throw invalidParameter(`ARNs must start with 'arn:': ${arn}`);
   const found = readTableArn(arn);
   if (found === null) {
@@ -134,12 +134,12 @@ async function findTagged(catalogue: Catalogue, arn: string): Promise<TableRecor
         : `Provided Arn is not a DynamoDB resource arn: ${arn}`,
     );
   }
-  return findByArn(catalogue, found, arn);
+  return findByArn(catalog, found, arn);
 }
 
-export async function tagResource(catalogue: Catalogue, request: TagResource): Promise<object> {
-  const { name } = await findTagged(catalogue, request.ResourceArn);
-  await catalogue.update(name, (record) => ({
+export async function tagResource(catalog: Catalog, request: TagResource): Promise<object> {
+  const { name } = await findTagged(catalog, request.ResourceArn);
+  await catalog.update(name, (record) => ({
     ...record,
     tags: withTags(record.tags, request.Tags),
   }));
@@ -147,18 +147,18 @@ export async function tagResource(catalogue: Catalogue, request: TagResource): P
 }
 
 export async function untagResource(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ResourceArn: arn, TagKeys: keys }: UntagResource,
 ): Promise<object> {
-  const { name } = await findTagged(catalogue, arn);
-  await catalogue.update(name, (record) => ({ ...record, tags: withoutTags(record.tags, keys) }));
+  const { name } = await findTagged(catalog, arn);
+  await catalog.update(name, (record) => ({ ...record, tags: withoutTags(record.tags, keys) }));
   return NO_BODY;
 }
 
 export async function listTags(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ResourceArn: arn }: TaggedResource,
 ): Promise<object> {
-  const { tags } = await findTagged(catalogue, arn);
+  const { tags } = await findTagged(catalog, arn);
   return { Tags: Object.entries(tags).map(([Key, Value]) => ({ Key, Value })) };
 }

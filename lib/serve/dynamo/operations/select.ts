@@ -8,7 +8,7 @@ import { findReads, type Reads } from '../partiql/find-keys.ts';
 import { columnName, type Select } from '../partiql/statement.ts';
 import type { PreparedRequest, RequestFaults } from '../request-faults.ts';
 import type { ExecuteStatement, Query } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import type { KeySchema } from '../tables/key-schema.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { emptyItem, type Item } from '../values/attribute-value.ts';
@@ -39,7 +39,7 @@ interface Page {
 
 /** @throws {DynamoError} ValidationException */
 export async function prepareSelect(
-  catalogue: Catalogue,
+  catalog: Catalog,
   record: TableRecord,
   statement: Select,
   request: ExecuteStatement,
@@ -49,7 +49,7 @@ export async function prepareSelect(
   const count = reads.keyConditions?.length ?? 1;
   const start = readToken(request, count);
   const check = (position: Position, limit: number | undefined) =>
-    checkPage(catalogue, source.request, reads, request, position, limit);
+    checkPage(catalog, source.request, reads, request, position, limit);
   const first = await check(start, request.Limit);
   return async (given) => {
     const faults = shareDraw(given, request.ConsistentRead);
@@ -103,7 +103,7 @@ function sourceOf(
 }
 
 function checkPage(
-  catalogue: Catalogue,
+  catalog: Catalog,
   source: Source['request'],
   { keyConditions, filter, isReverse }: Reads,
   { ConsistentRead = false, ReturnConsumedCapacity = 'NONE' }: ExecuteStatement,
@@ -118,10 +118,10 @@ function checkPage(
     ...(after && { ExclusiveStartKey: after }),
     ...(limit && { Limit: limit }),
   };
-  if (keyConditions === null) return prepareScan(catalogue, request);
+  if (keyConditions === null) return prepareScan(catalog, request);
   const KeyConditionExpression = keyConditions[index]!;
   const range = { KeyConditionExpression, ScanIndexForward: !isReverse };
-  return prepareQuery(catalogue, { ...request, ...range }, true);
+  return prepareQuery(catalog, { ...request, ...range }, true);
 }
 
 /** All reads of a statement share a draw, which is made before the first one begins. */

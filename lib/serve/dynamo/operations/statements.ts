@@ -18,7 +18,7 @@ import type {
   ExecuteStatement,
   ExecuteTransaction,
 } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
 import { type Item, readAttributeValue } from '../values/attribute-value.ts';
 import { addCapacities, isCounted } from './capacity.ts';
@@ -45,12 +45,12 @@ interface Answer {
 }
 
 export async function executeStatement(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: ExecuteStatement,
   context: RequestContext,
 ): Promise<object> {
-  const found = await plan(catalogue, request);
-  return withFaults(catalogue, await found.check(), targetOf(found, request), context);
+  const found = await plan(catalog, request);
+  return withFaults(catalog, await found.check(), targetOf(found, request), context);
 }
 
 function targetOf({ kind, table, index }: Plan, request: NamedRequest): RequestTarget {
@@ -69,7 +69,7 @@ function readOwnStatement({
 }
 
 /** @throws {DynamoError} ValidationException, ResourceNotFoundException */
-async function plan(catalogue: Catalogue, request: ExecuteStatement): Promise<Plan> {
+async function plan(catalog: Catalog, request: ExecuteStatement): Promise<Plan> {
   const statement = readOwnStatement(request);
   if (statement.kind === 'EXISTS') {
     throw validationError('EXISTS can only be used in ExecuteTransaction write requests.');
@@ -77,18 +77,18 @@ async function plan(catalogue: Catalogue, request: ExecuteStatement): Promise<Pl
   if (statement.index !== null && statement.kind !== 'SELECT') {
     throw validationError('This operation is not supported on an index');
   }
-  const { record } = await catalogue.table(statement.table);
+  const { record } = await catalog.table(statement.table);
   if (statement.kind === 'SELECT') {
     // An index may have several items for a key.
     const found = statement.index === null ? findItem(statement.where, record.keys) : null;
     const key = found?.key ?? null;
-    const check = () => prepareSelect(catalogue, record, statement, request);
+    const check = () => prepareSelect(catalog, record, statement, request);
     return { kind: 'Read', table: record.name, index: statement.index, key, check };
   }
   const write = toWrite(statement, record);
   const returned = 'returned' in statement ? statement.returned : 'NONE';
   const check = async (): Promise<PreparedRequest> => {
-    const perform = await checkWrite(catalogue, write, returned, request);
+    const perform = await checkWrite(catalog, write, returned, request);
     return async (faults) => {
       const { Attributes: item, ...rest } = (await perform(faults)) as {
         readonly Attributes?: Item;
@@ -100,16 +100,16 @@ async function plan(catalogue: Catalogue, request: ExecuteStatement): Promise<Pl
 }
 
 async function checkWrite(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { request: write }: Write,
   ReturnValues: 'NONE' | 'ALL_OLD' | 'ALL_NEW' | 'UPDATED_OLD' | 'UPDATED_NEW',
   request: ExecuteStatement,
 ): Promise<PreparedRequest> {
   const { ReturnConsumedCapacity = 'NONE', ReturnValuesOnConditionCheckFailure = 'NONE' } = request;
   const wanted = { ReturnValues, ReturnConsumedCapacity, ReturnValuesOnConditionCheckFailure };
-  if ('Update' in write) return prepareUpdate(catalogue, { ...write.Update, ...wanted });
-  if ('Delete' in write) return prepareDelete(catalogue, { ...write.Delete, ...wanted });
-  const perform = await preparePut(catalogue, { ...write.Put, ReturnConsumedCapacity });
+  if ('Update' in write) return prepareUpdate(catalog, { ...write.Update, ...wanted });
+  if ('Delete' in write) return prepareDelete(catalog, { ...write.Delete, ...wanted });
+  const perform = await preparePut(catalog, { ...write.Put, ReturnConsumedCapacity });
   return async (faults) => {
     try {
       return await perform(faults);
@@ -134,12 +134,12 @@ interface Member {
 
 /** Each statement succeeds or fails by itself. */
 export async function batchExecuteStatement(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { Statements: statements, ReturnConsumedCapacity: mode = 'NONE' }: BatchExecuteStatement,
   context: RequestContext,
 ): Promise<object> {
   const members = await Promise.all(
-    statements.map((one) => checkMember(catalogue, { ...one, ReturnConsumedCapacity: mode })),
+    statements.map((one) => checkMember(catalog, { ...one, ReturnConsumedCapacity: mode })),
   );
   if (new Set(members.flatMap(({ plan }) => plan?.kind ?? [])).size > 1) {
     throw validationError('Read and write requests together in the same batch is not supported.');
@@ -157,7 +157,7 @@ export async function batchExecuteStatement(
       const { table } = plan!;
       try {
         const answer = (await withFaults(
-          catalogue,
+          catalog,
           perform,
           targetOf(plan!, statements[index]!),
           context,
@@ -174,10 +174,10 @@ export async function batchExecuteStatement(
   return { Responses: responses, ...(isCounted(mode) && { ConsumedCapacity: capacities }) };
 }
 
-async function checkMember(catalogue: Catalogue, request: ExecuteStatement): Promise<Member> {
+async function checkMember(catalog: Catalog, request: ExecuteStatement): Promise<Member> {
   let found: Plan | undefined;
   try {
-    found = await plan(catalogue, request);
+    found = await plan(catalog, request);
     if (found.key !== null) return { plan: found, perform: await found.check() };
     throw validationError(
       'Select statements within BatchExecuteStatement must specify the primary key in the where clause.',
@@ -198,7 +198,7 @@ function describeError(error: DynamoError, plan: Plan | undefined): object {
 type Changing = Exclude<Statement, Select>;
 
 export async function executeTransaction(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: ExecuteTransaction,
   context: RequestContext,
 ): Promise<object> {
@@ -215,17 +215,17 @@ export async function executeTransaction(
       'ExecuteTransaction API does not support both read and write operations in the same request.',
     );
   }
-  const tables = await forEach(statements, async ({ table }) => catalogue.table(table));
+  const tables = await forEach(statements, async ({ table }) => catalog.table(table));
   const perform =
     reads.length > 0
-      ? await checkReads(catalogue, reads, tables, request)
-      : await checkWrites(catalogue, statements as readonly Changing[], tables, request);
+      ? await checkReads(catalog, reads, tables, request)
+      : await checkWrites(catalog, statements as readonly Changing[], tables, request);
   const target = {
     kind: reads.length > 0 ? 'Read' : 'Write',
     tables: [...new Set(statements.map(({ table }) => table))],
     request,
   } as const;
-  return withFaults(catalogue, perform, target, context);
+  return withFaults(catalog, perform, target, context);
 }
 
 /** Mistakes that can be seen without a table are told with the number of their statement. */
@@ -269,7 +269,7 @@ async function forEach<T, R>(
 }
 
 function checkReads(
-  catalogue: Catalogue,
+  catalog: Catalog,
   reads: readonly Select[],
   tables: readonly Table[],
   { ReturnConsumedCapacity = 'NONE' }: ExecuteTransaction,
@@ -285,11 +285,11 @@ function checkReads(
     const projection = paths === null ? {} : { ProjectionExpression: paths };
     return { Get: { TableName, Key: found.key, ...projection } };
   });
-  return prepareTransactGet(catalogue, { TransactItems, ReturnConsumedCapacity });
+  return prepareTransactGet(catalog, { TransactItems, ReturnConsumedCapacity });
 }
 
 async function checkWrites(
-  catalogue: Catalogue,
+  catalog: Catalog,
   statements: readonly Changing[],
   tables: readonly Table[],
   request: ExecuteTransaction,
@@ -307,11 +307,11 @@ async function checkWrites(
     const { ReturnValuesOnConditionCheckFailure = 'NONE' } = request.TransactStatements[index]!;
     const returned = { ReturnValuesOnConditionCheckFailure };
     if (statement.kind !== 'EXISTS') {
-      return planWrite(catalogue, writeOf(statement, tables[index]!), returned);
+      return planWrite(catalog, writeOf(statement, tables[index]!), returned);
     }
-    return planCheck(catalogue, { TableName: statement.table, ...checks[index]!, ...returned });
+    return planCheck(catalog, { TableName: statement.table, ...checks[index]!, ...returned });
   });
-  const perform = prepareTransaction(catalogue, planned, request);
+  const perform = prepareTransaction(catalog, planned, request);
   return async (faults) => ({ Responses: [], ...(await perform(faults)) });
 }
 
@@ -330,14 +330,14 @@ function writeOf(
 }
 
 async function planWrite(
-  catalogue: Catalogue,
+  catalog: Catalog,
   write: ReturnType<typeof writeOf>,
   returned: { readonly ReturnValuesOnConditionCheckFailure: 'ALL_OLD' | 'NONE' },
 ): Promise<PlannedWrite> {
-  if ('Update' in write) return planUpdate(catalogue, { ...write.Update, ...returned });
-  if ('Delete' in write) return planDelete(catalogue, { ...write.Delete, ...returned });
+  if ('Update' in write) return planUpdate(catalog, { ...write.Update, ...returned });
+  if ('Delete' in write) return planDelete(catalog, { ...write.Delete, ...returned });
   const { TableName, Item } = write.Put;
-  const planned = await planPut(catalogue, { TableName, Item });
+  const planned = await planPut(catalog, { TableName, Item });
   const decide = (old: Item | undefined) => {
     if (old !== undefined) throw duplicateItem();
     return planned.decide(old);

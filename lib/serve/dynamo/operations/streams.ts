@@ -17,7 +17,7 @@ import {
   streamArnOf,
   tableNameOf,
 } from '../tables/arns.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { keyOf } from '../tables/key-schema.ts';
 import type { Table } from '../tables/table.ts';
 import { type StreamView, streamsOf } from '../tables/table-record.ts';
@@ -49,9 +49,9 @@ function readOwnArn(arn: string): StreamName {
 }
 
 /** @throws {DynamoError} ValidationException, AccessDeniedException, ResourceNotFoundException */
-async function findStream(catalogue: Catalogue, arn: string): Promise<Stream> {
+async function findStream(catalog: Catalog, arn: string): Promise<Stream> {
   const { table: name, label } = readOwnArn(arn);
-  const table = await catalogue.find(name);
+  const table = await catalog.find(name);
   const stream = table && streamsOf(table.record).find((one) => one.label === label);
   if (table && stream) {
     const lastNumber = 'lastNumber' in stream ? stream.lastNumber : Number.POSITIVE_INFINITY;
@@ -61,7 +61,7 @@ async function findStream(catalogue: Catalogue, arn: string): Promise<Stream> {
   throw new DynamoError('ResourceNotFoundException', problem);
 }
 
-export async function listStreams(catalogue: Catalogue, request: ListStreams): Promise<object> {
+export async function listStreams(catalog: Catalog, request: ListStreams): Promise<object> {
   const { Limit: limit = LIST_COUNT_MAX, TableName, ExclusiveStartStreamArn: start } = request;
   const wanted = TableName && tableNameOf(TableName);
   const after = start === undefined ? null : readOwnArn(start);
@@ -72,12 +72,12 @@ export async function listStreams(catalogue: Catalogue, request: ListStreams): P
   }
   const names =
     wanted === undefined
-      ? [...(after ? [after.table] : []), ...(await catalogue.names(after?.table))]
+      ? [...(after ? [after.table] : []), ...(await catalog.names(after?.table))]
       : [wanted];
   const streams: object[] = [];
   let last = '';
   for (const name of names) {
-    const table = await catalogue.find(name);
+    const table = await catalog.find(name);
     // Programs often take the first stream of a table, so that is the present one.
     for (const { label } of table ? streamsOf(table.record) : []) {
       if (name === after?.table && label >= after.label) continue;
@@ -90,10 +90,10 @@ export async function listStreams(catalogue: Catalogue, request: ListStreams): P
 }
 
 export async function describeStream(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { StreamArn: arn, ExclusiveStartShardId: after }: DescribeStream,
 ): Promise<object> {
-  const { table, view, startMs, lastNumber } = await findStream(catalogue, arn);
+  const { table, view, startMs, lastNumber } = await findStream(catalog, arn);
   const { name, keys } = table.record;
   const isOn = lastNumber === Number.POSITIVE_INFINITY;
   const shard = {
@@ -118,11 +118,11 @@ export async function describeStream(
 }
 
 export async function getShardIterator(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: GetShardIterator,
 ): Promise<object> {
   const { StreamArn: arn, ShardId: shard, ShardIteratorType: type, SequenceNumber } = request;
-  const { table, lastNumber } = await findStream(catalogue, arn);
+  const { table, lastNumber } = await findStream(catalog, arn);
   if (shard !== SHARD_ID) {
     const problem = `Requested resource not found: Shard: ${shard} in stream: ${arn} not found`;
     throw new DynamoError('ResourceNotFoundException', problem);
@@ -143,10 +143,10 @@ export async function getShardIterator(
   return { ShardIterator: writeIterator(arn, await after()) };
 }
 
-export async function getRecords(catalogue: Catalogue, request: GetRecords): Promise<object> {
+export async function getRecords(catalog: Catalog, request: GetRecords): Promise<object> {
   const { ShardIterator: iterator, Limit: limit = RECORD_COUNT_MAX } = request;
   const [arn, after] = readIterator(iterator);
-  const stream = await findStream(catalogue, arn);
+  const stream = await findStream(catalog, arn);
   const { lastNumber, table } = stream;
   // Of the last changes of a stream some may still be under way.
   const isComplete = (await table.log.settled()) >= lastNumber;

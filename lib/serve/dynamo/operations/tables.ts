@@ -8,7 +8,7 @@ import type {
   UpdateTable,
   UpdateTimeToLive,
 } from '../requests/table-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { describeRecord } from './describe-table.ts';
@@ -17,43 +17,43 @@ import { readSettings } from './table-settings.ts';
 
 const LIST_COUNT_MAX = 100;
 
-export async function createTable(catalogue: Catalogue, request: CreateTable): Promise<object> {
-  const record = await catalogue.create(request.TableName, readSettings(request));
+export async function createTable(catalog: Catalog, request: CreateTable): Promise<object> {
+  const record = await catalog.create(request.TableName, readSettings(request));
   // Programs must wait until it is active, as they must with the service.
   return { TableDescription: describeRecord(record, 'CREATING') };
 }
 
 export async function describeTable(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name }: NamedTable,
 ): Promise<object> {
-  const { record, counts } = await findTable(catalogue, name);
-  if (catalogue.isCreating(name)) return { Table: describeRecord(record, 'CREATING') };
+  const { record, counts } = await findTable(catalog, name);
+  if (catalog.isCreating(name)) return { Table: describeRecord(record, 'CREATING') };
   const isFilling = record.indexes.some((index) => index.isFilling);
   return { Table: describeRecord(record, isFilling ? 'UPDATING' : 'ACTIVE', await counts.read()) };
 }
 
-export async function updateTable(catalogue: Catalogue, request: UpdateTable): Promise<object> {
+export async function updateTable(catalog: Catalog, request: UpdateTable): Promise<object> {
   checkUpdate(request);
-  const { record: old, log } = await findTable(catalogue, request.TableName);
+  const { record: old, log } = await findTable(catalog, request.TableName);
   // If a stream ends, it has all changes that were answered before.
   const lastNumber = request.StreamSpecification === undefined ? 0 : await log.last();
   const change = (present: TableRecord) => changed(present, request, lastNumber);
-  const { record, counts } = await catalogue.update(old.name, change);
+  const { record, counts } = await catalog.update(old.name, change);
   return { TableDescription: describeRecord(record, 'UPDATING', counts.last) };
 }
 
 export async function deleteTable(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name }: NamedTable,
 ): Promise<object> {
-  const { record } = await findTable(catalogue, name);
+  const { record } = await findTable(catalog, name);
   if (record.isProtected) {
     throw validationError(
       `Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.`,
     );
   }
-  await catalogue.drop(record);
+  await catalog.drop(record);
   const {
     AttributeDefinitions: _definitions,
     KeySchema: _keys,
@@ -66,12 +66,12 @@ export async function deleteTable(
 }
 
 export async function updateTimeToLive(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name, TimeToLiveSpecification: given }: UpdateTimeToLive,
 ): Promise<object> {
   const { Enabled: isEnabled, AttributeName: attribute } = given;
-  await findTable(catalogue, name);
-  await catalogue.update(name, (record) => {
+  await findTable(catalog, name);
+  await catalog.update(name, (record) => {
     if (isEnabled === (record.expiryAttribute !== null)) {
       throw validationError(`TimeToLive is already ${isEnabled ? 'enabled' : 'disabled'}`);
     }
@@ -86,28 +86,28 @@ export async function updateTimeToLive(
 }
 
 export async function describeTimeToLive(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name }: NamedTable,
 ): Promise<object> {
-  const { expiryAttribute } = (await findTable(catalogue, name)).record;
+  const { expiryAttribute } = (await findTable(catalog, name)).record;
   const status = expiryAttribute === null ? 'DISABLED' : 'ENABLED';
   const attribute = expiryAttribute === null ? {} : { AttributeName: expiryAttribute };
   return { TimeToLiveDescription: { TimeToLiveStatus: status, ...attribute } };
 }
 
 /** Unlike operations on items, those on tables name the table in their error. */
-export async function findTable(catalogue: Catalogue, name: string): Promise<Table> {
-  const table = await catalogue.find(name);
+export async function findTable(catalog: Catalog, name: string): Promise<Table> {
+  const table = await catalog.find(name);
   if (table !== undefined) return table;
   const problem = `Requested resource not found: Table: ${name} not found`;
   throw new DynamoError('ResourceNotFoundException', problem);
 }
 
 export async function listTables(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { ExclusiveStartTableName: after, Limit: limit = LIST_COUNT_MAX }: ListTables,
 ): Promise<object> {
-  const names = await catalogue.names(after, limit);
+  const names = await catalog.names(after, limit);
   const page = names.slice(0, limit);
   const next = names.length > limit ? { LastEvaluatedTableName: page.at(-1) } : {};
   return { TableNames: page, ...next };

@@ -13,7 +13,7 @@ import type {
   UpdateContinuousBackups,
   UpdateContributorInsights,
 } from '../requests/tool-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { findBackedUp } from './backups.ts';
 import { findTable } from './tables.ts';
@@ -24,15 +24,15 @@ const RECOVERY_DAYS = 35;
 const CACHE_MINUTES = 1440;
 
 export async function describeBackups(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name }: NamedTable,
 ): Promise<object> {
-  return describeRecovery((await findBackedUp(catalogue, name)).record);
+  return describeRecovery((await findBackedUp(catalog, name)).record);
 }
 
 /** Only the setting is kept, for tools that compare it. No moment of the past can be restored: see `backups.ts`. */
 export async function updateBackups(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName: name, PointInTimeRecoverySpecification: given }: UpdateContinuousBackups,
 ): Promise<object> {
   const { PointInTimeRecoveryEnabled: isEnabled, RecoveryPeriodInDays: days } = given;
@@ -41,8 +41,8 @@ export async function updateBackups(
       'Invalid Request: Cannot specify RecoveryPeriodInDays when disabling point-in-time recovery.',
     );
   }
-  await findBackedUp(catalogue, name);
-  const { record } = await catalogue.update(name, (record) => ({
+  await findBackedUp(catalog, name);
+  const { record } = await catalog.update(name, (record) => ({
     ...record,
     recoveryDays: isEnabled ? (days ?? record.recoveryDays ?? RECOVERY_DAYS) : null,
   }));
@@ -63,21 +63,21 @@ function describeRecovery({ recoveryDays: days = null }: TableRecord): object {
 }
 
 export async function describeContributorInsights(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName, IndexName }: DescribeContributorInsights,
 ): Promise<object> {
-  const record = await findCounted(catalogue, TableName, IndexName);
+  const record = await findCounted(catalog, TableName, IndexName);
   return { ...describeInsights(record, IndexName), ContributorInsightsRuleList: [] };
 }
 
 /** Only the setting is kept, for tools that compare it. Nothing is counted. */
 export async function updateInsights(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName, IndexName, ...request }: UpdateContributorInsights,
 ): Promise<object> {
   const { ContributorInsightsMode: mode = 'ACCESSED_AND_THROTTLED_KEYS' } = request;
-  const { name } = await findCounted(catalogue, TableName, IndexName);
-  const { record } = await catalogue.update(name, (record) => {
+  const { name } = await findCounted(catalog, TableName, IndexName);
+  const { record } = await catalog.update(name, (record) => {
     const { [IndexName ?? '']: _old, ...others } = record.insights ?? {};
     const isOn = request.ContributorInsightsAction === 'ENABLE';
     return { ...record, insights: isOn ? { ...others, [IndexName ?? '']: mode } : others };
@@ -86,12 +86,12 @@ export async function updateInsights(
 }
 
 export async function listInsights(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName }: ListContributorInsights,
 ): Promise<object> {
-  const names = TableName === undefined ? await catalogue.names(undefined) : [TableName];
+  const names = TableName === undefined ? await catalog.names(undefined) : [TableName];
   // A table may be deleted meanwhile.
-  const tables = await Promise.all(names.map((name) => catalogue.find(name)));
+  const tables = await Promise.all(names.map((name) => catalog.find(name)));
   const summaries = tables.flatMap((table) =>
     Object.keys(table?.record.insights ?? {}).map((name) =>
       describeInsights(table!.record, name || undefined),
@@ -101,11 +101,11 @@ export async function listInsights(
 }
 
 async function findCounted(
-  catalogue: Catalogue,
+  catalog: Catalog,
   TableName: string,
   IndexName: string | undefined,
 ): Promise<TableRecord> {
-  const { record } = await findTable(catalogue, TableName);
+  const { record } = await findTable(catalog, TableName);
   if (IndexName === undefined || record.indexes.some(({ name }) => name === IndexName)) {
     return record;
   }
@@ -124,19 +124,19 @@ function describeInsights(record: TableRecord, index: string | undefined): objec
 }
 
 export async function describeStreamingDestination(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName }: NamedTable,
 ): Promise<object> {
-  const { record } = await findTable(catalogue, TableName);
+  const { record } = await findTable(catalog, TableName);
   return { TableName: record.name, KinesisDataStreamDestinations: [] };
 }
 
 /** A table without replicas in other regions has nothing that scales by itself. */
 export async function describeReplicaScaling(
-  catalogue: Catalogue,
+  catalog: Catalog,
   { TableName }: NamedTable,
 ): Promise<object> {
-  const { record } = await findTable(catalogue, TableName);
+  const { record } = await findTable(catalog, TableName);
   return {
     TableAutoScalingDescription: { TableName: record.name, TableStatus: 'ACTIVE', Replicas: [] },
   };
@@ -145,7 +145,7 @@ export async function describeReplicaScaling(
 /** Answers a question about something that is never there. @param what As in the message, such as `Export`. */
 export const neverFound =
   <Name extends string>(type: DynamoErrorType, what: string, member: Name) =>
-  async (_catalogue: Catalogue, request: Readonly<Record<Name, string>>): Promise<object> => {
+  async (_catalogue: Catalog, request: Readonly<Record<Name, string>>): Promise<object> => {
     throw new DynamoError(type, `${what} not found: ${request[member]}`);
   };
 

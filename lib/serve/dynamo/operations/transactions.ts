@@ -9,7 +9,7 @@ import type {
   TransactGetItems,
   TransactWriteItems,
 } from '../requests/item-requests.ts';
-import type { Catalogue } from '../tables/catalogue.ts';
+import type { Catalog } from '../tables/catalog.ts';
 import { readKey } from '../tables/key-schema.ts';
 import {
   areNew,
@@ -35,11 +35,11 @@ import {
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export async function prepareTransactWrite(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: TransactWriteItems,
 ): Promise<PreparedRequest> {
-  const actions = request.TransactItems.map((action) => planAction(catalogue, action));
-  return prepareTransaction(catalogue, await allFitting(actions), request);
+  const actions = request.TransactItems.map((action) => planAction(catalog, action));
+  return prepareTransaction(catalog, await allFitting(actions), request);
 }
 
 /**
@@ -66,15 +66,15 @@ async function allFitting<T>(parts: readonly Promise<T>[]): Promise<readonly T[]
 }
 
 /** @throws {DynamoError} ValidationException, ResourceNotFoundException */
-async function planAction(catalogue: Catalogue, action: TransactAction): Promise<PlannedWrite> {
+async function planAction(catalog: Catalog, action: TransactAction): Promise<PlannedWrite> {
   const { ConditionCheck, Put, Delete, Update } = action;
   if (Object.keys(action).length !== 1) {
     throw validationError('TransactItems can only contain one of Check, Put, Update or Delete');
   }
-  if (Put !== undefined) return planPut(catalogue, Put);
-  if (Update !== undefined) return planUpdate(catalogue, Update);
-  if (Delete !== undefined) return planDelete(catalogue, Delete);
-  return planCheck(catalogue, ConditionCheck!);
+  if (Put !== undefined) return planPut(catalog, Put);
+  if (Update !== undefined) return planUpdate(catalog, Update);
+  if (Delete !== undefined) return planDelete(catalog, Delete);
+  return planCheck(catalog, ConditionCheck!);
 }
 
 interface TransactOptions {
@@ -84,7 +84,7 @@ interface TransactOptions {
 
 /** Writes that were checked take place as one. @throws {DynamoError} ValidationException */
 export function prepareTransaction(
-  catalogue: Catalogue,
+  catalog: Catalog,
   planned: readonly PlannedWrite[],
   request: TransactOptions,
 ): PreparedRequest {
@@ -125,10 +125,10 @@ export function prepareTransaction(
       throw validationError('Collection size cannot exceed 4 MB in a transaction');
     };
     const isPartial = faults.draw('partialTransactions');
-    await catalogue.tokens.run({ token, digest, tables }, (others) => {
+    await catalog.tokens.run({ token, digest, tables }, (others) => {
       const commit = () => changeItems(changes, { others, check });
       const work = isPartial ? () => commitInParts(changes, check, faults, commit) : commit;
-      return catalogue.transacting.run(places, conflictOf, work);
+      return catalog.transacting.run(places, conflictOf, work);
     });
     // Without a token a transaction that comes again is another one.
     faults.noteRepeat?.(token === undefined);
@@ -163,20 +163,20 @@ function canceled(errors: readonly (DynamoError | null)[]): DynamoError {
 }
 
 export async function prepareTransactGet(
-  catalogue: Catalogue,
+  catalog: Catalog,
   request: TransactGetItems,
 ): Promise<PreparedRequest> {
   const planned = await allFitting(
     request.TransactItems.map(async ({ Get: get }) => {
       const show = readOwnProjection(get);
       const given = readItem(get.Key);
-      const table = await catalogue.table(get.TableName);
+      const table = await catalog.table(get.TableName);
       return { table, show, items: table.items, key: readKey(table.record.keys, given) };
     }),
   );
   checkDistinct(planned);
   return async (faults) => {
-    const { transacting } = catalogue;
+    const { transacting } = catalog;
     const isWritten = planned.some(({ items }) => transacting.hasWritten(items));
     if (isWritten && faults.draw('conflicts')) throw conflictOf(planned.map((_, at) => at === 0));
     transacting.checkAllFree(planned, conflictOf);

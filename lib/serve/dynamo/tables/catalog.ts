@@ -1,9 +1,9 @@
 /**
- * The catalogue of tables. Each table has an id of its own, and its items are in maps of that id. So a
+ * The catalog of tables. Each table has an id of its own, and its items are in maps of that id. So a
  * table that is deleted and created again is empty at once, while the old items are removed in the
  * background.
  *
- * Invariant: all servers of a cluster share one catalogue object, since it remembers the tables.
+ * Invariant: all servers of a cluster share one catalog object, since it remembers the tables.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -22,7 +22,7 @@ import type { SecondaryIndex } from './secondary-index.ts';
 import { LOG, mapName, partsOf, Table, type TablesEnvironment } from './table.ts';
 import type { TableRecord, TableSettings } from './table-record.ts';
 
-/** Everything in the catalogue is in one group, so that a list of it asks few nodes. */
+/** Everything in the catalog is in one group, so that a list of it asks few nodes. */
 const ALL = 'all';
 
 /**
@@ -37,8 +37,8 @@ const CLEARED_COUNT = 4;
  */
 const registryName = Symbol.for('ringlet.catalogues');
 
-function registry(): WeakMap<DynamoCluster, Catalogue> {
-  const shared = globalThis as { [registryName]?: WeakMap<DynamoCluster, Catalogue> };
+function registry(): WeakMap<DynamoCluster, Catalog> {
+  const shared = globalThis as { [registryName]?: WeakMap<DynamoCluster, Catalog> };
   shared[registryName] ??= new WeakMap();
   return shared[registryName];
 }
@@ -53,7 +53,7 @@ export interface Lags {
   readonly expiryMs: number;
 }
 
-export class Catalogue {
+export class Catalog {
   readonly transacting = new TransactionHolds();
   readonly tokens: ClientTokens;
   /** The lags of each server of the cluster, as they are now. */
@@ -80,10 +80,10 @@ export class Catalogue {
   /** True once `known` has all tables that may have items: nobody uses a table that it lacks. */
   private areUsedKnown = false;
 
-  static of(cluster: DynamoCluster): Catalogue {
-    const catalogue = registry().get(cluster) ?? new Catalogue(cluster);
-    registry().set(cluster, catalogue);
-    return catalogue;
+  static of(cluster: DynamoCluster): Catalog {
+    const catalog = registry().get(cluster) ?? new Catalog(cluster);
+    registry().set(cluster, catalog);
+    return catalog;
   }
 
   private constructor(cluster: DynamoCluster) {

@@ -1,6 +1,6 @@
-/** The catalogue of DynamoDB's tables while tables are deleted or emptied. */
+/** The catalog of DynamoDB's tables while tables are deleted or emptied. */
 import test from 'ava';
-import { Catalogue } from '../../../lib/serve/dynamo/tables/catalogue.ts';
+import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import {
   type EndedStream,
@@ -25,9 +25,9 @@ test('a table that is deleted while it is looked for does not stay known', async
     },
   };
   const cluster = { map: () => map, transaction: async () => [] } as unknown as DynamoCluster;
-  const catalogue = Catalogue.of(cluster);
-  const early = catalogue.find('users');
-  await catalogue.drop(record);
+  const catalog = Catalog.of(cluster);
+  const early = catalog.find('users');
+  await catalog.drop(record);
   reads[0]!.resolve(record);
   for (let turn = 0; turn < 100; turn++) await null;
   t.is(reads.length, 2, 'it reads again');
@@ -39,13 +39,13 @@ test('a table that is deleted before its creation is answered does not become kn
   const added = Promise.withResolvers<boolean>();
   const map = { add: () => added.promise, get: async () => undefined };
   const cluster = { map: () => map, transaction: async () => [] } as unknown as DynamoCluster;
-  const catalogue = Catalogue.of(cluster);
+  const catalog = Catalog.of(cluster);
   const settings = { indexes: [], stream: null, expiryAttribute: null } as never;
-  const created = catalogue.create('users', settings, 'first');
-  await catalogue.drop({ id: 'first', name: 'users' });
+  const created = catalog.create('users', settings, 'first');
+  await catalog.drop({ id: 'first', name: 'users' });
   added.resolve(true);
   await created;
-  t.is(await catalogue.find('users'), undefined);
+  t.is(await catalog.find('users'), undefined);
 });
 
 test('tables of an earlier run are emptied too', async (t) => {
@@ -65,12 +65,12 @@ test('tables of an earlier run are emptied too', async (t) => {
   const transaction = async (_: unknown, decide: (found: unknown[]) => [TableRecord, true]) => {
     [record] = decide([record, undefined]);
   };
-  const catalogue = Catalogue.of({ map: () => map, transaction } as unknown as DynamoCluster);
-  await catalogue.clear();
+  const catalog = Catalog.of({ map: () => map, transaction } as unknown as DynamoCluster);
+  await catalog.clear();
   const { id } = record;
   t.not(id, 'first');
-  t.is((await catalogue.find('users'))?.record.id, id);
-  await catalogue.clear();
+  t.is((await catalog.find('users'))?.record.id, id);
+  await catalog.clear();
   t.is(record.id, id, 'nothing was written');
 });
 
