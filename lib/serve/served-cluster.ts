@@ -2,7 +2,7 @@
 import { checkOneOf, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
 import { createControl } from './control.ts';
-import { refuseAsAlternator } from './dynamo/alternator.ts';
+import { checkAlternatorSupport } from './dynamo/alternator.ts';
 import { DynamoServer } from './dynamo/server.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { FaultSelector } from './fault-selector.ts';
@@ -74,7 +74,7 @@ export async function openServed(
   if (host === '') throw invalidOption('host', host, 'a host name or an IP address');
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
-  const check = like === 'alternator' ? refuseAsAlternator : undefined;
+  const check = like === 'alternator' ? checkAlternatorSupport : undefined;
   const faults = new Faults(cluster, seed, trial);
   // Without the option the cluster keeps what its program has done to links and nodes.
   if (given.faults !== undefined) await faults.set(given.faults);

@@ -36,7 +36,7 @@ const NAME_LENGTH_MAX = 192;
 const NAMES_LENGTH_MAX = { local: 220, global: 221 };
 
 /** @throws {DynamoError} UnknownOperationException, ValidationException */
-export function refuseAsAlternator(name: string, given: unknown): void {
+export function checkAlternatorSupport(name: string, given: unknown): void {
   if (!operations.has(name)) {
     throw new DynamoError('UnknownOperationException', `Unsupported operation ${name}`);
   }

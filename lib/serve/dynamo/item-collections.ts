@@ -18,7 +18,7 @@ import { attributeOf, type Item, readItem } from './values/attribute-value.ts';
 import { itemSize } from './values/item-size.ts';
 
 export type WriteRequest = PutItem | UpdateItem | DeleteItem | BatchWriteItem | TransactWriteItems;
-type WriteAnswer = { readonly UnprocessedItems?: BatchWriteItem['RequestItems'] };
+type WriteResponse = { readonly UnprocessedItems?: BatchWriteItem['RequestItems'] };
 
 interface CollectionSize {
   readonly ItemCollectionKey: Item;
@@ -52,7 +52,7 @@ type Written = readonly [table: string, given: Readonly<Record<string, unknown>>
 
 function writtenItems(
   request: WriteRequest,
-  { UnprocessedItems: unprocessed = {} }: WriteAnswer,
+  { UnprocessedItems: unprocessed = {} }: WriteResponse,
 ): Written[] {
   if ('TableName' in request) return [writtenBy(request)];
   if ('TransactItems' in request) {

@@ -9,13 +9,13 @@ import { dateAt, hostTime, setImmediate } from '../../../workers/system/host-tim
 import type { MemoryBudget } from '../memory-budget.ts';
 import { ADDRESS_HEADER, CALLER_HEADER, INVOCATION_HEADER } from '../sender.ts';
 import {
-  type Answer,
   type ApiRequest,
+  type ApiResponse,
   acceptedType,
   headersOf,
   type RequestClient,
   type RequestHeaders,
-} from './answers.ts';
+} from './request-handler.ts';
 
 /**
  * Most languages send the head and the body one after the other, and a large body in pieces of 64 KB. Who sends
@@ -38,7 +38,7 @@ interface QuickOptions {
    */
   readonly keepAliveMs: number;
   /** Never fails. */
-  readonly answer: (request: ApiRequest, client: RequestClient) => Promise<Answer>;
+  readonly handle: (request: ApiRequest, client: RequestClient) => Promise<ApiResponse>;
   /** Gets the connection, with what has arrived and is not answered. */
   readonly takeOver: (socket: Socket) => void;
 }
@@ -52,7 +52,7 @@ export class QuickConnection implements RequestClient {
   private head: QuickHead | null = null;
   private pieces: Buffer[] = [];
   private missingBytes = 0;
-  private answer: Answer | null = null;
+  private answer: ApiResponse | null = null;
   /** Bytes that the present request and its answer take of `options.memory`. */
   private heldBytes = 0;
 
@@ -86,7 +86,7 @@ export class QuickConnection implements RequestClient {
     return this.socket.destroyed;
   }
 
-  freeOnceTaken(bytes: number): void {
+  releaseWhenSent(bytes: number): void {
     this.heldBytes += bytes;
   }
 
@@ -143,8 +143,8 @@ export class QuickConnection implements RequestClient {
   }
 
   private async respond(request: ApiRequest): Promise<void> {
-    this.answer = await this.options.answer(request, this);
-    sendInTurn(this);
+    this.answer = await this.options.handle(request, this);
+    scheduleSend(this);
   }
 
   send(): void {
@@ -152,11 +152,11 @@ export class QuickConnection implements RequestClient {
     this.answer = null;
     socket.write(textOf(answer!, options.keepAliveMs));
     // The next request waits until the client has taken this answer.
-    if (socket.writableLength === 0) this.onAnswered();
-    else socket.write('', () => this.onAnswered());
+    if (socket.writableLength === 0) this.onResponseSent();
+    else socket.write('', () => this.onResponseSent());
   }
 
-  private onAnswered(): void {
+  private onResponseSent(): void {
     const { socket } = this;
     this.release();
     this.isBusy = false;
@@ -166,23 +166,23 @@ export class QuickConnection implements RequestClient {
 }
 
 /** Connections with an answer, which leaves in this turn of the event loop. */
-let answered: QuickConnection[] = [];
+let readyConnections: QuickConnection[] = [];
 
 /**
  * All answers of a turn leave together. Otherwise each would wake a client that has just gone to sleep,
  * which takes longer than everything else that is done for a request.
  */
-function sendInTurn(connection: QuickConnection): void {
-  if (answered.push(connection) === 1) setImmediate(sendAnswers);
+function scheduleSend(connection: QuickConnection): void {
+  if (readyConnections.push(connection) === 1) setImmediate(sendResponses);
 }
 
-function sendAnswers(): void {
-  const connections = answered;
-  answered = [];
+function sendResponses(): void {
+  const connections = readyConnections;
+  readyConnections = [];
   for (const connection of connections) connection.send();
 }
 
-function textOf(answer: Answer, keepAliveMs: number): string {
+function textOf(answer: ApiResponse, keepAliveMs: number): string {
   const { status, text } = answer;
   const headers = headersOf(answer);
   let head = `HTTP/1.1 ${status} ${reasons[status]}\r\n`;

@@ -98,7 +98,7 @@ async function carryOut(
 ): Promise<object> {
   const { kind } = target;
   await refuseSome(catalog, target, request);
-  let isAnswerLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
+  let isResponseLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
   const spending = Spending.begin(kind, options);
   // The decisions are noted, so that a read can be carried out once more to see whether its items were old.
   const decisions: boolean[] = [];
@@ -131,8 +131,8 @@ async function carryOut(
   if (spending !== null && !target.isBatch) await spendFirst(spending, catalog, target, request);
   const answer = await perform(spending === null ? given : { ...given, spending });
   spending?.settle((answer as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
-  isAnswerLost ||= isRepeatNoticed && request.draw('lostAnswers');
-  if (isAnswerLost) throw new DynamoError('InternalServerError', 'Internal server error');
+  isResponseLost ||= isRepeatNoticed && request.draw('lostAnswers');
+  if (isResponseLost) throw new DynamoError('InternalServerError', 'Internal server error');
   const missed = lags.flatMap((lag) => [...lag.missed]);
   if (missed.length === 0) return answer;
   const next = () => decisions.shift() ?? false;

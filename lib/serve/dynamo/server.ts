@@ -5,7 +5,7 @@
  * | --- | --- |
  * | `quick-connection.ts` | reads it, if it is as SDKs send them; nearly all are |
  * | this file | answers all others, which `node:http` has read, and the rest of their connection |
- * | `answers.ts` | gets it from either: it reads the JSON, and turns what comes back into an answer |
+ * | `request-handler.ts` | gets it from either: it reads the JSON, and turns what comes back into an answer |
  * | `service.ts` | finds the operation, and checks the request |
  * | `operations/` | carries it out |
  * | `tables/table-items.ts` | reads and writes the items, in maps of the cluster |
@@ -16,17 +16,17 @@ import { type FaultDraws, noFaults } from '../faults.ts';
 import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
-import {
-  type Answer,
-  acceptedType,
-  answerOf,
-  answerTo,
-  CONTENT_TYPE,
-  headersOf,
-  type RequestClient,
-} from './answers.ts';
 import { DynamoError } from './errors.ts';
 import { QuickConnection } from './quick-connection.ts';
+import {
+  type ApiResponse,
+  acceptedType,
+  CONTENT_TYPE,
+  errorResponse,
+  handleRequest,
+  headersOf,
+  type RequestClient,
+} from './request-handler.ts';
 import { RequestBodies, tooMany } from './request-memory.ts';
 import { DynamoService, type RequestCheck } from './service.ts';
 import { TableSpaces } from './table-spaces.ts';
@@ -118,7 +118,7 @@ export class DynamoServer {
         new QuickConnection(socket, {
           memory,
           keepAliveMs,
-          answer: (request, client) => answerTo(spaces, memory, request, client),
+          handle: (request, client) => handleRequest(spaces, memory, request, client),
           takeOver: () => takeOver!.call(server, socket),
         });
       });
@@ -166,10 +166,10 @@ export class DynamoServer {
 function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
   const bodies = new RequestBodies(memory);
   /** For each connection the end of its last request. */
-  const ends = new WeakMap<Socket, Promise<unknown>>();
+  const lastResponseClosed = new WeakMap<Socket, Promise<unknown>>();
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { headers, socket } = request;
-    const other = answerToOther(request);
+    const other = nonApiResponse(request);
     if (other !== null) {
       request.resume();
       // Some do not read the answer, and their process would go on as long as the connection.
@@ -181,16 +181,16 @@ function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
     response.on('timeout', () => {
       if (socket.writableLength > 0) socket.destroy();
     });
-    const earlier = ends.get(socket);
-    ends.set(socket, new Promise((resolve) => response.on('close', resolve)));
+    const earlier = lastResponseClosed.get(socket);
+    lastResponseClosed.set(socket, new Promise((resolve) => response.on('close', resolve)));
     const body = await bodies.read(request, response, Number(headers['content-length']));
     await earlier;
     if (socket.destroyed || body === 'cut off') return;
-    if (body === 'too large') send(response, textAnswer(413, ''));
-    else if (body === 'too many') send(response, answerOf(tooMany(), acceptedType(headers)!));
+    if (body === 'too large') send(response, textResponse(413, ''));
+    else if (body === 'too many') send(response, errorResponse(tooMany(), acceptedType(headers)!));
     else {
       const client = clientOf(response, socket, memory);
-      send(response, await answerTo(spaces, memory, { headers, body }, client));
+      send(response, await handleRequest(spaces, memory, { headers, body }, client));
     }
   };
 }
@@ -200,7 +200,7 @@ function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget
     get isGone() {
       return socket.destroyed;
     },
-    freeOnceTaken(bytes) {
+    releaseWhenSent(bytes) {
       // The response of a client that has gone tells nobody any more that it is closed.
       if (socket.destroyed) memory.change(-bytes);
       else response.once('close', () => memory.change(-bytes));
@@ -209,9 +209,9 @@ function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget
 }
 
 /** With a text Node.js writes head and body at once, which costs a third less than one after the other. */
-function send(response: ServerResponse, answer: Answer): void {
-  response.writeHead(answer.status, headersOf(answer));
-  response.end(answer.text);
+function send(response: ServerResponse, apiResponse: ApiResponse): void {
+  response.writeHead(apiResponse.status, headersOf(apiResponse));
+  response.end(apiResponse.text);
 }
 
 /**
@@ -219,11 +219,11 @@ function send(response: ServerResponse, answer: Answer): void {
  *
  * @returns `null` if the request calls an operation
  */
-function answerToOther(request: IncomingMessage): Answer | null {
-  if (isHealthCheck(request)) return answerToHealthCheck(request);
-  const reason = reasonAgainst(request);
+function nonApiResponse(request: IncomingMessage): ApiResponse | null {
+  if (isHealthCheck(request)) return healthCheckResponse(request);
+  const reason = rejectionReason(request);
   if (reason === null) return null;
-  return textAnswer(404, `<UnknownOperationException/>\n${reason}\n`);
+  return textResponse(404, `<UnknownOperationException/>\n${reason}\n`);
 }
 
 function isHealthCheck({ method, url }: IncomingMessage): boolean {
@@ -234,14 +234,14 @@ function isHealthCheck({ method, url }: IncomingMessage): boolean {
  * The service answers 200, which health checks of containers and load balancers expect. DynamoDB Local answers
  * 400, and @shelf/jest-dynamodb waits until it does. Unlike health checks, it does not say who it is.
  */
-function answerToHealthCheck({ headers }: IncomingMessage): Answer {
-  if (headers['user-agent'] !== undefined) return textAnswer(200, 'healthy: Ringlet\n');
+function healthCheckResponse({ headers }: IncomingMessage): ApiResponse {
+  if (headers['user-agent'] !== undefined) return textResponse(200, 'healthy: Ringlet\n');
   const problem = 'Request must contain a valid AWS access key ID';
   const error = new DynamoError('MissingAuthenticationTokenException', problem);
-  return answerOf(error, CONTENT_TYPE);
+  return errorResponse(error, CONTENT_TYPE);
 }
 
-function reasonAgainst({ method, url, headers }: IncomingMessage): string | null {
+function rejectionReason({ method, url, headers }: IncomingMessage): string | null {
   if (method !== 'POST') {
     return `DynamoDB operations require a POST request, but this request is ${method} ${url!.slice(0, SHOWN_LENGTH_MAX)}.`;
   }
@@ -256,6 +256,6 @@ function reasonAgainst({ method, url, headers }: IncomingMessage): string | null
   return `The Content-Type header must be ${CONTENT_TYPE}, but it ${found}.`;
 }
 
-function textAnswer(status: number, text: string): Answer {
+function textResponse(status: number, text: string): ApiResponse {
   return { status, type: 'text/plain', text };
 }

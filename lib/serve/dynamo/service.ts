@@ -54,9 +54,9 @@ type Operation = (
 
 function onTables<T>(
   shape: Shape<T>,
-  answer: (catalog: Catalog, request: T) => Promise<object>,
+  execute: (catalog: Catalog, request: T) => Promise<object>,
 ): Operation {
-  return async (catalog, given) => answer(catalog, readRequest(shape, given));
+  return async (catalog, given) => execute(catalog, readRequest(shape, given));
 }
 
 type ItemRequest = CountedRequest & { readonly ReturnItemCollectionMetrics?: string } & (

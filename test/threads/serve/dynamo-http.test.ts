@@ -260,7 +260,7 @@ test('a request that waits for an earlier one is gone with its connection', asyn
   let takenCount = 0;
   const { client, socket, closed } = await openQuick({
     keepAliveMs: 60_000,
-    answer: () => answer.promise,
+    handle: () => answer.promise,
     takeOver: () => takenCount++,
   });
   for (const text of [`${headOf(2)}{}`, 'for node:http']) {
@@ -278,7 +278,7 @@ test('a client that does not take its answer is hung up on', async (t) => {
   const text = 'x'.repeat(32 * 1024 * 1024);
   const { client, closed } = await openQuick({
     keepAliveMs: 100,
-    answer: async () => ({ status: 200, type: 'text/plain', text }),
+    handle: async () => ({ status: 200, type: 'text/plain', text }),
     takeOver: () => t.fail(),
   });
   client.pause().on('error', () => {});

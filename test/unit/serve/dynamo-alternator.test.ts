@@ -1,6 +1,6 @@
 /** What `--like alternator` refuses: what Alternator lacks, and nothing that it has. */
 import test from 'ava';
-import { refuseAsAlternator } from '../../../lib/serve/dynamo/alternator.ts';
+import { checkAlternatorSupport } from '../../../lib/serve/dynamo/alternator.ts';
 
 /** Together they have 220 characters. */
 const [TableName, IndexName] = ['a'.repeat(192), 'b'.repeat(28)];
@@ -39,7 +39,7 @@ test("serve: Alternator's gaps have its errors", (t) => {
     ],
   ];
   for (const [name, request, message] of refused) {
-    t.throws(() => refuseAsAlternator(name, request), { message });
+    t.throws(() => checkAlternatorSupport(name, request), { message });
   }
   const accepted: [name: string, request: unknown][] = [
     ['CreateTable', { SSESpecification: { Enabled: false }, ProvisionedThroughput: {} }],
@@ -51,5 +51,5 @@ test("serve: Alternator's gaps have its errors", (t) => {
     ['PutItem', null],
     ['UpdateTable', 'text'],
   ];
-  for (const [name, request] of accepted) t.notThrows(() => refuseAsAlternator(name, request));
+  for (const [name, request] of accepted) t.notThrows(() => checkAlternatorSupport(name, request));
 });

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import test from 'ava';
-import { answerTo } from '../../../lib/serve/dynamo/answers.ts';
+import { handleRequest } from '../../../lib/serve/dynamo/request-handler.ts';
 import { RequestBodies, readBytesMaxOf } from '../../../lib/serve/dynamo/request-memory.ts';
 import { MemoryBudget } from '../../../lib/serve/memory-budget.ts';
 
@@ -119,7 +119,7 @@ function openService(memory: MemoryBudget) {
       authorization: 'AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders=host, Signature=c',
     };
     const body = Buffer.from(JSON.stringify(request));
-    const { status } = await answerTo(spaces as never, memory, { headers, body }, client);
+    const { status } = await handleRequest(spaces as never, memory, { headers, body }, client);
     return { status, heldBytes };
   };
   return { ask, calls };

@@ -1,8 +1,8 @@
 /** What DynamoDB's operations answer, without HTTP. */
 import test from 'ava';
-import { unsupported } from '../../../lib/serve/dynamo/answers.ts';
 import { prepareBatchGet } from '../../../lib/serve/dynamo/operations/batches.ts';
 import { unfailing } from '../../../lib/serve/dynamo/request-faults.ts';
+import { unsupported } from '../../../lib/serve/dynamo/request-handler.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';

@@ -30,7 +30,7 @@ import {
 const GET_COUNT_MAX = 100;
 const WRITE_COUNT_MAX = 25;
 /** The first item beyond this and all that follow are left unprocessed. */
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 
 export async function prepareBatchGet(
   catalog: Catalog,
@@ -55,7 +55,7 @@ export async function prepareBatchGet(
   return async (faults) => {
     const readings = plans.map(({ part }) => drawReading(faults, part.ConsistentRead));
     const isLeft = drawUnprocessed(faults, places);
-    const answer = new BatchAnswer();
+    const reader = new BatchReader();
     const responses: Record<string, Item[]> = Object.create(null);
     const unprocessed: Record<string, unknown> = Object.create(null);
     const capacities: object[] = [];
@@ -66,7 +66,7 @@ export async function prepareBatchGet(
       const found: Item[] = [];
       const left: unknown[] = [];
       let units = 0;
-      for (const [index, result] of (await answer.read(reads)).entries()) {
+      for (const [index, result] of (await reader.read(reads)).entries()) {
         if (result === null) {
           left.push(part.Keys[index]);
           continue;
@@ -91,7 +91,7 @@ export async function prepareBatchGet(
 type Result = { readonly value: Item | undefined } | null;
 
 /** Reads items until the answer is full. They never take more memory than that, however large they are. */
-class BatchAnswer {
+class BatchReader {
   private size = 0;
   private isFull = false;
 
@@ -99,7 +99,7 @@ class BatchAnswer {
   async read(reads: readonly ((() => Promise<Item | undefined>) | null)[]): Promise<Result[]> {
     const results: Result[] = [];
     while (results.length < reads.length && !this.isFull) {
-      const count = Math.max(1, Math.floor((ANSWER_BYTES_MAX - this.size) / ITEM_BYTES_MAX));
+      const count = Math.max(1, Math.floor((RESPONSE_BYTES_MAX - this.size) / ITEM_BYTES_MAX));
       const next = reads.slice(results.length, results.length + count);
       const found = await Promise.all(next.map((read) => (read === null ? null : attempt(read))));
       results.push(...found.map((result) => this.take(result)));
@@ -110,7 +110,7 @@ class BatchAnswer {
   private take(result: Result): Result {
     const { value: item } = result ?? {};
     const size = this.size + (item === undefined ? 0 : itemSize(item));
-    this.isFull ||= size > ANSWER_BYTES_MAX;
+    this.isFull ||= size > RESPONSE_BYTES_MAX;
     if (this.isFull) return null;
     this.size = size;
     return result;
@@ -159,8 +159,8 @@ export async function prepareBatchWrite(
         );
         const left = parts.filter((_, index) => results[index] === null);
         if (left.length > 0) unprocessed[name] = left;
-        const answers = results.flatMap((result) => result?.value ?? []);
-        return addCapacities(answers) ?? capacityOf(mode, name, 0);
+        const processed = results.flatMap((result) => result?.value ?? []);
+        return addCapacities(processed) ?? capacityOf(mode, name, 0);
       }),
     );
     return {

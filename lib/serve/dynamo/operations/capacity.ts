@@ -103,9 +103,9 @@ export function consumedByWrite(
 
 /** Adds up what several requests about one table consumed. `undefined` if they do not say. */
 export function addCapacities(
-  answers: readonly { readonly ConsumedCapacity?: object }[],
+  responses: readonly { readonly ConsumedCapacity?: object }[],
 ): object | undefined {
-  const capacities = answers.flatMap(({ ConsumedCapacity: one }) => one ?? []);
+  const capacities = responses.flatMap(({ ConsumedCapacity: one }) => one ?? []);
   return capacities.length === 0 ? undefined : (capacities.reduce(addMembers) as object);
 }
 

@@ -66,7 +66,7 @@ export async function prepareSelect(
       size += page.Items.reduce((sum, item) => sum + itemSize(item), 0);
       const isFull = pages.length === PAGE_QUERY_COUNT_MAX || size >= PAGE_BYTES_MAX;
       if (after !== null || index === count || isFull) {
-        return answer(request, statement, pages, index === count ? null : { index, after });
+        return toResponse(request, statement, pages, index === count ? null : { index, after });
       }
       limit = limit && limit - page.ScannedCount;
       perform = await check({ index, after }, limit);
@@ -130,7 +130,7 @@ function shareDraw(faults: RequestFaults, isConsistent: boolean | undefined): Re
   return { ...faults, draw: (kind) => kind === 'staleReads' && isStale };
 }
 
-function answer(
+function toResponse(
   request: ExecuteStatement,
   { paths }: Select,
   pages: readonly Page[],

@@ -39,7 +39,7 @@ interface Plan {
   check(): Promise<PreparedRequest>;
 }
 
-interface Answer {
+interface StatementResponse {
   readonly Items: readonly Item[];
   readonly ConsumedCapacity?: object;
 }
@@ -150,7 +150,7 @@ export async function batchExecuteStatement(
   if (new Set(keys).size < keys.length) {
     throw validationError('Provided list of item keys contains duplicates');
   }
-  const answers = new Map<string, Answer[]>();
+  const responsesByTable = new Map<string, StatementResponse[]>();
   const responses = await Promise.all(
     members.map(async ({ plan, perform, error }, index) => {
       if (perform === undefined) return describeError(error!, plan);
@@ -161,8 +161,8 @@ export async function batchExecuteStatement(
           perform,
           targetOf(plan!, statements[index]!),
           context,
-        )) as Answer;
-        answers.set(table, [...(answers.get(table) ?? []), answer]);
+        )) as StatementResponse;
+        responsesByTable.set(table, [...(responsesByTable.get(table) ?? []), answer]);
         const [item] = answer.Items;
         return { TableName: table, ...(item && { Item: item }) };
       } catch (error) {
@@ -170,7 +170,7 @@ export async function batchExecuteStatement(
       }
     }),
   );
-  const capacities = [...answers.values()].map(addCapacities);
+  const capacities = [...responsesByTable.values()].map(addCapacities);
   return { Responses: responses, ...(isCounted(mode) && { ConsumedCapacity: capacities }) };
 }
 

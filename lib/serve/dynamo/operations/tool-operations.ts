@@ -2,7 +2,7 @@
  * Questions of deployment tools and consoles about an account, and about a table besides its description.
  *
  * Invariant: nothing is said to exist that does not. So lists of exports are empty, and whoever wants to make one is
- * refused: see `answers.ts`.
+ * refused: see `request-handler.ts`.
  */
 
 import { DynamoError, type DynamoErrorType, validationError } from '../errors.ts';

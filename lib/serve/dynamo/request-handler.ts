@@ -32,10 +32,10 @@ export interface ApiRequest {
 
 export interface RequestClient extends WaitingClient {
   /** Gives bytes back to the memory budget once the client has taken its answer. */
-  freeOnceTaken(bytes: number): void;
+  releaseWhenSent(bytes: number): void;
 }
 
-export interface Answer {
+export interface ApiResponse {
   readonly status: number;
   readonly type: string;
   readonly text: string;
@@ -53,12 +53,12 @@ export function acceptedType({ 'content-type': given = '' }: RequestHeaders): st
 }
 
 /** Never fails. */
-export async function answerTo(
+export async function handleRequest(
   spaces: TableSpaces,
   memory: MemoryBudget,
   { headers, body }: ApiRequest,
   client: RequestClient,
-): Promise<Answer> {
+): Promise<ApiResponse> {
   const type = acceptedType(headers)!;
   const service = spaces.of(headers);
   try {
@@ -67,9 +67,9 @@ export async function answerTo(
     service.check(name, given);
     if (!isOperation(name)) throw unsupported(name);
     checkSignature(headers);
-    const room = memory.reserve(1, readBytesMaxOf(name, given));
+    const reservation = memory.reserve(1, readBytesMaxOf(name, given));
     // Nearly all requests have room at once, and need not wait for it.
-    const reservedBytes = typeof room === 'number' ? room : await room;
+    const reservedBytes = typeof reservation === 'number' ? reservation : await reservation;
     let text = '';
     try {
       // The answers of writes may have taken more than there is. Further ones wait until clients have
@@ -89,10 +89,10 @@ export async function answerTo(
       // count twice.
       memory.change(text.length);
     }
-    client.freeOnceTaken(text.length);
+    client.releaseWhenSent(text.length);
     return { status: 200, type, text };
   } catch (error) {
-    return answerOf(error, type);
+    return errorResponse(error, type);
   }
 }
 
@@ -100,12 +100,12 @@ function textOf(answer: object): string {
   return answer instanceof JsonText ? answer.text : JSON.stringify(answer);
 }
 
-export function answerOf(error: unknown, type: string): Answer {
+export function errorResponse(error: unknown, type: string): ApiResponse {
   const { status, body } = toDynamoError(error);
   return { status, type, text: JSON.stringify(body) };
 }
 
-export function headersOf({ type, text }: Answer): Record<string, string | number> {
+export function headersOf({ type, text }: ApiResponse): Record<string, string | number> {
   return {
     'content-type': type,
     'content-length': Buffer.byteLength(text),
@@ -153,7 +153,7 @@ function checkSignature(headers: RequestHeaders): void {
 
 // Refuses operations that are not there, and names another way if there is one.
 
-const ways: ReadonlyMap<string, string> = new Map([
+const alternatives: ReadonlyMap<string, string> = new Map([
   ['ExportTableToPointInTime', 'use `ringlet export --dynamodb`, which writes the same files'],
   ['ImportTable', 'use `ringlet import`, which reads the same files'],
   [
@@ -164,7 +164,7 @@ const ways: ReadonlyMap<string, string> = new Map([
 
 /** @param name '' if the request names none. */
 export function unsupported(name: string): DynamoError {
-  const way = ways.get(name);
-  const problem = `${name} is not supported by Ringlet${way === undefined ? '' : `: ${way}`}`;
+  const alternative = alternatives.get(name);
+  const problem = `${name} is not supported by Ringlet${alternative === undefined ? '' : `: ${alternative}`}`;
   return new DynamoError('UnknownOperationException', name === '' ? '' : problem);
 }
