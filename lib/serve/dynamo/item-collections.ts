@@ -29,11 +29,11 @@ interface CollectionSize {
 export async function withItemCollections(
   catalog: Catalog,
   request: WriteRequest,
-  answer: object,
+  response: object,
 ): Promise<object> {
   const sizes: Record<string, readonly CollectionSize[]> = Object.create(null);
   try {
-    const written = Map.groupBy(writtenItems(request, answer), ([name]) => name);
+    const written = Map.groupBy(writtenItems(request, response), ([name]) => name);
     for (const [name, items] of written) {
       const found = await measure(catalog, name, items);
       if (found.length > 0) sizes[name] = found;
@@ -43,8 +43,8 @@ export async function withItemCollections(
     if (!isRingletError(error)) throw error;
   }
   const [first] = Object.values(sizes);
-  if (first === undefined) return answer;
-  return { ...answer, ItemCollectionMetrics: 'TableName' in request ? first[0] : sizes };
+  if (first === undefined) return response;
+  return { ...response, ItemCollectionMetrics: 'TableName' in request ? first[0] : sizes };
 }
 
 /** An item that was written, or its key, as the request has it. */

@@ -52,7 +52,7 @@ export class QuickConnection implements RequestClient {
   private head: QuickHead | null = null;
   private pieces: Buffer[] = [];
   private missingBytes = 0;
-  private answer: ApiResponse | null = null;
+  private response: ApiResponse | null = null;
   /** Bytes that the present request and its answer take of `options.memory`. */
   private heldBytes = 0;
 
@@ -143,14 +143,14 @@ export class QuickConnection implements RequestClient {
   }
 
   private async respond(request: ApiRequest): Promise<void> {
-    this.answer = await this.options.handle(request, this);
+    this.response = await this.options.handle(request, this);
     scheduleSend(this);
   }
 
   send(): void {
-    const { socket, options, answer } = this;
-    this.answer = null;
-    socket.write(textOf(answer!, options.keepAliveMs));
+    const { socket, options, response } = this;
+    this.response = null;
+    socket.write(textOf(response!, options.keepAliveMs));
     // The next request waits until the client has taken this answer.
     if (socket.writableLength === 0) this.onResponseSent();
     else socket.write('', () => this.onResponseSent());
@@ -182,9 +182,9 @@ function sendResponses(): void {
   for (const connection of connections) connection.send();
 }
 
-function textOf(answer: ApiResponse, keepAliveMs: number): string {
-  const { status, text } = answer;
-  const headers = headersOf(answer);
+function textOf(response: ApiResponse, keepAliveMs: number): string {
+  const { status, text } = response;
+  const headers = headersOf(response);
   let head = `HTTP/1.1 ${status} ${reasons[status]}\r\n`;
   for (const name in headers) head += `${name}: ${headers[name]}\r\n`;
   const keepAlive = `timeout=${keepAliveMs / 1000}`;

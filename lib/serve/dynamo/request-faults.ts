@@ -80,9 +80,9 @@ export async function withFaults(
   if (!faults.isOn) return perform({ ...unfailing, options, client, sender });
   const request = faults.begin(operation, await nameOfRequest(catalog, target.request), sender);
   try {
-    const answer = await carryOut(catalog, perform, target, request, { options, client, sender });
+    const response = await carryOut(catalog, perform, target, request, { options, client, sender });
     request.end('ok');
-    return answer;
+    return response;
   } catch (error) {
     request.end(toDynamoError(error).type);
     throw error;
@@ -129,21 +129,21 @@ async function carryOut(
     },
   };
   if (spending !== null && !target.isBatch) await spendFirst(spending, catalog, target, request);
-  const answer = await perform(spending === null ? given : { ...given, spending });
-  spending?.settle((answer as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
+  const response = await perform(spending === null ? given : { ...given, spending });
+  spending?.settle((response as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
   isResponseLost ||= isRepeatNoticed && request.draw('lostAnswers');
   if (isResponseLost) throw new DynamoError('InternalServerError', 'Internal server error');
   const missed = lags.flatMap((lag) => [...lag.missed]);
-  if (missed.length === 0) return answer;
+  if (missed.length === 0) return response;
   const next = () => decisions.shift() ?? false;
   const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: unfailing.openLag };
   // While too few nodes are up nobody can tell.
-  const current = await perform(repeated).catch(() => answer);
-  if (isDeepStrictEqual(current, answer)) return answer;
+  const current = await perform(repeated).catch(() => response);
+  if (isDeepStrictEqual(current, response)) return response;
   const isLate = target.index != null && Boolean(options.indexLagMs);
   const isMet = request.meet(isLate ? 'indexLagMs' : 'staleReads');
   if (request.isTried) for (const lag of lags) lag.learn();
-  return isMet ? answer : current;
+  return isMet ? response : current;
 }
 
 /** @throws {DynamoError} for a request that meets a fault before it has done anything */

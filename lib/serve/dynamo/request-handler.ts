@@ -78,7 +78,7 @@ export async function handleRequest(
       // If nobody waits for the answer any more, nothing has happened yet, and nothing needs to.
       if (!client.isGone) {
         const source = { address: headers.host, client, sender: readSender(headers) };
-        text = textOf(await service.answer(name, given, source));
+        text = textOf(await service.handle(name, given, source));
       }
     } finally {
       memory.giveBack(reservedBytes);
@@ -96,8 +96,8 @@ export async function handleRequest(
   }
 }
 
-function textOf(answer: object): string {
-  return answer instanceof JsonText ? answer.text : JSON.stringify(answer);
+function textOf(response: object): string {
+  return response instanceof JsonText ? response.text : JSON.stringify(response);
 }
 
 export function errorResponse(error: unknown, type: string): ApiResponse {

@@ -85,14 +85,14 @@ function onItems<T extends ItemRequest>(
     const perform = await prepare(catalog, request);
     // 4. It reads or writes, and may meet faults.
     const target = targetOf(kind, request);
-    let answer = await withFaults(catalog, perform, target, context);
+    let response = await withFaults(catalog, perform, target, context);
     // 5. The answer gets what the program has asked for, and no more.
     if (asked.ReturnItemCollectionMetrics === 'SIZE') {
-      answer = await withItemCollections(catalog, asked as WriteRequest, answer);
+      response = await withItemCollections(catalog, asked as WriteRequest, response);
     }
     return isLimited || isCounted(asked.ReturnConsumedCapacity)
-      ? withAskedCapacity(answer, asked, target.tables)
-      : answer;
+      ? withAskedCapacity(response, asked, target.tables)
+      : response;
   };
 }
 
@@ -123,9 +123,9 @@ function onStatements<T extends CountedRequest>(
 const operations: Readonly<Record<string, Operation>> = {
   CreateTable: async (catalog, given, { faults, sender }) => {
     const request = readRequest(tableRequests.createTable, given);
-    const answer = await tables.createTable(catalog, request);
+    const response = await tables.createTable(catalog, request);
     if (faults.mayMeet('tableLagMs', sender)) catalog.delay(request.TableName);
-    return answer;
+    return response;
   },
   DescribeTable: onTables(tableRequests.namedTable, tables.describeTable),
   UpdateTable: onTables(tableRequests.updateTable, tables.updateTable),
@@ -258,12 +258,12 @@ export class DynamoService {
    * @throws {DynamoError} whatever goes wrong
    */
   async request(name: string, given: unknown): Promise<object> {
-    const answer = await this.answer(name, given);
-    return answer instanceof JsonText ? (JSON.parse(answer.text || '{}') as object) : answer;
+    const handle = await this.handle(name, given);
+    return handle instanceof JsonText ? (JSON.parse(handle.text || '{}') as object) : handle;
   }
 
   /** As {@link request}, for those who send the answer as JSON. It may be a {@link JsonText}. */
-  async answer(
+  async handle(
     name: string,
     given: unknown,
     { address = '', client, sender = null }: RequestSource = {},
@@ -272,10 +272,10 @@ export class DynamoService {
     faults.notes.requestCount++;
     try {
       const context = { operation: name, faults, client, sender };
-      const answer = await operations[name]!(this.catalog, given, context, address);
+      const handle = await operations[name]!(this.catalog, given, context, address);
       // Either may leave items that nobody can reach.
       if (name === 'DeleteTable' || name === 'UpdateTable') this.clearLater();
-      return answer;
+      return handle;
     } catch (error) {
       throw toDynamoError(error);
     }

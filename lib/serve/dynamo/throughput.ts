@@ -187,14 +187,14 @@ export function counted<T extends CountedRequest>(request: T): T {
  * @param names The tables as the request has called them. One that it has named by its ARN has that in the answer too.
  */
 export function withAskedCapacity(
-  answer: object,
+  response: object,
   { ReturnConsumedCapacity: mode }: CountedRequest,
   names: readonly string[],
 ): object {
-  const { ConsumedCapacity: consumed, ...rest } = answer as {
+  const { ConsumedCapacity: consumed, ...rest } = response as {
     readonly ConsumedCapacity?: Consumed | readonly Consumed[];
   };
-  if (consumed === undefined) return answer;
+  if (consumed === undefined) return response;
   if (!isCounted(mode)) return rest;
   const arns = new Map(names.filter(isArn).map((arn) => [tableNameOf(arn), arn]));
   const all = [consumed].flat().map(({ TableName, CapacityUnits, ...parts }) => ({
@@ -202,5 +202,5 @@ export function withAskedCapacity(
     CapacityUnits,
     ...(mode === 'INDEXES' && parts),
   }));
-  return { ...answer, ConsumedCapacity: Array.isArray(consumed) ? all : all[0] };
+  return { ...response, ConsumedCapacity: Array.isArray(consumed) ? all : all[0] };
 }

@@ -97,7 +97,7 @@ function openService(memory: MemoryBudget) {
   const calls: string[] = [];
   const service = {
     check() {},
-    async answer(name: string) {
+    async handle(name: string) {
       calls.push(name);
       if (name === 'Scan') throw new Error('no quorum');
       return { Attributes: 'x'.repeat(200) };
@@ -108,7 +108,7 @@ function openService(memory: MemoryBudget) {
     let heldBytes = 0;
     const client = {
       isGone: false,
-      freeOnceTaken(bytes: number) {
+      releaseWhenSent(bytes: number) {
         heldBytes += bytes;
       },
     };

@@ -413,7 +413,7 @@ test('a request that reads a whole table for its index ends when its client has 
   const cluster = SimulatedCluster.open({ nodes: 1 });
   const service = new DynamoService(cluster, noFaults);
   const call = (operation: string, request: object, client?: { readonly isGone: boolean }) =>
-    cluster.settle(service.answer(operation, request, client && { client }));
+    cluster.settle(service.handle(operation, request, client && { client }));
   await call('CreateTable', usersBySize);
   for (let at = 0; at < 10; at++) {
     const Item = { id: { S: 'a' }, at: { N: String(at) } };

@@ -156,14 +156,14 @@ export async function batchExecuteStatement(
       if (perform === undefined) return describeError(error!, plan);
       const { table } = plan!;
       try {
-        const answer = (await withFaults(
+        const response = (await withFaults(
           catalog,
           perform,
           targetOf(plan!, statements[index]!),
           context,
         )) as StatementResponse;
-        responsesByTable.set(table, [...(responsesByTable.get(table) ?? []), answer]);
-        const [item] = answer.Items;
+        responsesByTable.set(table, [...(responsesByTable.get(table) ?? []), response]);
+        const [item] = response.Items;
         return { TableName: table, ...(item && { Item: item }) };
       } catch (error) {
         return describeError(toDynamoError(error), plan);
