@@ -3,7 +3,7 @@
  *
  * | | the way of a request |
  * | --- | --- |
- * | `quick-connection.ts` | reads it, if it is as SDKs send them; nearly all are |
+ * | `fast-path-connection.ts` | reads it, if it is as SDKs send them; nearly all are |
  * | this file | answers all others, which `node:http` has read, and the rest of their connection |
  * | `request-handler.ts` | gets it from either: it reads the JSON, and turns what comes back into an answer |
  * | `service.ts` | finds the operation, and checks the request |
@@ -17,7 +17,7 @@ import { authorityOf, closeServer, listenLocally } from '../loopback.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { DYNAMO_PORT } from '../ports.ts';
 import { DynamoError } from './errors.ts';
-import { QuickConnection } from './quick-connection.ts';
+import { FastPathConnection } from './fast-path-connection.ts';
 import {
   type ApiResponse,
   acceptedType,
@@ -115,7 +115,7 @@ export class DynamoServer {
       server.removeAllListeners('connection').on('connection', (socket: Socket) => {
         sockets.add(socket);
         socket.on('close', () => sockets.delete(socket));
-        new QuickConnection(socket, {
+        new FastPathConnection(socket, {
           memory,
           keepAliveMs,
           handle: (request, client) => handleRequest(spaces, memory, request, client),

@@ -8,7 +8,7 @@ import { setImmediate } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { QuickConnection } from '../../../lib/serve/dynamo/quick-connection.ts';
+import { FastPathConnection } from '../../../lib/serve/dynamo/fast-path-connection.ts';
 import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { MemoryBudget } from '../../../lib/serve/memory-budget.ts';
@@ -243,10 +243,10 @@ test('a connection survives requests that are refused', async (t) => {
 
 /** A connection without a server behind it. */
 async function openQuick(
-  options: Omit<ConstructorParameters<typeof QuickConnection>[1], 'memory'>,
+  options: Omit<ConstructorParameters<typeof FastPathConnection>[1], 'memory'>,
 ) {
   const memory = new MemoryBudget();
-  const listener = createServer((socket) => new QuickConnection(socket, { memory, ...options }));
+  const listener = createServer((socket) => new FastPathConnection(socket, { memory, ...options }));
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const client = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   const [socket] = (await once(listener, 'connection')) as [Socket];

@@ -21,7 +21,7 @@ import {
  * Most languages send the head and the body one after the other, and a large body in pieces of 64 KB. Who sends
  * less at a time is left to `node:http`, which limits the time that a request takes.
  */
-const PIECE_COUNT_MAX = 32;
+const CHUNK_COUNT_MAX = 32;
 
 const reasons: Readonly<Record<number, string>> = {
   200: 'OK',
@@ -30,7 +30,7 @@ const reasons: Readonly<Record<number, string>> = {
   503: 'Service Unavailable',
 };
 
-interface QuickOptions {
+interface FastPathOptions {
   readonly memory: MemoryBudget;
   /**
    * The connection ends after this time without a request, or if the client takes nothing of an
@@ -43,20 +43,20 @@ interface QuickOptions {
   readonly takeOver: (socket: Socket) => void;
 }
 
-export class QuickConnection implements RequestClient {
+export class FastPathConnection implements RequestClient {
   private readonly socket: Socket;
-  private readonly options: QuickOptions;
+  private readonly options: FastPathOptions;
   private isBusy = false;
-  private hasEnded = false;
+  private isInputClosed = false;
   /** Head of the next request, until its body is complete. */
-  private head: QuickHead | null = null;
-  private pieces: Buffer[] = [];
+  private head: RequestHead | null = null;
+  private chunks: Buffer[] = [];
   private missingBytes = 0;
   private response: ApiResponse | null = null;
   /** Bytes that the present request and its answer take of `options.memory`. */
   private heldBytes = 0;
 
-  constructor(socket: Socket, options: QuickOptions) {
+  constructor(socket: Socket, options: FastPathOptions) {
     this.socket = socket;
     this.options = options;
     for (const [event, listener] of this.listeners) socket.on(event, listener);
@@ -96,48 +96,48 @@ export class QuickConnection implements RequestClient {
   }
 
   private onEnd(): void {
-    this.hasEnded = true;
+    this.isInputClosed = true;
     if (this.isBusy) return;
     // As `node:http` answers a request that is cut off.
-    const isCutOff = this.pieces.length > 0;
+    const isCutOff = this.chunks.length > 0;
     this.socket.end(isCutOff ? 'HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n' : '');
   }
 
   private onData(bytes: Buffer): void {
-    const { socket, pieces } = this;
+    const { socket, chunks } = this;
     if (this.isBusy) {
       // The stream keeps what is for later, since `node:http` can take over no stream that has ended.
       socket.pause();
       socket.unshift(bytes);
       return;
     }
-    if (pieces.length === 0) {
-      this.head = readQuickHead(bytes);
+    if (chunks.length === 0) {
+      this.head = parseRequestHead(bytes);
       if (this.head !== null) this.missingBytes = this.head.start + this.head.size;
     }
-    pieces.push(bytes);
+    chunks.push(bytes);
     this.missingBytes -= bytes.length;
     const { head, missingBytes } = this;
-    const isUsual = head !== null && missingBytes >= 0 && pieces.length <= PIECE_COUNT_MAX;
+    const isUsual = head !== null && missingBytes >= 0 && chunks.length <= CHUNK_COUNT_MAX;
     if (!isUsual || !this.options.memory.hold(bytes.length)) {
-      this.leave();
+      this.handOff();
       return;
     }
     this.heldBytes += bytes.length;
     if (missingBytes > 0) return;
-    const whole = pieces.length === 1 ? bytes : Buffer.concat(pieces);
-    this.pieces = [];
+    const whole = chunks.length === 1 ? bytes : Buffer.concat(chunks);
+    this.chunks = [];
     this.isBusy = true;
     void this.respond({ headers: head.headers, body: whole.subarray(head.start) });
   }
 
   /** Hands the connection over. */
-  private leave(): void {
-    const { socket, options, pieces } = this;
+  private handOff(): void {
+    const { socket, options, chunks } = this;
     for (const [event, listener] of this.listeners) socket.off(event, listener);
     socket.setTimeout(0);
-    socket.unshift(Buffer.concat(pieces));
-    this.pieces = [];
+    socket.unshift(Buffer.concat(chunks));
+    this.chunks = [];
     this.release();
     options.takeOver(socket);
   }
@@ -160,19 +160,19 @@ export class QuickConnection implements RequestClient {
     const { socket } = this;
     this.release();
     this.isBusy = false;
-    if (this.hasEnded) socket.end();
+    if (this.isInputClosed) socket.end();
     else if (socket.isPaused()) socket.resume();
   }
 }
 
 /** Connections with an answer, which leaves in this turn of the event loop. */
-let readyConnections: QuickConnection[] = [];
+let readyConnections: FastPathConnection[] = [];
 
 /**
  * All answers of a turn leave together. Otherwise each would wake a client that has just gone to sleep,
  * which takes longer than everything else that is done for a request.
  */
-function scheduleSend(connection: QuickConnection): void {
+function scheduleSend(connection: FastPathConnection): void {
   if (readyConnections.push(connection) === 1) setImmediate(sendResponses);
 }
 
@@ -207,7 +207,7 @@ function httpDate(): string {
 // Reads the heads of requests as SDKs send them. Whatever is unusual about one is left to `node:http`.
 
 /** A head, whose body may still be on its way. */
-interface QuickHead {
+interface RequestHead {
   readonly headers: RequestHeaders;
   /** Where the body begins. */
   readonly start: number;
@@ -222,7 +222,7 @@ const FIRST_LINE = 'POST / HTTP/1.1\r\n';
 const HEADERS = /^(?:[\w-]+:[^\r\n\0]*\r\n)+$/;
 
 /** @returns `null` if the request is for `node:http` */
-function readQuickHead(bytes: Buffer): QuickHead | null {
+function parseRequestHead(bytes: Buffer): RequestHead | null {
   const headEnd = bytes.indexOf('\r\n\r\n') + 2;
   const head = bytes.toString('latin1', 0, headEnd);
   if (!head.startsWith(FIRST_LINE)) return null;
