@@ -30,7 +30,7 @@ import {
   withFaults,
 } from './request-faults.ts';
 import * as itemRequests from './requests/item-requests.ts';
-import { toExpressions } from './requests/older-parameters.ts';
+import { toExpressions } from './requests/legacy-parameters.ts';
 import { readRequest, type Shape } from './requests/shapes.ts';
 import * as tableRequests from './requests/table-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';

@@ -4,7 +4,7 @@ import test from 'ava';
 import type { Condition } from '../../../lib/serve/dynamo/expressions/condition-nodes.ts';
 import { isMet } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
 import * as itemRequests from '../../../lib/serve/dynamo/requests/item-requests.ts';
-import { toExpressions } from '../../../lib/serve/dynamo/requests/older-parameters.ts';
+import { toExpressions } from '../../../lib/serve/dynamo/requests/legacy-parameters.ts';
 import { readRequest } from '../../../lib/serve/dynamo/requests/shapes.ts';
 import * as tableRequests from '../../../lib/serve/dynamo/requests/table-requests.ts';
 import * as toolRequests from '../../../lib/serve/dynamo/requests/tool-requests.ts';

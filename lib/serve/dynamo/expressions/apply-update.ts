@@ -33,7 +33,7 @@ type Container = { [step: string | number]: AttributeValue } | AttributeValue[];
 export function applyUpdate(item: Item, actions: readonly Action[]): Item {
   const changes = actions.map((action) => ({
     path: action.path,
-    value: action.isOlder ? olderValueAfter(action, item) : valueAfter(action, item),
+    value: action.isLegacy ? legacyValueAfter(action, item) : valueAfter(action, item),
   }));
   const next = Object.assign(emptyItem(), item);
   for (const name of new Set(changes.map(({ path }) => path[0]))) {
@@ -99,7 +99,7 @@ function copyOf(value: AttributeValue): AttributeValue {
   return { M: copy };
 }
 
-function olderValueAfter(action: Action, item: Item): AttributeValue | undefined {
+function legacyValueAfter(action: Action, item: Item): AttributeValue | undefined {
   try {
     return valueAfter(action, item);
   } catch (error) {

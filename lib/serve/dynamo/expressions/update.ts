@@ -24,7 +24,7 @@ export type Action = (
   | { readonly kind: 'ADD' | 'DELETE'; readonly path: Path; readonly value: ValueOperand }
 ) & {
   /** From `AttributeUpdates`, about which the service has words of its own. */
-  readonly isOlder?: boolean;
+  readonly isLegacy?: boolean;
 };
 
 const sections = ['SET', 'REMOVE', 'ADD', 'DELETE'] as const;

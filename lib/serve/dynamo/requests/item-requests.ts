@@ -2,7 +2,7 @@
 import type { Condition } from '../expressions/condition-nodes.ts';
 import type { Path } from '../expressions/paths.ts';
 import type { Action } from '../expressions/update.ts';
-import { older } from './older-parameters.ts';
+import { legacy } from './legacy-parameters.ts';
 import {
   attributeValue,
   demanded,
@@ -33,7 +33,7 @@ const conditionExpression: Shape<string | Condition> = text();
 
 const projection = {
   ProjectionExpression: text() as Shape<string | readonly Path[]>,
-  AttributesToGet: older('AttributesToGet'),
+  AttributesToGet: legacy('AttributesToGet'),
 };
 
 /** The members of a write that it also has as a part of a transaction. */
@@ -50,8 +50,8 @@ const { ReturnValuesOnConditionCheckFailure, ...leading } = action;
 
 const conditional = {
   ...leading,
-  Expected: older('Expected'),
-  ConditionalOperator: older('ConditionalOperator'),
+  Expected: legacy('Expected'),
+  ConditionalOperator: legacy('ConditionalOperator'),
   ReturnConsumedCapacity: capacity,
   ReturnItemCollectionMetrics: collectionMetrics,
   ReturnValuesOnConditionCheckFailure,
@@ -92,7 +92,7 @@ export const updateItem = structure({
   TableName,
   Key,
   UpdateExpression: text() as Shape<string | readonly Action[]>,
-  AttributeUpdates: older('AttributeUpdates'),
+  AttributeUpdates: legacy('AttributeUpdates'),
   ReturnValues: returnValues,
 });
 export type UpdateItem = RequestOf<typeof updateItem>;
@@ -108,7 +108,7 @@ const listing = {
   ExpressionAttributeNames: names,
   ExpressionAttributeValues: item,
   ReturnConsumedCapacity: capacity,
-  ConditionalOperator: older('ConditionalOperator'),
+  ConditionalOperator: legacy('ConditionalOperator'),
   ...projection,
 };
 
@@ -116,8 +116,8 @@ export const query = structure({
   ...listing,
   KeyConditionExpression: conditionExpression,
   ScanIndexForward: flag,
-  KeyConditions: older('KeyConditions'),
-  QueryFilter: older('QueryFilter'),
+  KeyConditions: legacy('KeyConditions'),
+  QueryFilter: legacy('QueryFilter'),
 });
 export type Query = RequestOf<typeof query>;
 
@@ -126,7 +126,7 @@ export const scan = structure({
   Limit: whole({ min: 1 }),
   Segment: whole({ min: 0, max: SEGMENT_COUNT_MAX - 1 }),
   TotalSegments: whole({ min: 1, max: SEGMENT_COUNT_MAX }),
-  ScanFilter: older('ScanFilter'),
+  ScanFilter: legacy('ScanFilter'),
 });
 export type Scan = RequestOf<typeof scan>;
 

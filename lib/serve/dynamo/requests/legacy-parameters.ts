@@ -141,10 +141,10 @@ const shapes = {
   ConditionalOperator: oneOf('OR', 'AND'),
   KeyConditions: conditions,
 };
-type OlderName = keyof typeof shapes;
-type Older = { readonly [Name in OlderName]?: RequestOf<(typeof shapes)[Name]> };
+type LegacyName = keyof typeof shapes;
+type LegacyParameters = { readonly [Name in LegacyName]?: RequestOf<(typeof shapes)[Name]> };
 
-const olderNames = Object.keys(shapes) as OlderName[];
+const legacyNames = Object.keys(shapes) as LegacyName[];
 const expressionNames = [
   'ProjectionExpression',
   'FilterExpression',
@@ -155,7 +155,7 @@ const expressionNames = [
 type Expressions = { readonly [Name in (typeof expressionNames)[number]]?: unknown };
 
 /** A member of a request that {@link toExpressions} takes out of it, so nobody else can use it. */
-export function older(name: OlderName): Shape<never> {
+export function legacy(name: LegacyName): Shape<never> {
   return shapes[name] as unknown as Shape<never>;
 }
 
@@ -167,33 +167,33 @@ export function older(name: OlderName): Shape<never> {
 export function toExpressions<T extends object>(request: T): T {
   if ('RequestItems' in request) {
     const parts = Object.entries(request.RequestItems as Readonly<Record<string, object>>);
-    const isOlder = parts.some(([, part]) => 'AttributesToGet' in part);
-    if (!isOlder) return request;
+    const isLegacy = parts.some(([, part]) => 'AttributesToGet' in part);
+    if (!isLegacy) return request;
     const next = parts.map(([name, part]) => [name, toExpressions(part)]);
     return { ...request, RequestItems: Object.fromEntries(next) };
   }
-  if (!olderNames.some((name) => name in request)) return request;
-  checkMixture(request);
+  if (!legacyNames.some((name) => name in request)) return request;
+  checkNotMixed(request);
   const others = Object.entries(request).filter(([name]) => !Object.hasOwn(shapes, name));
   return { ...Object.fromEntries(others), ...translate(request) } as T;
 }
 
-function checkMixture(request: Older & Expressions & PlaceholderParameters): void {
+function checkNotMixed(request: LegacyParameters & Expressions & PlaceholderParameters): void {
   const expressions = expressionNames.filter((name) => name in request);
   // `KeyConditions` have always been allowed beside the other expressions of a Query.
-  const olders = olderNames.filter(
+  const legacies = legacyNames.filter(
     (name) => name in request && (name !== 'KeyConditions' || 'KeyConditionExpression' in request),
   );
-  if (expressions.length > 0 && olders.length > 0) {
+  if (expressions.length > 0 && legacies.length > 0) {
     throw validationError(
-      `Can not use both expression and non-expression parameters in the same request: Non-expression parameters: {${olders.join(', ')}} Expression parameters: {${expressions.join(', ')}}`,
+      `Can not use both expression and non-expression parameters in the same request: Non-expression parameters: {${legacies.join(', ')}} Expression parameters: {${expressions.join(', ')}}`,
     );
   }
   // Refuses placeholders that stand in no expression.
   if (expressions.length === 0) new Placeholders(request, { ConditionExpression: undefined });
 }
 
-function translate(request: Older & { readonly Select?: string }): Expressions {
+function translate(request: LegacyParameters & { readonly Select?: string }): Expressions {
   const { AttributesToGet, AttributeUpdates, Expected, KeyConditions } = request;
   const { QueryFilter, ScanFilter, ConditionalOperator } = request;
   const filter = QueryFilter ?? ScanFilter;
@@ -280,7 +280,9 @@ function toCondition(
   return operator.condition({ kind: 'path', path: [name] }, values);
 }
 
-function toKeyConditions(given: NonNullable<Older['KeyConditions']>): readonly Condition[] {
+function toKeyConditions(
+  given: NonNullable<LegacyParameters['KeyConditions']>,
+): readonly Condition[] {
   const conditions = mapEntries(given, toCondition);
   if (conditions.length < 1 || conditions.length > 2) {
     throw validationError('Conditions can be of length 1 or 2 only');
@@ -291,7 +293,10 @@ function toKeyConditions(given: NonNullable<Older['KeyConditions']>): readonly C
 }
 
 /** An entry of `Expected`, which has a form from before there were operators. */
-function toExpectation(name: string, given: NonNullable<Older['Expected']>[string]): Condition {
+function toExpectation(
+  name: string,
+  given: NonNullable<LegacyParameters['Expected']>[string],
+): Condition {
   const { AttributeValueList: list, ComparisonOperator: operator, Exists: exists, Value } = given;
   const fail = (problem: string) => invalidParameter(`${problem} for Attribute: ${name}`);
   if (list !== undefined && Value !== undefined) {
@@ -315,7 +320,7 @@ function toExpectation(name: string, given: NonNullable<Older['Expected']>[strin
   return toCondition(name, { ComparisonOperator: 'EQ', AttributeValueList: [Value] });
 }
 
-function toActions(updates: NonNullable<Older['AttributeUpdates']>): readonly Action[] {
+function toActions(updates: NonNullable<LegacyParameters['AttributeUpdates']>): readonly Action[] {
   return mapEntries(updates, (name, { Action: kind = 'PUT', Value: given }): Action => {
     const path = [name] as const;
     if (given === undefined) {
@@ -325,15 +330,15 @@ function toActions(updates: NonNullable<Older['AttributeUpdates']>): readonly Ac
     const value = valueOperand(readAttributeValue(given));
     if (kind === 'PUT') return { kind: 'SET', path, value };
     const type = typeOf(value.value);
-    if (membersOf(value.value) !== undefined) return { kind, path, value, isOlder: true };
+    if (membersOf(value.value) !== undefined) return { kind, path, value, isLegacy: true };
     if (kind === 'DELETE') {
       throw invalidParameter(`DELETE action with value is not supported for the type ${type}`);
     }
-    if (type === 'N') return { kind, path, value, isOlder: true };
+    if (type === 'N') return { kind, path, value, isLegacy: true };
     if (type !== 'L') throw invalidParameter(`ADD action is not supported for the type ${type}`);
     // An expression adds to numbers and sets alone, but here also to lists.
     const list = { kind: 'if_not_exists', path, otherwise: valueOperand({ L: [] }) } as const;
     const longer = { kind: 'list_append', operands: [list, value] } as const;
-    return { kind: 'SET', path, value: longer, isOlder: true };
+    return { kind: 'SET', path, value: longer, isLegacy: true };
   });
 }
