@@ -10,7 +10,7 @@ import { type View, viewOf } from '../../serve/dynamo/operations/views.ts';
 import { deleteItem, putItem } from '../../serve/dynamo/requests/item-requests.ts';
 import { readRequest } from '../../serve/dynamo/requests/shapes.ts';
 import type { Catalog } from '../../serve/dynamo/tables/catalog.ts';
-import type { SortRange } from '../../serve/dynamo/tables/item-places.ts';
+import type { SortRange } from '../../serve/dynamo/tables/key-layout.ts';
 import {
   type KeyAttribute,
   keyOf,

@@ -238,22 +238,22 @@ function throttled(reasons: readonly ThrottlingReason[]): DynamoError {
  * Decides for each single request of a batch whether it is left unprocessed. One never is, so a program
  * that sends the rest again comes to an end.
  *
- * @param places The item of each single request.
+ * @param refs The item of each single request.
  * @throws {DynamoError} what {@link throttled} returns, if no table has throughput left
  */
 export function drawUnprocessed(
   faults: RequestFaults,
-  places: readonly { readonly table: Table; readonly key: PrimaryKey }[],
+  refs: readonly { readonly table: Table; readonly key: PrimaryKey }[],
 ): boolean[] {
-  const isLeft = places.map(
+  const isLeft = refs.map(
     ({ table, key }) =>
-      places.length > 1 && faults.draw('partialBatches', `${table.record.name} ${nameOfKey(key)}`),
+      refs.length > 1 && faults.draw('partialBatches', `${table.record.name} ${nameOfKey(key)}`),
   );
   if (!isLeft.includes(false)) isLeft[0] = false;
   const { spending } = faults;
   if (spending === undefined) return isLeft;
   const reasons = new Map<string, ThrottlingReason>();
-  for (const [index, { table }] of places.entries()) {
+  for (const [index, { table }] of refs.entries()) {
     const reason = isLeft[index] ? null : spending.take(table);
     if (reason === null) continue;
     isLeft[index] = true;

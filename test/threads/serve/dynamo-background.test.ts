@@ -109,10 +109,10 @@ const withIndexes = (indexes: readonly SecondaryIndex[]) => (record: TableRecord
 });
 
 const itemOf = (id: string) => ({ id: { S: id }, team: { S: 'red' } });
-const placeOf = (id: string) => keyOfItem(keys, itemOf(id));
+const primaryKeyOf = (id: string) => keyOfItem(keys, itemOf(id));
 
 async function put(catalog: Catalog, name: string, id: string): Promise<void> {
-  await (await catalog.table(name)).items.put(placeOf(id), itemOf(id));
+  await (await catalog.table(name)).items.put(primaryKeyOf(id), itemOf(id));
 }
 
 /** Waits for an item in the index of a table, and returns all that are there then. */
@@ -252,7 +252,7 @@ test('a transaction that could not begin holds up nothing', async (t) => {
   const tables = await Promise.all([catalog.table('plain'), catalog.table('logged')]);
   const changes = tables.map(({ items }) => ({
     items,
-    key: placeOf('ann'),
+    key: primaryKeyOf('ann'),
     decide: () => itemOf('ann'),
   }));
   await t.throwsAsync(changeItems(changes), { code: 'RINGLET_TIMEOUT' });
@@ -269,7 +269,7 @@ test('a transaction has its items to itself, also in a table that got a stream w
   await catalog.create('first', { ...settings, stream });
   await catalog.create('second', settings);
   const tables = await Promise.all([catalog.table('first'), catalog.table('second')]);
-  const key = placeOf('ann');
+  const key = primaryKeyOf('ann');
   const changes = tables.map(({ items }) => ({ items, key, decide: () => itemOf('ann') }));
   const { changing } = tables[0].items.environment;
   const [first, second] = tables.map(({ items }) => nameOfItem(items, key)) as [string, string];
@@ -330,7 +330,7 @@ test('an item that gets more time while it is deleted stays', async (t) => {
   const { items } = await catalog.table('extended');
   const seconds = Math.floor(Date.now() / 1000);
   const ending = (end: number) => ({ ...itemOf('ann'), end: { N: `${end}` } });
-  await items.put(placeOf('ann'), ending(seconds - 1));
+  await items.put(primaryKeyOf('ann'), ending(seconds - 1));
   const held = holdOne((name) => name === '');
   const ended = Promise.withResolvers<void>();
   hooks.before = held.hook;
@@ -338,10 +338,10 @@ test('an item that gets more time while it is deleted stays', async (t) => {
     if (name === '') ended.resolve();
   };
   await held.reached;
-  await items.put(placeOf('ann'), ending(seconds + 3600));
+  await items.put(primaryKeyOf('ann'), ending(seconds + 3600));
   held.free.resolve();
   await ended.promise;
-  t.deepEqual(await items.get(placeOf('ann'), CURRENT), ending(seconds + 3600));
+  t.deepEqual(await items.get(primaryKeyOf('ann'), CURRENT), ending(seconds + 3600));
   await catalog.drop((await catalog.table('extended')).record);
 });
 
@@ -365,7 +365,7 @@ test('only what has expired in the last five years is deleted, as at the service
   // By the end of the third round a whole sweep has met all items.
   for (let round = 0; round < 3; round++) {
     for (const [id, end] of Object.entries(ends)) {
-      await items.put(placeOf(id), { ...itemOf(id), end } as Item);
+      await items.put(primaryKeyOf(id), { ...itemOf(id), end } as Item);
     }
     await askUntil(async () => !(await idsLeft()).includes('expired'));
   }
@@ -380,7 +380,7 @@ test('an index waits for its lag, until there is none any more', async (t) => {
   await indexedOnce(catalog, 'late', 'first');
   catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
   await put(catalog, 'late', 'second');
-  await (await catalog.table('late')).items.put(placeOf('first'), undefined);
+  await (await catalog.table('late')).items.put(primaryKeyOf('first'), undefined);
   t.deepEqual(await indexed(catalog, 'late', new Lag(3_600_000)), ['first']);
   t.deepEqual(await indexed(catalog, 'late'), ['second']);
 });

@@ -4,7 +4,7 @@
  */
 import { DynamoError } from '../errors.ts';
 import type { PrimaryKey } from '../tables/key-schema.ts';
-import { nameOfItem, type PlacedItem, type TableItems } from '../tables/table-items.ts';
+import { type ItemRef, nameOfItem, type TableItems } from '../tables/table-items.ts';
 
 type OnConflict = (isHeld: readonly boolean[]) => DynamoError;
 
@@ -33,8 +33,8 @@ export class TransactionHolds {
    * @param onConflict Gets for each item whether another transaction has it, if one has any.
    * @returns the names of the items
    */
-  checkAllFree(places: readonly PlacedItem[], onConflict: OnConflict): readonly string[] {
-    const names = places.map(({ items, key }) => nameOfItem(items, key));
+  checkAllFree(refs: readonly ItemRef[], onConflict: OnConflict): readonly string[] {
+    const names = refs.map(({ items, key }) => nameOfItem(items, key));
     const isHeld = names.map((name) => this.names.has(name));
     if (isHeld.includes(true)) throw onConflict(isHeld);
     return names;
@@ -42,13 +42,13 @@ export class TransactionHolds {
 
   /** Runs a transaction that writes, while nobody else may have its items. */
   async run<T>(
-    places: readonly PlacedItem[],
+    refs: readonly ItemRef[],
     onConflict: OnConflict,
     work: () => Promise<T>,
   ): Promise<T> {
-    const names = this.checkAllFree(places, onConflict);
+    const names = this.checkAllFree(refs, onConflict);
     for (const name of names) this.names.add(name);
-    for (const { items } of places) this.written.add(items);
+    for (const { items } of refs) this.written.add(items);
     try {
       return await work();
     } finally {

@@ -25,7 +25,7 @@ import type {
 import { arnOf, tableNameOf } from '../tables/arns.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { itemCodec } from '../tables/item-codec.ts';
-import { itemKeyOf } from '../tables/item-places.ts';
+import { itemKeyOf } from '../tables/key-layout.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import { mapName, type Table } from '../tables/table.ts';

@@ -51,10 +51,10 @@ export async function prepareBatchGet(
       return { name, part, show, table, keys };
     }),
   );
-  const places = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
+  const refs = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
   return async (faults) => {
     const readings = plans.map(({ part }) => drawReading(faults, part.ConsistentRead));
-    const isLeft = drawUnprocessed(faults, places);
+    const isLeft = drawUnprocessed(faults, refs);
     const reader = new BatchReader();
     const responses: Record<string, Item[]> = Object.create(null);
     const unprocessed: Record<string, unknown> = Object.create(null);
@@ -145,9 +145,9 @@ export async function prepareBatchWrite(
       return { name, parts, table, writes };
     }),
   );
-  const places = plans.flatMap(({ table, writes }) => writes.map(({ key }) => ({ table, key })));
+  const refs = plans.flatMap(({ table, writes }) => writes.map(({ key }) => ({ table, key })));
   return async (faults) => {
-    const isLeft = drawUnprocessed(faults, places);
+    const isLeft = drawUnprocessed(faults, refs);
     const { ReturnConsumedCapacity: mode } = request;
     const unprocessed: Record<string, unknown> = Object.create(null);
     const capacities = await Promise.all(

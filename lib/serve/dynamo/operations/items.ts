@@ -22,15 +22,15 @@ export async function prepareGet(catalog: Catalog, request: GetItem): Promise<Pr
   const key = readItem(request.Key);
   const show = readOwnProjection(request);
   const { record, items } = await catalog.table(name);
-  const place = readKey(record.keys, key);
+  const primaryKey = readKey(record.keys, key);
   return async (faults) => {
     const reading = drawReading(faults, request.ConsistentRead);
     const isAsStored = reading.lag === null && items.early.size === 0;
     if (show === wholeItem && !isCounted(mode) && isAsStored) {
-      const text = await items.getText(place, reading.copy);
+      const text = await items.getText(primaryKey, reading.copy);
       return text === undefined ? {} : new JsonText(`{"Item":${text}}`);
     }
-    const item = await items.get(place, reading);
+    const item = await items.get(primaryKey, reading);
     const units = isCounted(mode)
       ? readUnits(itemSize(item ?? NO_ITEM), request.ConsistentRead)
       : 0;

@@ -10,7 +10,7 @@ import { Placeholders } from '../expressions/placeholders.ts';
 import { drawReading, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
 import type { Query, Scan } from '../requests/item-requests.ts';
 import type { Catalog } from '../tables/catalog.ts';
-import { segmentOf } from '../tables/item-places.ts';
+import { segmentOf } from '../tables/key-layout.ts';
 import {
   type KeySchema,
   namesOf,
@@ -25,7 +25,7 @@ import { type Item, readItem } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
 import { itemSize, PageSize } from '../values/item-size.ts';
 import { type CapacityMode, consumed, readUnits } from './capacity.ts';
-import { type Start, shownBy, type View, viewOf } from './views.ts';
+import { type StartKey, shownBy, type View, viewOf } from './views.ts';
 
 /** Chooses the items and the attributes to return. */
 interface Output {
@@ -109,7 +109,7 @@ function readStartKey({ ExclusiveStartKey: given }: Query | Scan): Item | null {
 }
 
 /** Where a further page begins. */
-function readStart(item: Item, view: View, condition: KeyCondition): Start {
+function readStart(item: Item, view: View, condition: KeyCondition): StartKey {
   const start = view.readStart(item);
   const isWithin = partitionAttributes(view.keys).every(({ name }, index) =>
     equalValues(item[name]!, condition.partition[index]!),
@@ -148,7 +148,7 @@ export async function prepareScan(catalog: Catalog, request: Scan): Promise<Prep
   const table = await catalog.table(request.TableName);
   const view = readView(request, table, output);
   const start = after === null ? null : view.readStart(after);
-  if (start !== null && segmentOf(start.place.partition, segment.count) !== segment.index) {
+  if (start !== null && segmentOf(start.viewKey.partition, segment.count) !== segment.index) {
     throw validationError(
       `The provided starting key is invalid: Invalid ExclusiveStartKey. Please use ExclusiveStartKey with correct Segment. TotalSegments: ${count} Segment: ${index}`,
     );

@@ -11,13 +11,7 @@ import type {
 } from '../requests/item-requests.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { readKey } from '../tables/key-schema.ts';
-import {
-  areNew,
-  changeItems,
-  nameOfItem,
-  type PlacedItem,
-  readItems,
-} from '../tables/table-items.ts';
+import { areNew, changeItems, type ItemRef, nameOfItem, readItems } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { type CapacityMode, capacityOf, isCounted, readUnits, writeUnits } from './capacity.ts';
@@ -88,24 +82,24 @@ export function prepareTransaction(
   planned: readonly PlannedWrite[],
   request: TransactOptions,
 ): PreparedRequest {
-  const places = planned.map(({ table: { items }, key }) => ({ items, key }));
-  checkDistinct(places);
+  const refs = planned.map(({ table: { items }, key }) => ({ items, key }));
+  checkDistinct(refs);
   const { ClientRequestToken: token, ReturnConsumedCapacity: mode } = request;
   // Faults may ask for the capacity at one attempt, and not at the next.
   const content = { ...request, ReturnConsumedCapacity: undefined };
   const digest = token === undefined ? '' : digestOf(content).toString('base64');
   const tables = [...new Set(planned.map(({ table }) => table.record))];
   return async (faults) => {
-    const isAlone = faults.isTried && (await areNew(places));
+    const isAlone = faults.isTried && (await areNew(refs));
     if (!isAlone && faults.draw('conflicts')) {
-      throw conflictOf(places.map((_, index) => index === 0));
+      throw conflictOf(refs.map((_, index) => index === 0));
     }
     // All items are decided before the answer says which of them are in the way.
     const errors: (DynamoError | null)[] = [];
     /** For each item the size before or after the write, whichever is larger. */
     const sizes: number[] = [];
-    const changes = places.map((place, index) => ({
-      ...place,
+    const changes = refs.map((ref, index) => ({
+      ...ref,
       sender: faults.sender,
       decide: (old: Item | undefined) => {
         errors[index] = null;
@@ -128,7 +122,7 @@ export function prepareTransaction(
     await catalog.tokens.run({ token, digest, tables }, (others) => {
       const commit = () => changeItems(changes, { others, check });
       const work = isPartial ? () => commitInParts(changes, check, faults, commit) : commit;
-      return catalog.transacting.run(places, conflictOf, work);
+      return catalog.transacting.run(refs, conflictOf, work);
     });
     // Without a token a transaction that comes again is another one.
     faults.noteRepeat?.(token === undefined);
@@ -191,9 +185,9 @@ export async function prepareTransactGet(
   };
 }
 
-function checkDistinct(places: readonly PlacedItem[]): void {
-  const names = new Set(places.map(({ items, key }) => nameOfItem(items, key)));
-  if (names.size === places.length) return;
+function checkDistinct(refs: readonly ItemRef[]): void {
+  const names = new Set(refs.map(({ items, key }) => nameOfItem(items, key)));
+  if (names.size === refs.length) return;
   throw validationError('Transaction request cannot include multiple operations on one item');
 }
 

@@ -12,7 +12,7 @@ import {
   segmentOf,
   segmentRange,
   withHash,
-} from '../tables/item-places.ts';
+} from '../tables/key-layout.ts';
 import {
   type KeySchema,
   keyOfItem,
@@ -44,9 +44,9 @@ interface QueryOptions extends ScanOptions {
 }
 
 /** Where a further page begins: after an item, which has a place in the view and a key of its own. */
-export interface Start {
-  readonly place: PrimaryKey;
-  readonly own: PrimaryKey;
+export interface StartKey {
+  readonly viewKey: PrimaryKey;
+  readonly tableKey: PrimaryKey;
 }
 
 export interface View {
@@ -56,15 +56,15 @@ export interface View {
   /** The attributes of `LastEvaluatedKey`. */
   readonly keyNames: readonly string[];
   /** Reads an `ExclusiveStartKey`. @throws {DynamoError} ValidationException */
-  readStart(given: Item): Start;
+  readStart(given: Item): StartKey;
   /** The items of a partition key in order, those after `start` alone. */
   query(
     partition: Uint8Array,
     range: KeyRange,
-    start: Start | null,
+    start: StartKey | null,
     options: QueryOptions,
   ): AsyncIterable<Item>;
-  scan(segment: Segment, start: Start | null, options: ScanOptions): AsyncIterable<Item>;
+  scan(segment: Segment, start: StartKey | null, options: ScanOptions): AsyncIterable<Item>;
 }
 
 /** @throws {DynamoError} ValidationException */
@@ -86,8 +86,8 @@ function tableView(table: Table): View {
     keyNames: namesOf(keys),
     readStart(given) {
       try {
-        const place = readKey(keys, given);
-        return { place, own: place };
+        const viewKey = readKey(keys, given);
+        return { viewKey, tableKey: viewKey };
       } catch {
         throw invalidStart();
       }
@@ -100,14 +100,14 @@ function tableView(table: Table): View {
       return queryTable(table, partition, wanted, options, reading);
     },
     scan: (segment, start, { limit, reading }) =>
-      scanTable(table, segment, start?.place ?? null, limit, reading),
+      scanTable(table, segment, start?.viewKey ?? null, limit, reading),
   };
 }
 
 async function* single(
   { items }: Table,
   partition: Uint8Array,
-  start: Start | null,
+  start: StartKey | null,
   reading: Reading,
 ): AsyncGenerator<Item> {
   if (start !== null) return;
@@ -116,9 +116,9 @@ async function* single(
 }
 
 /** The start is within the range, so it replaces the bound on its side. */
-function afterStart(range: SortRange, start: Start | null, reverse: boolean): SortRange {
+function afterStart(range: SortRange, start: StartKey | null, reverse: boolean): SortRange {
   if (start === null) return range;
-  const sort = start.place.sort!;
+  const sort = start.viewKey.sort!;
   return reverse ? { ...range, lt: sort, lte: undefined } : { ...range, gt: sort, gte: undefined };
 }
 
@@ -131,9 +131,9 @@ function indexView(table: Table, index: SecondaryIndex): View {
     index,
     keyNames,
     readStart(given) {
-      const place = entryKeyOf(index, keys, given);
-      if (place !== null && Object.keys(given).length === keyNames.length) {
-        return { place, own: keyOfItem(keys, given) };
+      const viewKey = entryKeyOf(index, keys, given);
+      if (viewKey !== null && Object.keys(given).length === keyNames.length) {
+        return { viewKey, tableKey: keyOfItem(keys, given) };
       }
       throw invalidStart();
     },
@@ -148,7 +148,7 @@ function indexView(table: Table, index: SecondaryIndex): View {
     scan(segment, start, options) {
       const { limit, reading } = options;
       const { lag } = reading;
-      if (isGlobal) return scanIndex(table, index, segment, start?.place ?? null, { limit, lag });
+      if (isGlobal) return scanIndex(table, index, segment, start?.viewKey ?? null, { limit, lag });
       return localScan(table, index, segment, start, options);
     },
   };
@@ -181,10 +181,10 @@ async function* localScan(
   table: Table,
   index: SecondaryIndex,
   segment: Segment,
-  start: Start | null,
+  start: StartKey | null,
   { reading, client }: ScanOptions,
 ): AsyncGenerator<Item> {
-  for await (const item of scanTable(table, segment, start?.own ?? null, undefined, reading)) {
+  for await (const item of scanTable(table, segment, start?.tableKey ?? null, undefined, reading)) {
     if (client?.isGone) return;
     if (entryKeyOf(index, table.record.keys, item) !== null) yield item;
   }
@@ -213,7 +213,7 @@ export function queryIndex(
   listing: Listing,
 ): AsyncIterable<Item> {
   const group = withHash(partition);
-  const isWanted = (place: PrimaryKey) => isInPartition(place, partition, range);
+  const isWanted = (viewKey: PrimaryKey) => isInPartition(viewKey, partition, range);
   const queries = [{ equals: group, ...(range as IndexBounds) }];
   return listed(table, index, queries, listing, isWanted);
 }
@@ -227,7 +227,7 @@ export function scanIndex(
   listing: Listing,
 ): AsyncIterable<Item> {
   const { gte, lt } = segmentRange(segment);
-  const isWanted = (place: PrimaryKey) => isInSegment(place, segment, after);
+  const isWanted = (viewKey: PrimaryKey) => isInSegment(viewKey, segment, after);
   if (after === null) return listed(table, index, [{ gte, lt }], listing, isWanted);
   const group = withHash(after.partition);
   const queries = [
@@ -245,23 +245,23 @@ async function* listed(
   index: SecondaryIndex,
   queries: readonly IndexBounds[],
   { limit, reverse = false, lag = null }: Listing,
-  isWanted: (place: PrimaryKey) => boolean,
+  isWanted: (viewKey: PrimaryKey) => boolean,
 ): AsyncGenerator<Item, void, void> {
   const { record, items } = table;
-  const placeOf = (item: Item) => entryKeyOf(index, record.keys, item);
-  const list = async function* (furtherCount: number) {
-    const options = { index: index.id, limit: limit && limit + furtherCount, reverse };
+  const viewKeyOf = (item: Item) => entryKeyOf(index, record.keys, item);
+  const list = async function* (extraCount: number) {
+    const options = { index: index.id, limit: limit && limit + extraCount, reverse };
     for (const query of queries) yield* items.byIndex({ ...options, ...query });
   };
-  const found = listVisible(table, lag, { placeOf, isWanted, isReverse: reverse }, list);
+  const found = listVisible(table, lag, { viewKeyOf, isWanted, isReverse: reverse }, list);
   for await (const item of found) yield projected(index, record.keys, item);
 }
 
 /** The order of a list, and what belongs to it. */
-interface ListedPlaces {
+interface ViewOrder {
   /** `null` if the list has no place for an item. */
-  readonly placeOf: (item: Item) => PrimaryKey | null;
-  readonly isWanted: (place: PrimaryKey) => boolean;
+  readonly viewKeyOf: (item: Item) => PrimaryKey | null;
+  readonly isWanted: (viewKey: PrimaryKey) => boolean;
   readonly isReverse: boolean;
 }
 
@@ -280,8 +280,8 @@ interface Replacement {
 async function* listVisible(
   { record: { keys }, items }: Table,
   lag: Lag | null,
-  { placeOf, isWanted, isReverse }: ListedPlaces,
-  list: (furtherCount: number) => AsyncIterable<Item>,
+  { viewKeyOf, isWanted, isReverse }: ViewOrder,
+  list: (extraCount: number) => AsyncIterable<Item>,
 ): AsyncGenerator<Item, void, void> {
   const replaced = new Map<string, Replacement>(items.early);
   for (const [name, missed] of lag === null ? [] : items.late.read(lag)) {
@@ -297,10 +297,10 @@ async function* listVisible(
   };
   const others = [...replaced.values()]
     .flatMap((replacement) => {
-      const place = replacement.item === undefined ? null : placeOf(replacement.item);
-      return place !== null && isWanted(place) ? [{ place, replacement }] : [];
+      const viewKey = replacement.item === undefined ? null : viewKeyOf(replacement.item);
+      return viewKey !== null && isWanted(viewKey) ? [{ viewKey, replacement }] : [];
     })
-    .sort((a, b) => comparePlaces(a.place, b.place));
+    .sort((a, b) => compareKeys(a.viewKey, b.viewKey));
   if (isReverse) others.reverse();
   let next = others.shift();
   for await (const item of list(replaced.size)) {
@@ -309,7 +309,7 @@ async function* listVisible(
       use(replacement);
       continue;
     }
-    while (next !== undefined && isBefore(next.place, placeOf(item)!, isReverse)) {
+    while (next !== undefined && isBefore(next.viewKey, viewKeyOf(item)!, isReverse)) {
       yield use(next.replacement)!;
       next = others.shift();
     }
@@ -326,13 +326,13 @@ export function queryTable(
   { limit, reverse = false }: Listing,
   { copy, lag }: Reading,
 ): AsyncIterable<Item> {
-  const places = {
-    placeOf: (item: Item) => keyOfItem(table.record.keys, item),
-    isWanted: (place: PrimaryKey) => isInPartition(place, partition, range),
+  const order = {
+    viewKeyOf: (item: Item) => keyOfItem(table.record.keys, item),
+    isWanted: (viewKey: PrimaryKey) => isInPartition(viewKey, partition, range),
     isReverse: reverse,
   };
-  return listVisible(table, lag, places, (furtherCount) =>
-    table.items.query(partition, range, { limit: limit && limit + furtherCount, reverse, copy }),
+  return listVisible(table, lag, order, (extraCount) =>
+    table.items.query(partition, range, { limit: limit && limit + extraCount, reverse, copy }),
   );
 }
 
@@ -344,35 +344,35 @@ export function scanTable(
   limit: number | undefined,
   { copy, lag }: Reading,
 ): AsyncIterable<Item> {
-  const places = {
-    placeOf: (item: Item) => keyOfItem(table.record.keys, item),
-    isWanted: (place: PrimaryKey) => isInSegment(place, segment, after),
+  const order = {
+    viewKeyOf: (item: Item) => keyOfItem(table.record.keys, item),
+    isWanted: (viewKey: PrimaryKey) => isInSegment(viewKey, segment, after),
     isReverse: false,
   };
-  return listVisible(table, lag, places, (furtherCount) =>
-    table.items.scan(segment, after, limit && limit + furtherCount, copy),
+  return listVisible(table, lag, order, (extraCount) =>
+    table.items.scan(segment, after, limit && limit + extraCount, copy),
   );
 }
 
-function isInPartition(place: PrimaryKey, partition: Uint8Array, range: SortRange): boolean {
-  return Buffer.compare(place.partition, partition) === 0 && isWithin(place.sort!, range);
+function isInPartition(viewKey: PrimaryKey, partition: Uint8Array, range: SortRange): boolean {
+  return Buffer.compare(viewKey.partition, partition) === 0 && isWithin(viewKey.sort!, range);
 }
 
 function isInSegment(
-  place: PrimaryKey,
+  viewKey: PrimaryKey,
   { index, count }: Segment,
   after: PrimaryKey | null,
 ): boolean {
-  const isWithin = segmentOf(place.partition, count) === index;
-  return isWithin && (after === null || comparePlaces(place, after) > 0);
+  const isWithin = segmentOf(viewKey.partition, count) === index;
+  return isWithin && (after === null || compareKeys(viewKey, after) > 0);
 }
 
 function isBefore(a: PrimaryKey, b: PrimaryKey, isReverse: boolean): boolean {
-  return comparePlaces(a, b) < 0 !== isReverse;
+  return compareKeys(a, b) < 0 !== isReverse;
 }
 
 /** The order of a table or an index. */
-function comparePlaces(a: PrimaryKey, b: PrimaryKey): number {
+function compareKeys(a: PrimaryKey, b: PrimaryKey): number {
   const order = Buffer.compare(withHash(a.partition), withHash(b.partition));
   return order === 0 && a.sort !== null ? Buffer.compare(a.sort, b.sort!) : order;
 }

@@ -39,7 +39,7 @@ export class StatementReader extends TokenReader<Quoted> {
   }
 
   noteAt(token: Token<Quoted>, problem: string): void {
-    this.note(`${problem} at ${this.describePlace(token)}`);
+    this.note(`${problem} at ${this.describePosition(token)}`);
   }
 
   /** @throws {DynamoError} ValidationException if there is more text, or any mistake */
@@ -63,11 +63,11 @@ export class StatementReader extends TokenReader<Quoted> {
 
   /** A path has something here that it cannot have. */
   wrongComponent(token: Token<Quoted>): DynamoError {
-    return validationError(`Unexpected path component at ${this.describePlace(token)}`);
+    return validationError(`Unexpected path component at ${this.describePosition(token)}`);
   }
 
   /** Line, column and length. */
-  private describePlace({ start, end }: Token<Quoted>): string {
+  private describePosition({ start, end }: Token<Quoted>): string {
     const lines = this.text.slice(0, start).split('\n');
     return `${lines.length}:${lines.at(-1)!.length + 1}:${end - start}`;
   }

@@ -53,8 +53,8 @@ function reportConstraint(
   // A long list of problems would only be cut again.
   if (problems.length >= PROBLEM_COUNT_MAX) return;
   const value = text === null ? ' null' : isHidden ? '' : ` '${shorten(text(), SHOWN_LENGTH_MAX)}'`;
-  const place = shorten(isHidden ? asGiven(path) : path, SHOWN_LENGTH_MAX);
-  problems.push(`Value${value} at '${place}' failed to satisfy constraint: ${constraint}`);
+  const shownPath = shorten(isHidden ? asGiven(path) : path, SHOWN_LENGTH_MAX);
+  problems.push(`Value${value} at '${shownPath}' failed to satisfy constraint: ${constraint}`);
 }
 
 function isWithin(size: number, { min, max }: Bounds): boolean {
@@ -194,12 +194,12 @@ export function whole(bounds: Bounds = {}): Shape<number> {
     },
     check(value, path, problems) {
       if (isWithin(value, bounds)) return;
-      const place = { ...shown(value, path), isHidden };
+      const subject = { ...shown(value, path), isHidden };
       if (min !== undefined && value < min) {
-        report(problems, place, `have value greater than or equal to ${min}`);
+        report(problems, subject, `have value greater than or equal to ${min}`);
       }
       if (max !== undefined && value > max) {
-        report(problems, place, `have value less than or equal to ${max}`);
+        report(problems, subject, `have value less than or equal to ${max}`);
       }
     },
   };
@@ -261,16 +261,16 @@ export function record<T>(
     },
     check(values, path, problems) {
       const entries = Object.entries(values);
-      const place = { path, text: () => showRecord(values) };
+      const subject = { path, text: () => showRecord(values) };
       if (!isWithin(entries.length, bounds)) {
-        reportLength(entries.length, bounds, place, problems);
+        reportLength(entries.length, bounds, subject, problems);
       }
-      if (names !== undefined) checkNames(values, names, place, problems);
+      if (names !== undefined) checkNames(values, names, subject, problems);
       // Lists of a wrong length are reported together.
       if (lengths && entries.some(([, list]) => !isWithin((list as unknown[]).length, lengths))) {
         reportConstraint(
           problems,
-          place,
+          subject,
           `Map value must satisfy constraint: [${rulesOf(lengths)}]`,
         );
       }
@@ -280,7 +280,7 @@ export function record<T>(
 }
 
 /** Names that break a rule are reported together. */
-function checkNames(values: object, rule: NameRule, place: Shown, problems: string[]): void {
+function checkNames(values: object, rule: NameRule, subject: Shown, problems: string[]): void {
   const found: string[] = [];
   for (const name of Object.keys(values))
     if (!rule.isExempt(name)) text(rule).check(name, '', found);
@@ -288,7 +288,7 @@ function checkNames(values: object, rule: NameRule, place: Shown, problems: stri
   const pattern = `Member must satisfy regular expression pattern: ${rule.pattern}`;
   reportConstraint(
     problems,
-    place,
+    subject,
     `Map keys must satisfy constraint: [${rulesOf(rule)}, ${pattern}]`,
   );
 }

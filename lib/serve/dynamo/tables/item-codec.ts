@@ -6,7 +6,7 @@
  */
 import type { Codec, IndexOptions } from '../../../index.ts';
 import type { Item } from '../values/attribute-value.ts';
-import { withHash } from './item-places.ts';
+import { withHash } from './key-layout.ts';
 import type { KeySchema } from './key-schema.ts';
 import { entryKeyOf, type SecondaryIndex } from './secondary-index.ts';
 
@@ -24,9 +24,9 @@ export const itemCodec: Codec<Item> = {
   decode: (bytes) => JSON.parse(textCodec.decode(bytes)) as Item,
   fieldAt(item, path) {
     const { part, index, table } = readPath(path);
-    const place = entryKeyOf({ keys: index }, table, item);
-    if (place === null) return undefined;
-    return part === 'partition' ? withHash(place.partition) : place.sort!;
+    const entryKey = entryKeyOf({ keys: index }, table, item);
+    if (entryKey === null) return undefined;
+    return part === 'partition' ? withHash(entryKey.partition) : entryKey.sort!;
   },
 };
 

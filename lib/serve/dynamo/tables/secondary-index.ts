@@ -14,7 +14,7 @@ import {
   type Item,
   typeOf,
 } from '../values/attribute-value.ts';
-import type { SortRange } from './item-places.ts';
+import type { SortRange } from './key-layout.ts';
 import {
   checkSortLength,
   type KeyAttribute,

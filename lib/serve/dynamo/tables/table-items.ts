@@ -1,4 +1,4 @@
-/** The items of a table, in a map of the cluster: see `item-places.ts`. */
+/** The items of a table, in a map of the cluster: see `key-layout.ts`. */
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
 import type { Sender } from '../../sender.ts';
@@ -8,7 +8,7 @@ import { type Lag, LateChanges } from '../changes/late-changes.ts';
 import type { Item } from '../values/attribute-value.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
 import { itemCodec, textCodec } from './item-codec.ts';
-import { itemKeyOf, type Segment, type SortRange, segmentRange, withHash } from './item-places.ts';
+import { itemKeyOf, type Segment, type SortRange, segmentRange, withHash } from './key-layout.ts';
 import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 
 /** The parts that the tables of a cluster share. */
@@ -118,10 +118,10 @@ export class TableItems {
       await this.change(key, () => item, sender);
       return;
     }
-    const place = itemKeyOf(key);
+    const mapKey = itemKeyOf(key);
     this.beginWrite(null);
     try {
-      await (item === undefined ? this.map.delete(place) : this.map.set(place, item));
+      await (item === undefined ? this.map.delete(mapKey) : this.map.set(mapKey, item));
     } finally {
       this.endWrite(null);
     }
@@ -270,12 +270,12 @@ async function writeChanges(
       started.push(await change.items.beginChange());
     }
     const entries = started.flatMap(({ entry }) => entry ?? []);
-    const places = [
-      ...changes.map(placeOf),
+    const mapItems = [
+      ...changes.map(mapItemOf),
       ...entries.map(({ map, key }) => [map, key] as const),
       ...others.map(({ item }) => item),
     ];
-    await cluster.transaction(places, (values) => {
+    await cluster.transaction(mapItems, (values) => {
       const before = values.slice(0, changes.length) as (Item | undefined)[];
       const after = changes.map(({ decide }, index) => decide(before[index]));
       check();
@@ -299,20 +299,20 @@ async function writeChanges(
 }
 
 /** The table and the key of an item. */
-export type PlacedItem = Pick<ItemChange, 'items' | 'key'>;
+export type ItemRef = Pick<ItemChange, 'items' | 'key'>;
 
 /** Reads several items as of one moment. */
-export async function readItems(places: readonly PlacedItem[]): Promise<(Item | undefined)[]> {
-  const { cluster } = places[0]!.items.environment;
-  return cluster.transaction(places.map(placeOf));
+export async function readItems(refs: readonly ItemRef[]): Promise<(Item | undefined)[]> {
+  const { cluster } = refs[0]!.items.environment;
+  return cluster.transaction(refs.map(mapItemOf));
 }
 
 /** Whether none of these items is there yet. */
-export async function areNew(places: readonly PlacedItem[]): Promise<boolean> {
-  return (await readItems(places)).every((item) => item === undefined);
+export async function areNew(refs: readonly ItemRef[]): Promise<boolean> {
+  return (await readItems(refs)).every((item) => item === undefined);
 }
 
-function placeOf({ items, key }: PlacedItem): ItemOf<Item> {
+function mapItemOf({ items, key }: ItemRef): ItemOf<Item> {
   return [items.map, itemKeyOf(key)];
 }
 
