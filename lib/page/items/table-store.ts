@@ -58,7 +58,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy)
   async function write(planned: PlannedWrite, version: string | null): Promise<Item | undefined> {
     const { table, key, decide } = planned;
     let before: Item | undefined;
-    catalog.transacting.checkFree(table.items, key);
+    catalog.transactionLocks.checkUnlocked(table.items, key);
     await table.items.change(key, (old) => {
       before = old;
       if (version === null && old !== undefined) throw stale('exists');

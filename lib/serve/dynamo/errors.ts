@@ -74,7 +74,7 @@ export class DynamoError extends Error {
  * A key or an item that does not fit its table. A single request is refused for it. In a transaction it is the
  * reason that the item is given, and all others are given theirs.
  */
-export class MisfitError extends DynamoError {
+export class SchemaMismatchError extends DynamoError {
   constructor(message: string) {
     super('ValidationException', message);
   }
@@ -99,8 +99,8 @@ export function invalidParameter(problem: string): DynamoError {
 }
 
 /** The same for an item that does not fit its table. */
-export function misfitItem(problem: string): MisfitError {
-  return new MisfitError(INVALID + problem);
+export function schemaMismatch(problem: string): SchemaMismatchError {
+  return new SchemaMismatchError(INVALID + problem);
 }
 
 /** JSON of the wrong type. */

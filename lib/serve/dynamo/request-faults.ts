@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type DrawnRequest, type FaultDraws, STALE_MS, undisturbed } from '../faults.ts';
 import type { Sender } from '../sender.ts';
 import { Lag } from './changes/late-changes.ts';
-import { conflict } from './changes/transaction-holds.ts';
+import { conflict } from './changes/transaction-locks.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { canonicalText } from './operations/digests.ts';
 import { arnOf, tableNameOf } from './tables/arns.ts';
@@ -166,7 +166,7 @@ async function refuseSome(
   const isSingle = !isBatch && !('TransactItems' in given) && !('TransactStatements' in given);
   if (kind === 'Read' || !isSingle) return;
   const table = await catalog.table(tables[0]!);
-  if (!catalog.transacting.hasWritten(table.items)) return;
+  if (!catalog.transactionLocks.hasWritten(table.items)) return;
   if (request.isTried && (await isNew(table, given))) return;
   if (request.draw('conflicts')) throw conflict();
 }

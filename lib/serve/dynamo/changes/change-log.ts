@@ -45,7 +45,7 @@ export class ChangeLog {
   private readonly sequence: Sequence;
   private readonly pending = new Set<number>();
   /** The changes in {@link pending} of which nobody knows whether they took place. */
-  private readonly doubtful = new Set<number>();
+  private readonly inDoubt = new Set<number>();
 
   /** @param map Its items must expire after {@link CHANGE_TTL_MS}. */
   constructor(map: ClusterMap<Change>, sequence: Sequence) {
@@ -63,16 +63,16 @@ export class ChangeLog {
 
   /** @param error What the write has failed with; `null` if it succeeded. */
   end({ number }: PendingChange, error: unknown): void {
-    if (isRingletError(error) && !error.definite) this.doubtful.add(number);
+    if (isRingletError(error) && !error.definite) this.inDoubt.add(number);
     else this.pending.delete(number);
   }
 
   /** Returns a number up to which all changes are over. */
   async settled(): Promise<number> {
-    for (const number of this.doubtful) {
+    for (const number of this.inDoubt) {
       // A read waits until the cluster has finished the change.
       await this.map.get(keyOf(number));
-      this.doubtful.delete(number);
+      this.inDoubt.delete(number);
       this.pending.delete(number);
     }
     await this.sequence.ready();

@@ -12,7 +12,7 @@ import type { DynamoCluster } from '../tables/dynamo-cluster.ts';
 const TTL_MS = 10 * 60_000;
 
 /** An item that is written in the same step as a transaction. */
-export interface OtherWrite {
+export interface ExtraWrite {
   readonly item: ItemOf;
   readonly value: unknown;
 }
@@ -24,25 +24,25 @@ interface TableVersion {
 }
 
 /** A transaction that took place. */
-interface Done {
+interface CommittedTransaction {
   /** Digest of the request that came with the token. */
   readonly digest: string;
   readonly tables: readonly TableVersion[];
 }
 
-interface Transaction extends Done {
+interface Transaction extends CommittedTransaction {
   readonly token: string | undefined;
 }
 
 export class ClientTokens {
   /** Release 0.2 has written the digest alone. */
-  private readonly done: ClusterMap<Done | string>;
-  private readonly isThere: (table: TableVersion) => Promise<boolean>;
-  private underWay = new Set<string>();
+  private readonly committed: ClusterMap<CommittedTransaction | string>;
+  private readonly tableExists: (table: TableVersion) => Promise<boolean>;
+  private inFlight = new Set<string>();
 
-  constructor(cluster: DynamoCluster, isThere: (table: TableVersion) => Promise<boolean>) {
-    this.done = cluster.map('dynamodb client tokens', { ttlMs: TTL_MS });
-    this.isThere = isThere;
+  constructor(cluster: DynamoCluster, tableExists: (table: TableVersion) => Promise<boolean>) {
+    this.committed = cluster.map('dynamodb client tokens', { ttlMs: TTL_MS });
+    this.tableExists = tableExists;
   }
 
   /**
@@ -52,34 +52,37 @@ export class ClientTokens {
    */
   async run(
     { token, digest, tables }: Transaction,
-    work: (others: readonly OtherWrite[]) => Promise<void>,
+    work: (others: readonly ExtraWrite[]) => Promise<void>,
   ): Promise<void> {
     if (token === undefined) return work([]);
-    const { underWay } = this;
-    if (underWay.has(token)) throw new DynamoError('TransactionInProgressException');
-    underWay.add(token);
+    const { inFlight } = this;
+    if (inFlight.has(token)) throw new DynamoError('TransactionInProgressException');
+    inFlight.add(token);
     try {
       const known = await this.find(token);
       if (known === undefined) {
-        const value: Done = { digest, tables: tables.map(({ name, id }) => ({ name, id })) };
-        await work([{ item: [this.done, token], value }]);
+        const value: CommittedTransaction = {
+          digest,
+          tables: tables.map(({ name, id }) => ({ name, id })),
+        };
+        await work([{ item: [this.committed, token], value }]);
       } else if (typeof known !== 'string' && known.digest !== digest) {
         throw new DynamoError('IdempotentParameterMismatchException');
       }
     } finally {
-      underWay.delete(token);
+      inFlight.delete(token);
     }
   }
 
   /** Lets nobody wait for transactions whose tables were emptied meanwhile. */
-  forgetUnderWay(): void {
-    this.underWay = new Set();
+  clearInFlight(): void {
+    this.inFlight = new Set();
   }
 
-  private async find(token: string): Promise<Done | string | undefined> {
-    const known = await this.done.get(token);
+  private async find(token: string): Promise<CommittedTransaction | string | undefined> {
+    const known = await this.committed.get(token);
     if (known === undefined || typeof known === 'string') return known;
-    const areThere = await Promise.all(known.tables.map(this.isThere));
-    return areThere.includes(false) ? undefined : known;
+    const exist = await Promise.all(known.tables.map(this.tableExists));
+    return exist.includes(false) ? undefined : known;
   }
 }

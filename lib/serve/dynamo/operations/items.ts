@@ -70,7 +70,7 @@ function prepareWrite(
   const { table, key, decide, paths } = planned;
   return async ({ sender, noteRepeat }) => {
     const { items, record } = table;
-    catalog.transacting.checkFree(items, key);
+    catalog.transactionLocks.checkUnlocked(items, key);
     if (!needsOld) {
       await items.put(key, decide(undefined), sender);
       return {};

@@ -1,7 +1,13 @@
 /** TransactWriteItems and TransactGetItems: all of their items, or none. */
 import { commitInParts } from '../changes/partial-commits.ts';
-import { conflict } from '../changes/transaction-holds.ts';
-import { codeOf, DynamoError, MisfitError, toDynamoError, validationError } from '../errors.ts';
+import { conflict } from '../changes/transaction-locks.ts';
+import {
+  codeOf,
+  DynamoError,
+  SchemaMismatchError,
+  toDynamoError,
+  validationError,
+} from '../errors.ts';
 import { readOwnProjection } from '../expressions/expression-reader.ts';
 import type { PreparedRequest } from '../request-faults.ts';
 import type {
@@ -33,7 +39,7 @@ export async function prepareTransactWrite(
   request: TransactWriteItems,
 ): Promise<PreparedRequest> {
   const actions = request.TransactItems.map((action) => planAction(catalog, action));
-  return prepareTransaction(catalog, await allFitting(actions), request);
+  return prepareTransaction(catalog, await allOrCancel(actions), request);
 }
 
 /**
@@ -42,20 +48,20 @@ export async function prepareTransactWrite(
  * @throws {DynamoError} TransactionCanceledException that says of each part whether it fits its table; any other
  * mistake by itself
  */
-async function allFitting<T>(parts: readonly Promise<T>[]): Promise<readonly T[]> {
-  const misfits: (DynamoError | null)[] = parts.map(() => null);
+async function allOrCancel<T>(parts: readonly Promise<T>[]): Promise<readonly T[]> {
+  const mismatches: (DynamoError | null)[] = parts.map(() => null);
   const found = await Promise.all(
     parts.map(async (part, index) => {
       try {
         return [await part];
       } catch (error) {
-        if (!(error instanceof MisfitError)) throw error;
-        misfits[index] = error;
+        if (!(error instanceof SchemaMismatchError)) throw error;
+        mismatches[index] = error;
         return [];
       }
     }),
   );
-  checkAll(misfits);
+  checkAll(mismatches);
   return found.flat(1) as T[];
 }
 
@@ -90,8 +96,8 @@ export function prepareTransaction(
   const digest = token === undefined ? '' : digestOf(content).toString('base64');
   const tables = [...new Set(planned.map(({ table }) => table.record))];
   return async (faults) => {
-    const isAlone = faults.isTried && (await areNew(refs));
-    if (!isAlone && faults.draw('conflicts')) {
+    const createsAllItems = faults.isTried && (await areNew(refs));
+    if (!createsAllItems && faults.draw('conflicts')) {
       throw conflictOf(refs.map((_, index) => index === 0));
     }
     // All items are decided before the answer says which of them are in the way.
@@ -122,7 +128,7 @@ export function prepareTransaction(
     await catalog.tokens.run({ token, digest, tables }, (others) => {
       const commit = () => changeItems(changes, { others, check });
       const work = isPartial ? () => commitInParts(changes, check, faults, commit) : commit;
-      return catalog.transacting.run(refs, conflictOf, work);
+      return catalog.transactionLocks.run(refs, conflictOf, work);
     });
     // Without a token a transaction that comes again is another one.
     faults.noteRepeat?.(token === undefined);
@@ -138,8 +144,8 @@ export function checkAll(errors: readonly (DynamoError | null)[]): void {
   if (errors.some((error) => error !== null)) throw canceled(errors);
 }
 
-function conflictOf(isHeld: readonly boolean[]): DynamoError {
-  return canceled(isHeld.map((isConflict) => (isConflict ? conflict() : null)));
+function conflictOf(isLocked: readonly boolean[]): DynamoError {
+  return canceled(isLocked.map((isConflict) => (isConflict ? conflict() : null)));
 }
 
 function canceled(errors: readonly (DynamoError | null)[]): DynamoError {
@@ -160,7 +166,7 @@ export async function prepareTransactGet(
   catalog: Catalog,
   request: TransactGetItems,
 ): Promise<PreparedRequest> {
-  const planned = await allFitting(
+  const planned = await allOrCancel(
     request.TransactItems.map(async ({ Get: get }) => {
       const show = readOwnProjection(get);
       const given = readItem(get.Key);
@@ -170,10 +176,10 @@ export async function prepareTransactGet(
   );
   checkDistinct(planned);
   return async (faults) => {
-    const { transacting } = catalog;
-    const isWritten = planned.some(({ items }) => transacting.hasWritten(items));
+    const { transactionLocks } = catalog;
+    const isWritten = planned.some(({ items }) => transactionLocks.hasWritten(items));
     if (isWritten && faults.draw('conflicts')) throw conflictOf(planned.map((_, at) => at === 0));
-    transacting.checkAllFree(planned, conflictOf);
+    transactionLocks.checkAllUnlocked(planned, conflictOf);
     const found = await readItems(planned);
     const responses = planned.map(({ show }, index) => {
       const item = found[index];

@@ -13,7 +13,7 @@ import { inParallel, partsOf as partsOfList } from '../../../core/base/parallel.
 import { type ClusterMap, isRingletError } from '../../../index.ts';
 import { Sequence } from '../changes/change-log.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
-import { TransactionHolds } from '../changes/transaction-holds.ts';
+import { TransactionLocks } from '../changes/transaction-locks.ts';
 import { DynamoError } from '../errors.ts';
 import { tableNameOf } from './arns.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
@@ -54,7 +54,7 @@ export interface Lags {
 }
 
 export class Catalog {
-  readonly transacting = new TransactionHolds();
+  readonly transactionLocks = new TransactionLocks();
   readonly tokens: ClientTokens;
   /** The lags of each server of the cluster, as they are now. */
   private readonly lags = new Set<() => Lags>();
@@ -298,7 +298,7 @@ export class Catalog {
     }
     const used = [...this.known.values()].filter(({ items }) => items.mayHaveItems);
     await Promise.all(used.map(({ record }) => this.replace(record, randomUUID())));
-    this.tokens.forgetUnderWay();
+    this.tokens.clearInFlight();
   }
 
   /** @param nextId The id of the empty table that takes the place of the old one; `null`: there is none. */

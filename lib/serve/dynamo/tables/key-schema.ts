@@ -1,5 +1,10 @@
 /** The key of a table or an index: what it is made of, and how it is found in items and requests. */
-import { invalidParameter, MisfitError, misfitItem, validationError } from '../errors.ts';
+import {
+  invalidParameter,
+  SchemaMismatchError,
+  schemaMismatch,
+  validationError,
+} from '../errors.ts';
 import { type AttributeValue, attributeOf, type Item, typeOf } from '../values/attribute-value.ts';
 import { type KeyType, keyBytes } from '../values/key-bytes.ts';
 
@@ -58,15 +63,15 @@ export function keyOf(schema: KeySchema, item: Item): Item {
 /**
  * Finds the key in an item that is written.
  *
- * @throws {DynamoError} ValidationException, as a {@link MisfitError} if it is missing or has another type
+ * @throws {DynamoError} ValidationException, as a {@link SchemaMismatchError} if it is missing or has another type
  */
 export function keyOfItem(schema: KeySchema, item: Item): PrimaryKey {
   for (const { name, type } of keyAttributes(schema)) {
     const value = attributeOf(item, name);
-    if (value === undefined) throw misfitItem(`Missing the key ${name} in the item`);
+    if (value === undefined) throw schemaMismatch(`Missing the key ${name} in the item`);
     const actual = typeOf(value);
     if (actual === type) continue;
-    throw misfitItem(`Type mismatch for key ${name} expected: ${type} actual: ${actual}`);
+    throw schemaMismatch(`Type mismatch for key ${name} expected: ${type} actual: ${actual}`);
   }
   return encodeKey(schema, item);
 }
@@ -74,7 +79,7 @@ export function keyOfItem(schema: KeySchema, item: Item): PrimaryKey {
 /**
  * Reads a `Key` of a request, which has nothing but the key.
  *
- * @throws {DynamoError} ValidationException, as a {@link MisfitError} if it has other attributes or types
+ * @throws {DynamoError} ValidationException, as a {@link SchemaMismatchError} if it has other attributes or types
  */
 export function readKey(schema: KeySchema, key: Item): PrimaryKey {
   const attributes = keyAttributes(schema);
@@ -85,7 +90,7 @@ export function readKey(schema: KeySchema, key: Item): PrimaryKey {
       return value !== undefined && typeOf(value) === type;
     });
   if (isMatching) return encodeKey(schema, key);
-  throw new MisfitError('The provided key element does not match the schema');
+  throw new SchemaMismatchError('The provided key element does not match the schema');
 }
 
 function encodeKey({ partition, sort }: KeySchema, item: Item): PrimaryKey {

@@ -6,7 +6,7 @@
  * own. After each sort attribute of the index come two zero bytes, and each zero byte before them is
  * followed by 255: that keeps the order.
  */
-import { DynamoError, misfitItem, validationError } from '../errors.ts';
+import { DynamoError, schemaMismatch, validationError } from '../errors.ts';
 import {
   type AttributeValue,
   attributeOf,
@@ -157,7 +157,7 @@ export function checkIndexKeys(indexes: readonly SecondaryIndex[], item: Item): 
       const value = attributeOf(item, name);
       if (value === undefined) continue;
       if (typeOf(value) !== type) {
-        throw misfitItem(
+        throw schemaMismatch(
           `Type mismatch for Index Key ${name} Expected: ${type} Actual: ${typeOf(value)} IndexName: ${indexName}`,
         );
       }

@@ -3,7 +3,7 @@ import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
 import type { Sender } from '../../sender.ts';
 import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';
-import type { OtherWrite } from '../changes/client-tokens.ts';
+import type { ExtraWrite } from '../changes/client-tokens.ts';
 import { type Lag, LateChanges } from '../changes/late-changes.ts';
 import type { Item } from '../values/attribute-value.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
@@ -224,7 +224,7 @@ interface StartedChange {
 
 interface ChangeOptions {
   /** Further items of the cluster that are written in the same step. */
-  readonly others?: readonly OtherWrite[];
+  readonly others?: readonly ExtraWrite[];
   /** Called when all is decided. If it throws, nothing is written, and the caller gets its error. */
   readonly check?: () => void;
 }

@@ -6,18 +6,18 @@ import { DynamoError } from '../errors.ts';
 import type { PrimaryKey } from '../tables/key-schema.ts';
 import { type ItemRef, nameOfItem, type TableItems } from '../tables/table-items.ts';
 
-type OnConflict = (isHeld: readonly boolean[]) => DynamoError;
+type OnConflict = (isLocked: readonly boolean[]) => DynamoError;
 
 export function conflict(): DynamoError {
   return new DynamoError('TransactionConflictException', 'Transaction is ongoing for the item');
 }
 
-export class TransactionHolds {
+export class TransactionLocks {
   private readonly names = new Set<string>();
   private readonly written = new WeakSet<TableItems>();
 
   /** @throws {DynamoError} TransactionConflictException */
-  checkFree(items: TableItems, key: PrimaryKey): void {
+  checkUnlocked(items: TableItems, key: PrimaryKey): void {
     if (this.names.size === 0 || !this.names.has(nameOfItem(items, key))) return;
     throw conflict();
   }
@@ -33,10 +33,10 @@ export class TransactionHolds {
    * @param onConflict Gets for each item whether another transaction has it, if one has any.
    * @returns the names of the items
    */
-  checkAllFree(refs: readonly ItemRef[], onConflict: OnConflict): readonly string[] {
+  checkAllUnlocked(refs: readonly ItemRef[], onConflict: OnConflict): readonly string[] {
     const names = refs.map(({ items, key }) => nameOfItem(items, key));
-    const isHeld = names.map((name) => this.names.has(name));
-    if (isHeld.includes(true)) throw onConflict(isHeld);
+    const isLocked = names.map((name) => this.names.has(name));
+    if (isLocked.includes(true)) throw onConflict(isLocked);
     return names;
   }
 
@@ -46,7 +46,7 @@ export class TransactionHolds {
     onConflict: OnConflict,
     work: () => Promise<T>,
   ): Promise<T> {
-    const names = this.checkAllFree(refs, onConflict);
+    const names = this.checkAllUnlocked(refs, onConflict);
     for (const name of names) this.names.add(name);
     for (const { items } of refs) this.written.add(items);
     try {
