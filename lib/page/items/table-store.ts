@@ -21,7 +21,7 @@ import {
   readKey,
   sortBytes,
 } from '../../serve/dynamo/tables/key-schema.ts';
-import type { Reading } from '../../serve/dynamo/tables/table-items.ts';
+import type { ReadConsistency } from '../../serve/dynamo/tables/table-items.ts';
 import type { TableRecord } from '../../serve/dynamo/tables/table-record.ts';
 import {
   type AttributeValue,
@@ -48,7 +48,7 @@ interface Place {
 }
 
 export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy): Store {
-  const reading: Reading = { copy, lag: null };
+  const consistency: ReadConsistency = { copy, lag: null };
 
   function primaryKey({ keys }: TableRecord, json: ItemKeyJson): PrimaryKey {
     return readKey(keys, readItem(readRequest(deleteItem, { TableName: name, Key: json }).Key));
@@ -77,7 +77,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy)
       const keyNames = namesOf(keys);
       const items: ItemSummary[] = [];
       let lookedCount = 0;
-      const found = find(viewOf(table, undefined), filter, after, reading);
+      const found = find(viewOf(table, undefined), filter, after, consistency);
       for await (const { item, isExact } of found) {
         const summary = summaryOf(table.record, item);
         if (isExact || summary.label[0]!.startsWith(filter[0] ?? '')) items.push(summary);
@@ -88,7 +88,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy)
     },
     async read(key) {
       const { record, items } = await catalog.table(name);
-      const item = await items.get(primaryKey(record, key), reading);
+      const item = await items.get(primaryKey(record, key), consistency);
       if (item === undefined) return null;
       return {
         ...summaryOf(record, item),
@@ -124,7 +124,7 @@ async function* find(
   view: View,
   [first = '', second = '']: readonly string[],
   after: unknown,
-  reading: Reading,
+  consistency: ReadConsistency,
 ) {
   const { partition, sort } = view.keys;
   const place = after as Place | null;
@@ -132,7 +132,7 @@ async function* find(
   const exact = first === '' ? null : bytesOf(partition, first, partitionBytes);
   if (exact !== null && place?.isExact !== false) {
     const range = sort === null || second === '' ? {} : rangeOf(sort, second);
-    const options = { limit: undefined, reverse: false, reading };
+    const options = { limit: undefined, reverse: false, consistency };
     if (range !== null) {
       for await (const item of view.query(exact, range, start, options))
         yield { item, isExact: true };
@@ -140,7 +140,7 @@ async function* find(
   }
   if (first !== '' && second !== '') return;
   const rest = place?.isExact ? null : start;
-  const all = { limit: undefined, reading };
+  const all = { limit: undefined, consistency };
   for await (const item of view.scan({ index: 0, count: 1 }, rest, all)) {
     if (exact === null || textOf(item[partition.name]!) !== first) yield { item, isExact: false };
   }

@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type DrawnRequest, type FaultDraws, STALE_MS, undisturbed } from '../faults.ts';
 import type { Sender } from '../sender.ts';
-import { Lag } from './changes/late-changes.ts';
+import { ReplicationLag } from './changes/recent-changes.ts';
 import { conflict } from './changes/transaction-locks.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { canonicalText } from './operations/digests.ts';
@@ -15,7 +15,7 @@ import { arnOf, tableNameOf } from './tables/arns.ts';
 import { type Catalog, notFound } from './tables/catalog.ts';
 import { keyOfItem, nameOfKey, namesOf, type PrimaryKey } from './tables/key-schema.ts';
 import type { Table } from './tables/table.ts';
-import { areNew, CURRENT, type Reading } from './tables/table-items.ts';
+import { areNew, type ReadConsistency, STRONGLY_CONSISTENT } from './tables/table-items.ts';
 import { type Consumed, type RequestKind, Spending, type ThrottlingReason } from './throughput.ts';
 import { readItem } from './values/attribute-value.ts';
 
@@ -36,7 +36,7 @@ export interface RequestFaults
   readonly client?: WaitingClient | undefined;
   readonly sender: Sender | null;
   /** Begins a read that may miss changes up to this age. */
-  readonly openLag: (ms: number) => Lag;
+  readonly openLag: (ms: number) => ReplicationLag;
   /** Is told whether the program would notice that a write has come twice, if it is being tried. */
   readonly noteRepeat?: (isNoticed: boolean) => void;
 }
@@ -46,7 +46,7 @@ export const unfailing: RequestFaults = {
   ...undisturbed,
   options: {},
   sender: null,
-  openLag: () => new Lag(0),
+  openLag: () => new ReplicationLag(0),
 };
 
 export interface WaitingClient {
@@ -106,7 +106,7 @@ async function carryOut(
     decisions.push(decision);
     return decision;
   };
-  const lags: Lag[] = [];
+  const lags: ReplicationLag[] = [];
   let isRepeatNoticed = false;
   const given: RequestFaults = {
     draw: (fault, part) => note(request.draw(fault, part)),
@@ -123,7 +123,7 @@ async function carryOut(
     client,
     sender,
     openLag: (ms: number) => {
-      const lag = new Lag(ms, request.mayMiss, target.index ?? undefined);
+      const lag = new ReplicationLag(ms, request.mayMiss, target.index ?? undefined);
       lags.push(lag);
       return lag;
     },
@@ -142,7 +142,7 @@ async function carryOut(
   if (isDeepStrictEqual(current, response)) return response;
   const isLate = target.index != null && Boolean(options.indexLagMs);
   const isMet = request.meet(isLate ? 'indexLagMs' : 'staleReads');
-  if (request.isTried) for (const lag of lags) lag.learn();
+  if (request.isTried) for (const lag of lags) lag.catchUp();
   return isMet ? response : current;
 }
 
@@ -184,21 +184,21 @@ async function isNew({ record, items }: Table, request: NamedRequest): Promise<b
  *
  * @param isIndex It asks a global index, which is late on command.
  */
-export function drawReading(
+export function chooseConsistency(
   { options, draw, mayMeet, openLag }: RequestFaults,
   isConsistent: boolean | undefined,
   isIndex = false,
-): Reading {
-  if (isConsistent) return CURRENT;
+): ReadConsistency {
+  if (isConsistent) return STRONGLY_CONSISTENT;
   const { staleReads, indexLagMs = 0 } = options;
   const indexMs = isIndex && indexLagMs > 0 && mayMeet('indexLagMs') ? indexLagMs : 0;
   const ms = Math.max(indexMs, draw('staleReads') ? STALE_MS : 0);
   if (ms > 0) return { copy: undefined, lag: openLag(ms) };
   // Only the reads that were drawn may find something old.
-  return staleReads ? CURRENT : ANY_COPY;
+  return staleReads ? STRONGLY_CONSISTENT : ANY_REPLICA;
 }
 
-const ANY_COPY: Reading = { copy: 'any', lag: null };
+const ANY_REPLICA: ReadConsistency = { copy: 'any', lag: null };
 
 /** Takes from each table what the smallest request costs. @throws {DynamoError} what {@link throttled} returns */
 async function spendFirst(

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
-import { Lag } from '../../../lib/serve/dynamo/changes/late-changes.ts';
+import { ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
 import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';
 import { updateTable } from '../../../lib/serve/dynamo/operations/tables.ts';
 import {
@@ -18,7 +18,11 @@ import {
   entryKeyOf,
   type SecondaryIndex,
 } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
-import { CURRENT, changeItems, nameOfItem } from '../../../lib/serve/dynamo/tables/table-items.ts';
+import {
+  changeItems,
+  nameOfItem,
+  STRONGLY_CONSISTENT,
+} from '../../../lib/serve/dynamo/tables/table-items.ts';
 import type { TableRecord, TableSettings } from '../../../lib/serve/dynamo/tables/table-record.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
@@ -123,7 +127,11 @@ async function indexedOnce(catalog: Catalog, name: string, id: string): Promise<
   );
 }
 
-async function indexed(catalog: Catalog, name: string, lag: Lag | null = null): Promise<string[]> {
+async function indexed(
+  catalog: Catalog,
+  name: string,
+  lag: ReplicationLag | null = null,
+): Promise<string[]> {
   const table = await catalog.table(name);
   const [index] = table.record.indexes;
   const found: string[] = [];
@@ -283,7 +291,7 @@ test('a transaction has its items to itself, also in a table that got a stream w
   changing.free([first]);
   await transaction;
   t.deepEqual(wereFree, [false]);
-  t.deepEqual(await tables[1].items.get(key, CURRENT), itemOf('ann'));
+  t.deepEqual(await tables[1].items.get(key, STRONGLY_CONSISTENT), itemOf('ann'));
 });
 
 test('a table keeps settings that change while it is emptied', async (t) => {
@@ -341,7 +349,7 @@ test('an item that gets more time while it is deleted stays', async (t) => {
   await items.put(primaryKeyOf('ann'), ending(seconds + 3600));
   held.free.resolve();
   await ended.promise;
-  t.deepEqual(await items.get(primaryKeyOf('ann'), CURRENT), ending(seconds + 3600));
+  t.deepEqual(await items.get(primaryKeyOf('ann'), STRONGLY_CONSISTENT), ending(seconds + 3600));
   await catalog.drop((await catalog.table('extended')).record);
 });
 
@@ -381,7 +389,7 @@ test('an index waits for its lag, until there is none any more', async (t) => {
   catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
   await put(catalog, 'late', 'second');
   await (await catalog.table('late')).items.put(primaryKeyOf('first'), undefined);
-  t.deepEqual(await indexed(catalog, 'late', new Lag(3_600_000)), ['first']);
+  t.deepEqual(await indexed(catalog, 'late', new ReplicationLag(3_600_000)), ['first']);
   t.deepEqual(await indexed(catalog, 'late'), ['second']);
 });
 
@@ -426,7 +434,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
   const all = { index: 0, count: 1 };
   const gte = sortBytes(index.keys.sort, { N: '2' });
   const from = { gte: sortBytes(own.sort, { S: '12' }) };
-  const read = async (limit: number, reverse: boolean, lag: Lag | null) => {
+  const read = async (limit: number, reverse: boolean, lag: ReplicationLag | null) => {
     const answers: string[] = [];
     const listing = { limit, reverse, lag };
     const reading = { copy: undefined, lag };
@@ -453,7 +461,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
     }
     return answers;
   };
-  const readAll = (lag: Lag | null) =>
+  const readAll = (lag: ReplicationLag | null) =>
     Promise.all([3, 100].flatMap((count) => [read(count, false, lag), read(count, true, lag)]));
   for (let count = 0; count < 60; count++) await changeAny();
   for (let round = 0; round < 3; round++) {
@@ -461,7 +469,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
     const unfollow = catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
     for (let count = 0; count < 4; count++) {
       await changeAny();
-      t.deepEqual(await readAll(new Lag(3_600_000)), before);
+      t.deepEqual(await readAll(new ReplicationLag(3_600_000)), before);
     }
     t.notDeepEqual(await readAll(null), before);
     unfollow();

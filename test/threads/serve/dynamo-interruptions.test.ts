@@ -8,7 +8,7 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import { pause, repeat } from '../../../lib/serve/background.ts';
 import { ChangeLog, Sequence } from '../../../lib/serve/dynamo/changes/change-log.ts';
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
-import { LateChanges } from '../../../lib/serve/dynamo/changes/late-changes.ts';
+import { RecentChanges } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { TableSpaces } from '../../../lib/serve/dynamo/table-spaces.ts';
 import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
@@ -430,9 +430,9 @@ test('the lags of a server end with it', async (t) => {
   const { catalog, table } = await open();
   const unfollow = catalog.follow(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
   catalog.delay(TableName);
-  t.deepEqual([catalog.isCreating(TableName), table.items.late.isOn], [true, true]);
+  t.deepEqual([catalog.isCreating(TableName), table.items.recentChanges.isOn], [true, true]);
   unfollow();
-  t.deepEqual([catalog.isCreating(TableName), table.items.late.isOn], [false, false]);
+  t.deepEqual([catalog.isCreating(TableName), table.items.recentChanges.isOn], [false, false]);
   t.is(Reflect.get(catalog, 'creating').size, 0);
   t.is(Reflect.get(catalog, 'lags').size, 0, 'the server of this test is closed');
 });
@@ -456,10 +456,10 @@ test('a table that is deleted, emptied or loses its time to live is no longer lo
 
 test('changes that no read can miss any more are forgotten, although nobody reads', (t) => {
   let lagMs = 600_000;
-  const late = new LateChanges(() => lagMs);
+  const late = new RecentChanges(() => lagMs);
   const note = (count: number) => {
     for (let index = 0; index < count; index++) {
-      late.note({ partition: Buffer.from('a'), sort: null }, undefined, null);
+      late.record({ partition: Buffer.from('a'), sort: null }, undefined, null);
     }
     return Reflect.get(late, 'changes').length;
   };

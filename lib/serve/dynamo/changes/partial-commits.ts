@@ -39,13 +39,14 @@ export async function commitInParts(
   const versions = await newVersionsOf(changes);
   check();
   if (versions.length < 2 || !faults.meet('partialTransactions')) return commit();
-  const early = someOf(versions, faults.toss);
-  for (const { change, item } of early) change.items.early.set(nameOfKey(change.key), { item });
+  const uncommitted = someOf(versions, faults.toss);
+  for (const { change, item } of uncommitted)
+    change.items.uncommitted.set(nameOfKey(change.key), { item });
   try {
     await hostTime.sleep(PARTIAL_MS);
     await commit();
   } finally {
-    for (const { change } of early) change.items.early.delete(nameOfKey(change.key));
+    for (const { change } of uncommitted) change.items.uncommitted.delete(nameOfKey(change.key));
   }
 }
 

@@ -6,7 +6,7 @@ import { isRingletError } from '../../../core/errors.ts';
 import { validationError } from '../errors.ts';
 import { readOwnProjection } from '../expressions/expression-reader.ts';
 import {
-  drawReading,
+  chooseConsistency,
   drawUnprocessed,
   type PreparedRequest,
   type RequestFaults,
@@ -53,7 +53,7 @@ export async function prepareBatchGet(
   );
   const refs = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
   return async (faults) => {
-    const readings = plans.map(({ part }) => drawReading(faults, part.ConsistentRead));
+    const consistencies = plans.map(({ part }) => chooseConsistency(faults, part.ConsistentRead));
     const isLeft = drawUnprocessed(faults, refs);
     const reader = new BatchReader();
     const responses: Record<string, Item[]> = Object.create(null);
@@ -61,7 +61,7 @@ export async function prepareBatchGet(
     const capacities: object[] = [];
     for (const [index, { name, part, show, table, keys }] of plans.entries()) {
       const reads = keys.map((key) =>
-        isLeft.shift() ? null : () => table.items.get(key, readings[index]!),
+        isLeft.shift() ? null : () => table.items.get(key, consistencies[index]!),
       );
       const found: Item[] = [];
       const left: unknown[] = [];

@@ -5,7 +5,7 @@ import { validationError } from '../errors.ts';
 import { readOwnProjection, wholeItem } from '../expressions/expression-reader.ts';
 import { type Path, project } from '../expressions/paths.ts';
 import { JsonText } from '../json-text.ts';
-import { drawReading, type PreparedRequest } from '../request-faults.ts';
+import { chooseConsistency, type PreparedRequest } from '../request-faults.ts';
 import type { DeleteItem, GetItem, PutItem, UpdateItem } from '../requests/item-requests.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { readKey } from '../tables/key-schema.ts';
@@ -24,13 +24,13 @@ export async function prepareGet(catalog: Catalog, request: GetItem): Promise<Pr
   const { record, items } = await catalog.table(name);
   const primaryKey = readKey(record.keys, key);
   return async (faults) => {
-    const reading = drawReading(faults, request.ConsistentRead);
-    const isAsStored = reading.lag === null && items.early.size === 0;
+    const consistency = chooseConsistency(faults, request.ConsistentRead);
+    const isAsStored = consistency.lag === null && items.uncommitted.size === 0;
     if (show === wholeItem && !isCounted(mode) && isAsStored) {
-      const text = await items.getText(primaryKey, reading.copy);
+      const text = await items.getText(primaryKey, consistency.copy);
       return text === undefined ? {} : new JsonText(`{"Item":${text}}`);
     }
-    const item = await items.get(primaryKey, reading);
+    const item = await items.get(primaryKey, consistency);
     const units = isCounted(mode)
       ? readUnits(itemSize(item ?? NO_ITEM), request.ConsistentRead)
       : 0;

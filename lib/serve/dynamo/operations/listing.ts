@@ -7,7 +7,7 @@ import { readProjection } from '../expressions/expression-reader.ts';
 import { type KeyCondition, readKeyParts, toKeyCondition } from '../expressions/key-condition.ts';
 import { type Path, project } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
-import { drawReading, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
+import { chooseConsistency, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
 import type { Query, Scan } from '../requests/item-requests.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { segmentOf } from '../tables/key-layout.ts';
@@ -62,9 +62,13 @@ export async function prepareQuery(
   const start = after === null ? null : readStart(after, view, condition);
   const options = { limit: request.Limit, reverse: request.ScanIndexForward === false };
   return (faults) => {
-    const reading = drawReading(faults, request.ConsistentRead, view.index?.kind === 'global');
+    const consistency = chooseConsistency(
+      faults,
+      request.ConsistentRead,
+      view.index?.kind === 'global',
+    );
     const { client } = faults;
-    const items = view.query(partition, range, start, { ...options, reading, client });
+    const items = view.query(partition, range, start, { ...options, consistency, client });
     return readPage(request, table, view, items, output, faults);
   };
 }
@@ -154,8 +158,12 @@ export async function prepareScan(catalog: Catalog, request: Scan): Promise<Prep
     );
   }
   return (faults) => {
-    const reading = drawReading(faults, request.ConsistentRead, view.index?.kind === 'global');
-    const options = { limit: request.Limit, reading, client: faults.client };
+    const consistency = chooseConsistency(
+      faults,
+      request.ConsistentRead,
+      view.index?.kind === 'global',
+    );
+    const options = { limit: request.Limit, consistency, client: faults.client };
     const items = view.scan(segment, start, options);
     return readPage(request, table, view, items, output, faults);
   };

@@ -3,7 +3,7 @@
  * changes that a read misses.
  */
 import type { IndexQuery } from '../../../index.ts';
-import type { Lag, LateChange } from '../changes/late-changes.ts';
+import type { RecentChange, ReplicationLag } from '../changes/recent-changes.ts';
 import { validationError } from '../errors.ts';
 import type { RequestFaults } from '../request-faults.ts';
 import {
@@ -29,12 +29,12 @@ import {
   type SecondaryIndex,
 } from '../tables/secondary-index.ts';
 import type { Table } from '../tables/table.ts';
-import type { Reading } from '../tables/table-items.ts';
+import type { ReadConsistency } from '../tables/table-items.ts';
 import type { Item } from '../values/attribute-value.ts';
 
 interface ScanOptions {
   readonly limit: number | undefined;
-  readonly reading: Reading;
+  readonly consistency: ReadConsistency;
   /** Reading ends when its client has gone. A local index may read a whole table for a page. */
   readonly client?: RequestFaults['client'];
 }
@@ -93,14 +93,14 @@ function tableView(table: Table): View {
       }
     },
     query(partition, range, start, options) {
-      const { reading } = options;
+      const { consistency } = options;
       // An item without a sort key is alone in its partition, and in no group of the map.
-      if (keys.sort === null) return single(table, partition, start, reading);
+      if (keys.sort === null) return single(table, partition, start, consistency);
       const wanted = afterStart(range, start, options.reverse);
-      return queryTable(table, partition, wanted, options, reading);
+      return queryTable(table, partition, wanted, options, consistency);
     },
-    scan: (segment, start, { limit, reading }) =>
-      scanTable(table, segment, start?.viewKey ?? null, limit, reading),
+    scan: (segment, start, { limit, consistency }) =>
+      scanTable(table, segment, start?.viewKey ?? null, limit, consistency),
   };
 }
 
@@ -108,10 +108,10 @@ async function* single(
   { items }: Table,
   partition: Uint8Array,
   start: StartKey | null,
-  reading: Reading,
+  consistency: ReadConsistency,
 ): AsyncGenerator<Item> {
   if (start !== null) return;
-  const item = await items.get({ partition, sort: null }, reading);
+  const item = await items.get({ partition, sort: null }, consistency);
   if (item !== undefined) yield item;
 }
 
@@ -139,15 +139,15 @@ function indexView(table: Table, index: SecondaryIndex): View {
     },
     query(partition, range, start, options) {
       const wanted = afterStart(entryRange(range), start, options.reverse);
-      const { reading } = options;
+      const { consistency } = options;
       if (isGlobal)
-        return queryIndex(table, index, partition, wanted, { ...options, lag: reading.lag });
-      const items = queryTable(table, partition, {}, {}, reading);
+        return queryIndex(table, index, partition, wanted, { ...options, lag: consistency.lag });
+      const items = queryTable(table, partition, {}, {}, consistency);
       return sortedBy(index, keys, items, wanted, options);
     },
     scan(segment, start, options) {
-      const { limit, reading } = options;
-      const { lag } = reading;
+      const { limit, consistency } = options;
+      const { lag } = consistency;
       if (isGlobal) return scanIndex(table, index, segment, start?.viewKey ?? null, { limit, lag });
       return localScan(table, index, segment, start, options);
     },
@@ -182,9 +182,15 @@ async function* localScan(
   index: SecondaryIndex,
   segment: Segment,
   start: StartKey | null,
-  { reading, client }: ScanOptions,
+  { consistency, client }: ScanOptions,
 ): AsyncGenerator<Item> {
-  for await (const item of scanTable(table, segment, start?.tableKey ?? null, undefined, reading)) {
+  for await (const item of scanTable(
+    table,
+    segment,
+    start?.tableKey ?? null,
+    undefined,
+    consistency,
+  )) {
     if (client?.isGone) return;
     if (entryKeyOf(index, table.record.keys, item) !== null) yield item;
   }
@@ -201,7 +207,7 @@ function invalidStart() {
 
 interface Listing extends Pick<IndexQuery, 'limit' | 'reverse'> {
   /** Without it the index is as current as its table. */
-  readonly lag?: Lag | null;
+  readonly lag?: ReplicationLag | null;
 }
 
 /** The items of a partition key of the index, in the order of their keys there. */
@@ -269,7 +275,7 @@ interface ViewOrder {
 interface Replacement {
   readonly item: Item | undefined;
   /** The change that a stale read misses. It is absent for a partly visible transaction. */
-  readonly missed?: LateChange;
+  readonly missed?: RecentChange;
 }
 
 /**
@@ -279,12 +285,12 @@ interface Replacement {
  */
 async function* listVisible(
   { record: { keys }, items }: Table,
-  lag: Lag | null,
+  lag: ReplicationLag | null,
   { viewKeyOf, isWanted, isReverse }: ViewOrder,
   list: (extraCount: number) => AsyncIterable<Item>,
 ): AsyncGenerator<Item, void, void> {
-  const replaced = new Map<string, Replacement>(items.early);
-  for (const [name, missed] of lag === null ? [] : items.late.read(lag)) {
+  const replaced = new Map<string, Replacement>(items.uncommitted);
+  for (const [name, missed] of lag === null ? [] : items.recentChanges.read(lag)) {
     replaced.set(name, { item: missed.before, missed });
   }
   if (replaced.size === 0) {
@@ -324,7 +330,7 @@ export function queryTable(
   partition: Uint8Array,
   range: SortRange,
   { limit, reverse = false }: Listing,
-  { copy, lag }: Reading,
+  { copy, lag }: ReadConsistency,
 ): AsyncIterable<Item> {
   const order = {
     viewKeyOf: (item: Item) => keyOfItem(table.record.keys, item),
@@ -342,7 +348,7 @@ export function scanTable(
   segment: Segment,
   after: PrimaryKey | null,
   limit: number | undefined,
-  { copy, lag }: Reading,
+  { copy, lag }: ReadConsistency,
 ): AsyncIterable<Item> {
   const order = {
     viewKeyOf: (item: Item) => keyOfItem(table.record.keys, item),

@@ -4,7 +4,7 @@ import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '
 import type { Sender } from '../../sender.ts';
 import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';
 import type { ExtraWrite } from '../changes/client-tokens.ts';
-import { type Lag, LateChanges } from '../changes/late-changes.ts';
+import { RecentChanges, type ReplicationLag } from '../changes/recent-changes.ts';
 import type { Item } from '../values/attribute-value.ts';
 import type { DynamoCluster } from './dynamo-cluster.ts';
 import { itemCodec, textCodec } from './item-codec.ts';
@@ -21,14 +21,14 @@ export interface TableEnvironment {
 }
 
 /** Decides what a read finds. */
-export interface Reading {
+export interface ReadConsistency {
   /** Which single copy is read. `undefined`: what more than half of the copies know. */
   readonly copy: ListOptions['copy'];
   /** The last changes that it misses; `null` for none. */
-  readonly lag: Lag | null;
+  readonly lag: ReplicationLag | null;
 }
 
-export const CURRENT: Reading = { copy: undefined, lag: null };
+export const STRONGLY_CONSISTENT: ReadConsistency = { copy: undefined, lag: null };
 
 /** Decides what becomes of an item: the next one, or `undefined` for none. */
 export type DecideItem = (old: Item | undefined) => Item | undefined;
@@ -61,9 +61,9 @@ export class TableItems {
   /** Gets all changes. */
   private log: ChangeLog | null = null;
   /** Changes that some reads do not know yet. */
-  readonly late: LateChanges;
+  readonly recentChanges: RecentChanges;
   /** New versions that reads see before their transaction is committed, by {@link nameOfKey}. */
-  readonly early = new Map<string, { readonly item: Item | undefined }>();
+  readonly uncommitted = new Map<string, { readonly item: Item | undefined }>();
   /** Writes under way that go to no log. {@link startLog} waits until there are none. */
   private unloggedCount = 0;
   private unloggedEnd: PromiseWithResolvers<void> | null = null;
@@ -71,7 +71,7 @@ export class TableItems {
   constructor(environment: TableEnvironment, mapName: string, mayHaveItems: boolean) {
     this.mayHaveItems = mayHaveItems;
     this.environment = environment;
-    this.late = new LateChanges(environment.lagMs);
+    this.recentChanges = new RecentChanges(environment.lagMs);
     this.map = environment.cluster.map(mapName, { codec: itemCodec });
     this.texts = environment.cluster.map(mapName, { codec: textCodec });
   }
@@ -93,18 +93,19 @@ export class TableItems {
     this.log = null;
   }
 
-  async get(key: PrimaryKey, { copy, lag }: Reading): Promise<Item | undefined> {
-    const change = lag === null ? undefined : this.late.read(lag).get(nameOfKey(key));
+  async get(key: PrimaryKey, { copy, lag }: ReadConsistency): Promise<Item | undefined> {
+    const change = lag === null ? undefined : this.recentChanges.read(lag).get(nameOfKey(key));
     if (change !== undefined) {
       lag!.missed.add(change);
       return change.before;
     }
-    const early = this.early.size === 0 ? undefined : this.early.get(nameOfKey(key));
-    return early === undefined ? this.map.get(itemKeyOf(key), { copy }) : early.item;
+    const uncommitted =
+      this.uncommitted.size === 0 ? undefined : this.uncommitted.get(nameOfKey(key));
+    return uncommitted === undefined ? this.map.get(itemKeyOf(key), { copy }) : uncommitted.item;
   }
 
   /** The last value as JSON, or that of any copy. */
-  getText(key: PrimaryKey, copy: Reading['copy']): Promise<string | undefined> {
+  getText(key: PrimaryKey, copy: ReadConsistency['copy']): Promise<string | undefined> {
     return this.texts.get(itemKeyOf(key), { copy });
   }
 
@@ -114,7 +115,7 @@ export class TableItems {
    */
   async put(key: PrimaryKey, item: Item | undefined, sender: Sender | null = null): Promise<void> {
     // The log and old reads have to know what the item was before.
-    if (this.log !== null || this.late.isOn) {
+    if (this.log !== null || this.recentChanges.isOn) {
       await this.change(key, () => item, sender);
       return;
     }
@@ -153,11 +154,11 @@ export class TableItems {
     sender: Sender | null = null,
   ): Promise<Changed> {
     let changed!: Changed;
-    const decideAndNote = (before: Item | undefined) => {
+    const decideAndRecord = (before: Item | undefined) => {
       changed = { before, after: decide(before) };
       return changed.after;
     };
-    await changeItems([{ items: this, key, decide: decideAndNote, sender }]);
+    await changeItems([{ items: this, key, decide: decideAndRecord, sender }]);
     return changed;
   }
 
@@ -197,7 +198,7 @@ export class TableItems {
     segment: Segment,
     after: PrimaryKey | null,
     limit: number | undefined,
-    copy: Reading['copy'],
+    copy: ReadConsistency['copy'],
   ): AsyncGenerator<Item, void, void> {
     const { gte, lt } = segmentRange(segment);
     const from = after === null ? { gte } : { gt: itemKeyOf(after) };
@@ -280,7 +281,7 @@ async function writeChanges(
       const after = changes.map(({ decide }, index) => decide(before[index]));
       check();
       for (const [index, { items, key, sender = null }] of changes.entries()) {
-        if (items.late.isOn) items.late.note(key, before[index], sender);
+        if (items.recentChanges.isOn) items.recentChanges.record(key, before[index], sender);
       }
       const logs = changes.flatMap(({ isExpiry = false }, index) =>
         started[index]!.entry === null

@@ -7,49 +7,49 @@ import type { Sender } from '../../sender.ts';
 import { nameOfKey, type PrimaryKey } from '../tables/key-schema.ts';
 import type { Item } from '../values/attribute-value.ts';
 
-export interface LateChange {
+export interface RecentChange {
   readonly name: string;
   readonly before: Item | undefined;
   readonly timeMs: number;
   readonly writer: Sender | null;
   /** The indexes whose reads know of it from now on; '' is the table. */
-  readonly knownTo: Set<string>;
+  readonly visibleTo: Set<string>;
 }
 
 /** What a read does not know yet. */
-export class Lag {
+export class ReplicationLag {
   private readonly ms: number;
-  private readonly mayMiss: (change: LateChange) => boolean;
+  private readonly mayMiss: (change: RecentChange) => boolean;
   private readonly source: string;
   /** The changes that the read has missed. */
-  readonly missed = new Set<LateChange>();
+  readonly missed = new Set<RecentChange>();
 
   /** @param ms The age of the oldest change that it may miss. @param source The index that it reads; '' for the table. */
-  constructor(ms: number, mayMiss: (change: LateChange) => boolean = () => true, source = '') {
+  constructor(ms: number, mayMiss: (change: RecentChange) => boolean = () => true, source = '') {
     this.ms = ms;
     this.mayMiss = mayMiss;
     this.source = source;
   }
 
-  misses(change: LateChange): boolean {
-    const isKnown = change.knownTo.has(this.source);
+  misses(change: RecentChange): boolean {
+    const isKnown = change.visibleTo.has(this.source);
     return !isKnown && change.timeMs > hostTime.wallMs - this.ms && this.mayMiss(change);
   }
 
   /** Later reads of the same index know what this one has missed. */
-  learn(): void {
-    for (const { knownTo } of this.missed) knownTo.add(this.source);
+  catchUp(): void {
+    for (const { visibleTo } of this.missed) visibleTo.add(this.source);
   }
 }
 
 /** Old changes go whenever there are so many more. */
-const TIDY_COUNT = 1000;
+const PRUNE_INTERVAL_COUNT = 1000;
 
-export class LateChanges {
+export class RecentChanges {
   private readonly lagMs: () => number;
-  private changes: LateChange[] = [];
+  private changes: RecentChange[] = [];
 
-  /** @param lagMs The longest {@link Lag} that a read may have. It may change at any time. */
+  /** @param lagMs The longest {@link ReplicationLag} that a read may have. It may change at any time. */
   constructor(lagMs: () => number) {
     this.lagMs = lagMs;
   }
@@ -62,19 +62,19 @@ export class LateChanges {
   }
 
   /** @param before What the item is just before it changes. */
-  note(key: PrimaryKey, before: Item | undefined, writer: Sender | null): void {
+  record(key: PrimaryKey, before: Item | undefined, writer: Sender | null): void {
     const name = nameOfKey(key);
-    this.changes.push({ name, before, timeMs: hostTime.wallMs, writer, knownTo: new Set() });
-    if (this.changes.length % TIDY_COUNT === 0) this.forgetOld();
+    this.changes.push({ name, before, timeMs: hostTime.wallMs, writer, visibleTo: new Set() });
+    if (this.changes.length % PRUNE_INTERVAL_COUNT === 0) this.prune();
   }
 
   /**
    * Finds the items that a read shows as they were: for each the oldest change that it misses, by the name of the
    * item's key. Whoever knows a change also knows the earlier ones of that item.
    */
-  read(lag: Lag): ReadonlyMap<string, LateChange> {
-    this.forgetOld();
-    const missed = new Map<string, LateChange>();
+  read(lag: ReplicationLag): ReadonlyMap<string, RecentChange> {
+    this.prune();
+    const missed = new Map<string, RecentChange>();
     const known = new Set<string>();
     for (const change of this.changes.toReversed()) {
       if (known.has(change.name)) continue;
@@ -84,7 +84,7 @@ export class LateChanges {
     return missed;
   }
 
-  private forgetOld(): void {
+  private prune(): void {
     const sinceMs = hostTime.wallMs - this.lagMs();
     this.changes = this.changes.filter(({ timeMs }) => timeMs > sinceMs);
   }

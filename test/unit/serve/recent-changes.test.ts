@@ -1,15 +1,15 @@
 /** Reads that miss the last changes. */
 import test from 'ava';
-import { Lag, LateChanges } from '../../../lib/serve/dynamo/changes/late-changes.ts';
+import { RecentChanges, ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
 
 test('an index still misses what a read of its table has learned', (t) => {
-  const changes = new LateChanges(() => 60_000);
-  changes.note({ partition: Buffer.from('ann'), sort: null }, undefined, null);
+  const changes = new RecentChanges(() => 60_000);
+  changes.record({ partition: Buffer.from('ann'), sort: null }, undefined, null);
   const read = (source: string) => {
-    const lag = new Lag(60_000, () => true, source);
+    const lag = new ReplicationLag(60_000, () => true, source);
     const { size } = changes.read(lag);
     for (const change of changes.read(lag).values()) lag.missed.add(change);
-    lag.learn();
+    lag.catchUp();
     return size;
   };
   t.deepEqual(['', '', 'byState', 'byState'].map(read), [1, 0, 1, 0]);
