@@ -82,7 +82,7 @@ export class FastPathConnection implements RequestClient {
     ],
   ];
 
-  get isGone(): boolean {
+  get isDisconnected(): boolean {
     return this.socket.destroyed;
   }
 

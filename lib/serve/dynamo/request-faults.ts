@@ -16,7 +16,12 @@ import { type Catalog, notFound } from './tables/catalog.ts';
 import { keyOfItem, nameOfKey, namesOf, type PrimaryKey } from './tables/key-schema.ts';
 import type { Table } from './tables/table.ts';
 import { areNew, type ReadConsistency, STRONGLY_CONSISTENT } from './tables/table-items.ts';
-import { type Consumed, type RequestKind, Spending, type ThrottlingReason } from './throughput.ts';
+import {
+  CapacityCharge,
+  type ConsumedCapacity,
+  type RequestKind,
+  type ThrottlingReason,
+} from './throughput.ts';
 import { readItem } from './values/attribute-value.ts';
 
 /** The surroundings of a request: its operation, the faults on command, and its client. */
@@ -31,18 +36,18 @@ export interface RequestFaults
   extends Pick<FaultDraws, 'options'>,
     Pick<DrawnRequest, 'draw' | 'toss' | 'meet' | 'mayMeet' | 'isTried'> {
   /** Missing if throughput is not limited. */
-  readonly spending?: Spending;
+  readonly charge?: CapacityCharge;
   /** A request that reads for long ends when nobody waits for it any more. */
   readonly client?: WaitingClient | undefined;
   readonly sender: Sender | null;
   /** Begins a read that may miss changes up to this age. */
   readonly openLag: (ms: number) => ReplicationLag;
   /** Is told whether the program would notice that a write has come twice, if it is being tried. */
-  readonly noteRepeat?: (isNoticed: boolean) => void;
+  readonly reportRetryEffect?: (isObservable: boolean) => void;
 }
 
 /** Those of a request that meets nothing. */
-export const unfailing: RequestFaults = {
+export const faultFree: RequestFaults = {
   ...undisturbed,
   options: {},
   sender: null,
@@ -50,7 +55,7 @@ export const unfailing: RequestFaults = {
 };
 
 export interface WaitingClient {
-  readonly isGone: boolean;
+  readonly isDisconnected: boolean;
 }
 
 /** Carries out a request that was checked, and has nothing left to do but to read or to write. */
@@ -77,10 +82,10 @@ export async function withFaults(
   { operation, faults, client, sender }: RequestContext,
 ): Promise<object> {
   const { options } = faults;
-  if (!faults.isOn) return perform({ ...unfailing, options, client, sender });
+  if (!faults.isOn) return perform({ ...faultFree, options, client, sender });
   const request = faults.begin(operation, await nameOfRequest(catalog, target.request), sender);
   try {
-    const response = await carryOut(catalog, perform, target, request, { options, client, sender });
+    const response = await execute(catalog, perform, target, request, { options, client, sender });
     request.end('ok');
     return response;
   } catch (error) {
@@ -89,7 +94,7 @@ export async function withFaults(
   }
 }
 
-async function carryOut(
+async function execute(
   catalog: Catalog,
   perform: PreparedRequest,
   target: RequestTarget,
@@ -97,25 +102,25 @@ async function carryOut(
   { options, client, sender }: Pick<RequestFaults, 'options' | 'client' | 'sender'>,
 ): Promise<object> {
   const { kind } = target;
-  await refuseSome(catalog, target, request);
+  await injectRejections(catalog, target, request);
   let isResponseLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
-  const spending = Spending.begin(kind, options);
+  const charge = CapacityCharge.begin(kind, options);
   // The decisions are noted, so that a read can be carried out once more to see whether its items were old.
   const decisions: boolean[] = [];
-  const note = (decision: boolean) => {
+  const recordDecision = (decision: boolean) => {
     decisions.push(decision);
     return decision;
   };
   const lags: ReplicationLag[] = [];
-  let isRepeatNoticed = false;
+  let isRetryObservable = false;
   const given: RequestFaults = {
-    draw: (fault, part) => note(request.draw(fault, part)),
+    draw: (fault, part) => recordDecision(request.draw(fault, part)),
     toss: request.toss,
-    meet: (fault) => note(request.meet(fault)),
-    mayMeet: (fault) => note(request.mayMeet(fault)),
+    meet: (fault) => recordDecision(request.meet(fault)),
+    mayMeet: (fault) => recordDecision(request.mayMeet(fault)),
     ...(request.isTried && {
-      noteRepeat: (isNoticed: boolean) => {
-        isRepeatNoticed = isNoticed;
+      reportRetryEffect: (isObservable: boolean) => {
+        isRetryObservable = isObservable;
       },
     }),
     isTried: request.isTried,
@@ -128,15 +133,15 @@ async function carryOut(
       return lag;
     },
   };
-  if (spending !== null && !target.isBatch) await spendFirst(spending, catalog, target, request);
-  const response = await perform(spending === null ? given : { ...given, spending });
-  spending?.settle((response as { readonly ConsumedCapacity?: Consumed }).ConsumedCapacity);
-  isResponseLost ||= isRepeatNoticed && request.draw('lostAnswers');
+  if (charge !== null && !target.isBatch) await reserveCapacity(charge, catalog, target, request);
+  const response = await perform(charge === null ? given : { ...given, charge });
+  charge?.settle((response as { readonly ConsumedCapacity?: ConsumedCapacity }).ConsumedCapacity);
+  isResponseLost ||= isRetryObservable && request.draw('lostAnswers');
   if (isResponseLost) throw new DynamoError('InternalServerError', 'Internal server error');
   const missed = lags.flatMap((lag) => [...lag.missed]);
   if (missed.length === 0) return response;
   const next = () => decisions.shift() ?? false;
-  const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: unfailing.openLag };
+  const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: faultFree.openLag };
   // While too few nodes are up nobody can tell.
   const current = await perform(repeated).catch(() => response);
   if (isDeepStrictEqual(current, response)) return response;
@@ -147,7 +152,7 @@ async function carryOut(
 }
 
 /** @throws {DynamoError} for a request that meets a fault before it has done anything */
-async function refuseSome(
+async function injectRejections(
   catalog: Catalog,
   { kind, tables, isBatch = false, request: given }: RequestTarget,
   request: DrawnRequest,
@@ -201,14 +206,14 @@ export function chooseConsistency(
 const ANY_REPLICA: ReadConsistency = { copy: 'any', lag: null };
 
 /** Takes from each table what the smallest request costs. @throws {DynamoError} what {@link throttled} returns */
-async function spendFirst(
-  spending: Spending,
+async function reserveCapacity(
+  charge: CapacityCharge,
   catalog: Catalog,
   { tables, index }: RequestTarget,
   request: DrawnRequest,
 ): Promise<void> {
   for (const name of tables) {
-    const reason = spending.take(await catalog.table(name), index);
+    const reason = charge.reserve(await catalog.table(name), index);
     if (reason === null) continue;
     request.meet('burstSeconds');
     throw throttled([reason]);
@@ -245,22 +250,22 @@ export function drawUnprocessed(
   faults: RequestFaults,
   refs: readonly { readonly table: Table; readonly key: PrimaryKey }[],
 ): boolean[] {
-  const isLeft = refs.map(
+  const isUnprocessed = refs.map(
     ({ table, key }) =>
       refs.length > 1 && faults.draw('partialBatches', `${table.record.name} ${nameOfKey(key)}`),
   );
-  if (!isLeft.includes(false)) isLeft[0] = false;
-  const { spending } = faults;
-  if (spending === undefined) return isLeft;
+  if (!isUnprocessed.includes(false)) isUnprocessed[0] = false;
+  const { charge } = faults;
+  if (charge === undefined) return isUnprocessed;
   const reasons = new Map<string, ThrottlingReason>();
   for (const [index, { table }] of refs.entries()) {
-    const reason = isLeft[index] ? null : spending.take(table);
+    const reason = isUnprocessed[index] ? null : charge.reserve(table);
     if (reason === null) continue;
-    isLeft[index] = true;
+    isUnprocessed[index] = true;
     reasons.set(reason.resource, reason);
   }
-  if (!isLeft.includes(false)) throw throttled([...reasons.values()]);
-  return isLeft;
+  if (!isUnprocessed.includes(false)) throw throttled([...reasons.values()]);
+  return isUnprocessed;
 }
 
 /** A request about the items of a table, or a part of one. */

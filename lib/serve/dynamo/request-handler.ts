@@ -76,7 +76,7 @@ export async function handleRequest(
       // read them.
       if (memory.isExceeded) throw tooMany();
       // If nobody waits for the answer any more, nothing has happened yet, and nothing needs to.
-      if (!client.isGone) {
+      if (!client.isDisconnected) {
         const source = { address: headers.host, client, sender: readSender(headers) };
         text = textOf(await service.handle(name, given, source));
       }

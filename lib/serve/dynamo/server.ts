@@ -197,7 +197,7 @@ function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
 
 function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget): RequestClient {
   return {
-    get isGone() {
+    get isDisconnected() {
       return socket.destroyed;
     },
     releaseWhenSent(bytes) {

@@ -9,7 +9,7 @@ import { type WriteRequest, withItemCollections } from './item-collections.ts';
 import { JsonText } from './json-text.ts';
 import * as backups from './operations/backups.ts';
 import * as batches from './operations/batches.ts';
-import { isCounted } from './operations/capacity.ts';
+import { returnsCapacity } from './operations/capacity.ts';
 import * as items from './operations/items.ts';
 import { prepareQuery, prepareScan } from './operations/listing.ts';
 import * as resources from './operations/resources.ts';
@@ -37,11 +37,11 @@ import * as toolRequests from './requests/tool-requests.ts';
 import { Catalog } from './tables/catalog.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 import {
-  type CountedRequest,
-  counted,
+  type CapacityRequest,
   type RequestKind,
   refill,
-  withAskedCapacity,
+  withCapacityReport,
+  withRequestedCapacity,
 } from './throughput.ts';
 
 /** @param address The address at which the program reached the server. */
@@ -59,7 +59,7 @@ function onTables<T>(
   return async (catalog, given) => execute(catalog, readRequest(shape, given));
 }
 
-type ItemRequest = CountedRequest & { readonly ReturnItemCollectionMetrics?: string } & (
+type ItemRequest = CapacityRequest & { readonly ReturnItemCollectionMetrics?: string } & (
     | { readonly TableName: string }
     | { readonly RequestItems: object }
     | { readonly TransactItems: readonly object[] }
@@ -77,21 +77,21 @@ function onItems<T extends ItemRequest>(
 ): Operation {
   return async (catalog, given, context) => {
     // 1. The request is read, and its older parameters become expressions.
-    const asked = toExpressions(readRequest(shape, given));
+    const original = toExpressions(readRequest(shape, given));
     // 2. While throughput is limited, each request has to say what it consumes.
     const isLimited = context.faults.options.burstSeconds != null;
-    const request = isLimited ? counted(asked) : asked;
+    const request = isLimited ? withCapacityReport(original) : original;
     // 3. It is checked against its tables.
     const perform = await prepare(catalog, request);
     // 4. It reads or writes, and may meet faults.
     const target = targetOf(kind, request);
     let response = await withFaults(catalog, perform, target, context);
     // 5. The answer gets what the program has asked for, and no more.
-    if (asked.ReturnItemCollectionMetrics === 'SIZE') {
-      response = await withItemCollections(catalog, asked as WriteRequest, response);
+    if (original.ReturnItemCollectionMetrics === 'SIZE') {
+      response = await withItemCollections(catalog, original as WriteRequest, response);
     }
-    return isLimited || isCounted(asked.ReturnConsumedCapacity)
-      ? withAskedCapacity(response, asked, target.tables)
+    return isLimited || returnsCapacity(original.ReturnConsumedCapacity)
+      ? withRequestedCapacity(response, original, target.tables)
       : response;
   };
 }
@@ -109,14 +109,18 @@ function tablesOf(request: ItemRequest): readonly string[] {
 }
 
 /** Statements say themselves whether they read or write, and which table. */
-function onStatements<T extends CountedRequest>(
+function onStatements<T extends CapacityRequest>(
   shape: Shape<T>,
-  carryOut: (catalog: Catalog, request: T, context: RequestContext) => Promise<object>,
+  execute: (catalog: Catalog, request: T, context: RequestContext) => Promise<object>,
 ): Operation {
   return async (catalog, given, context) => {
-    const asked = readRequest(shape, given);
-    if (context.faults.options.burstSeconds == null) return carryOut(catalog, asked, context);
-    return withAskedCapacity(await carryOut(catalog, counted(asked), context), asked, []);
+    const original = readRequest(shape, given);
+    if (context.faults.options.burstSeconds == null) return execute(catalog, original, context);
+    return withRequestedCapacity(
+      await execute(catalog, withCapacityReport(original), context),
+      original,
+      [],
+    );
   };
 }
 

@@ -10,7 +10,7 @@
 
 import { hostTime } from '../../../workers/system/host-time.ts';
 import type { FaultOptions } from '../fault-options.ts';
-import { type CapacityMode, isCounted } from './operations/capacity.ts';
+import { type CapacityMode, returnsCapacity } from './operations/capacity.ts';
 import { arnOf, isArn, tableNameOf } from './tables/arns.ts';
 import type { SecondaryIndex } from './tables/secondary-index.ts';
 import type { Table } from './tables/table.ts';
@@ -25,20 +25,20 @@ export interface ThrottlingReason {
 }
 
 /** The capacity that a request consumed, as `ReturnConsumedCapacity: 'INDEXES'` returns it. */
-export interface Consumed {
+export interface ConsumedCapacity {
   readonly TableName: string;
   readonly CapacityUnits: number;
   readonly GlobalSecondaryIndexes?: Readonly<Record<string, { readonly CapacityUnits: number }>>;
 }
 
-interface Bucket {
+interface TokenBucket {
   tokens: number;
   /** When it was last filled. */
   timeMs: number;
 }
 
 /** The buckets of each table, under keys made of their kind and index. */
-type Buckets = WeakMap<Table, Map<string, Bucket>>;
+type Buckets = WeakMap<Table, Map<string, TokenBucket>>;
 
 /** Whenever faults are set all buckets are full. */
 const bucketsOf = new WeakMap<FaultOptions, Buckets>();
@@ -51,26 +51,26 @@ export function refill(options: FaultOptions): void {
 const leastUnits: Readonly<Record<RequestKind, number>> = { Read: 0.5, Write: 1 };
 
 /** The tokens that a request takes from the buckets. */
-export class Spending {
+export class CapacityCharge {
   private readonly kind: RequestKind;
   private readonly burstSeconds: number;
   private readonly buckets: Buckets;
   private readonly now: () => number;
   private readonly tables = new Map<string, Table>();
   /** The buckets that gave tokens before it was known how many the request needs. */
-  private readonly given: Bucket[] = [];
+  private readonly reserved: TokenBucket[] = [];
 
   /** `null` if nothing is limited. */
   static begin(
     kind: RequestKind,
     options: FaultOptions,
     now = () => hostTime.wallMs,
-  ): Spending | null {
+  ): CapacityCharge | null {
     const burstSeconds = options.burstSeconds ?? null;
     if (burstSeconds === null) return null;
     const buckets = bucketsOf.get(options) ?? new WeakMap();
     bucketsOf.set(options, buckets);
-    return new Spending(kind, burstSeconds, buckets, now);
+    return new CapacityCharge(kind, burstSeconds, buckets, now);
   }
 
   private constructor(
@@ -91,7 +91,7 @@ export class Spending {
    * @param indexName The index that is read.
    * @returns what has too little left; `null` if the request may go through
    */
-  take(table: Table, indexName?: string | null): ThrottlingReason | null {
+  reserve(table: Table, indexName?: string | null): ThrottlingReason | null {
     const { record } = table;
     const global = globalIndexesOf(record);
     const source = global.find(({ name }) => name === indexName) ?? null;
@@ -106,14 +106,14 @@ export class Spending {
     const bucket = this.bucketOf(table, source);
     if (bucket === null) return null;
     bucket.tokens -= least;
-    this.given.push(bucket);
+    this.reserved.push(bucket);
     return null;
   }
 
   /** Takes what the request has really cost. */
-  settle(consumed: Consumed | readonly Consumed[] | undefined): void {
+  settle(consumed: ConsumedCapacity | readonly ConsumedCapacity[] | undefined): void {
     if (consumed === undefined) return;
-    for (const bucket of this.given) bucket.tokens += leastUnits[this.kind];
+    for (const bucket of this.reserved) bucket.tokens += leastUnits[this.kind];
     for (const { TableName, CapacityUnits, GlobalSecondaryIndexes: parts = {} } of [
       consumed,
     ].flat()) {
@@ -123,24 +123,24 @@ export class Spending {
       for (const index of globalIndexesOf(table.record)) {
         const units = parts[index.name]?.CapacityUnits ?? 0;
         own -= units;
-        this.pay(table, index, units);
+        this.deduct(table, index, units);
       }
-      this.pay(table, null, own);
+      this.deduct(table, null, own);
     }
   }
 
-  private pay(table: Table, index: SecondaryIndex | null, units: number): void {
+  private deduct(table: Table, index: SecondaryIndex | null, units: number): void {
     const bucket = this.bucketOf(table, index);
     if (bucket !== null) bucket.tokens -= units;
   }
 
   /** `null` if there is no limit: maximums may be left out, and an index may have been added without units. */
-  private bucketOf(table: Table, index: SecondaryIndex | null): Bucket | null {
+  private bucketOf(table: Table, index: SecondaryIndex | null): TokenBucket | null {
     const units = this.unitsOf(table.record, index);
     if (units <= 0) return null;
     const size = units * Math.max(1, this.burstSeconds);
     const timeMs = this.now();
-    const buckets = this.buckets.get(table) ?? new Map<string, Bucket>();
+    const buckets = this.buckets.get(table) ?? new Map<string, TokenBucket>();
     this.buckets.set(table, buckets);
     const name = `${this.kind} ${index?.id ?? ''}`;
     const bucket = buckets.get(name) ?? { tokens: size, timeMs };
@@ -172,12 +172,12 @@ function globalIndexesOf({ indexes }: TableRecord): readonly SecondaryIndex[] {
   return indexes.filter(({ kind }) => kind === 'global');
 }
 
-export interface CountedRequest {
+export interface CapacityRequest {
   readonly ReturnConsumedCapacity?: CapacityMode;
 }
 
 /** Lets a request say what it consumes, in each index. */
-export function counted<T extends CountedRequest>(request: T): T {
+export function withCapacityReport<T extends CapacityRequest>(request: T): T {
   return { ...request, ReturnConsumedCapacity: 'INDEXES' };
 }
 
@@ -186,16 +186,16 @@ export function counted<T extends CountedRequest>(request: T): T {
  *
  * @param names The tables as the request has called them. One that it has named by its ARN has that in the answer too.
  */
-export function withAskedCapacity(
+export function withRequestedCapacity(
   response: object,
-  { ReturnConsumedCapacity: mode }: CountedRequest,
+  { ReturnConsumedCapacity: mode }: CapacityRequest,
   names: readonly string[],
 ): object {
   const { ConsumedCapacity: consumed, ...rest } = response as {
-    readonly ConsumedCapacity?: Consumed | readonly Consumed[];
+    readonly ConsumedCapacity?: ConsumedCapacity | readonly ConsumedCapacity[];
   };
   if (consumed === undefined) return response;
-  if (!isCounted(mode)) return rest;
+  if (!returnsCapacity(mode)) return rest;
   const arns = new Map(names.filter(isArn).map((arn) => [tableNameOf(arn), arn]));
   const all = [consumed].flat().map(({ TableName, CapacityUnits, ...parts }) => ({
     TableName: arns.get(TableName) ?? TableName,

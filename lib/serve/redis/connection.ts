@@ -90,19 +90,19 @@ class Slot implements Caller {
     this.isLost = isLost;
   }
 
-  get isGone(): boolean {
-    return this.connection.isGone;
+  get isDisconnected(): boolean {
+    return this.connection.isDisconnected;
   }
 
   hold(bytes: number): void {
     this.stopIfGone();
     // Nobody keeps what a write returns to a client that has gone.
-    if (!this.isGone && !this.connection.hold(this, bytes)) throw outOfMemory();
+    if (!this.isDisconnected && !this.connection.hold(this, bytes)) throw outOfMemory();
   }
 
   stopIfGone(): void {
     // Writes go on when the client has gone, as in Redis.
-    if (this.connection.isGone && !this.isWrite) throw new GoneError();
+    if (this.connection.isDisconnected && !this.isWrite) throw new GoneError();
   }
 }
 
@@ -171,7 +171,7 @@ export class Connection {
       // Without room for them no requests begin: some clients send a write again if the connection ends
       // before its reply, and an `INCR` would count twice.
       this.account();
-      if (!this.isGone) this.proceed();
+      if (!this.isDisconnected) this.proceed();
     });
     socket.on('end', () => {
       this.hasEnded = true;
@@ -184,7 +184,7 @@ export class Connection {
   }
 
   /** Nobody will read a reply. */
-  get isGone(): boolean {
+  get isDisconnected(): boolean {
     return this.socket.destroyed;
   }
 
@@ -384,8 +384,8 @@ export class Connection {
       if (!isLost) writeReply(chunks, reply!, version);
       this.pendingBytes -= bytes;
     }
-    if (chunks.length > 0 && !this.isGone) this.write(chunks);
-    if (this.client.isEnding && this.slots.length === 0 && !this.isGone) {
+    if (chunks.length > 0 && !this.isDisconnected) this.write(chunks);
+    if (this.client.isEnding && this.slots.length === 0 && !this.isDisconnected) {
       this.socket.end(() => setTimeout(() => this.socket.destroy(), HANG_UP_MS).unref());
     }
     if (this.isPaused) this.proceed();
@@ -414,7 +414,7 @@ export class Connection {
 
   /** Ends the connection if all of them together hold too much. What has begun is answered first. */
   private account(): void {
-    if (this.count() || this.isGone || this.client.isEnding) return;
+    if (this.count() || this.isDisconnected || this.client.isEnding) return;
     if (this.slots.length === 0 && this.socket.writableLength === 0) {
       this.destroy();
       return;

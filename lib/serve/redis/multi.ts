@@ -203,7 +203,7 @@ async function runBatch(
     progress.watched = null;
     for (const [index, reply] of found.entries()) {
       // Writes go on for a client that has gone, and what they return need not be kept.
-      replies[calls[index]!.index]!.push(caller.isGone ? null : reply);
+      replies[calls[index]!.index]!.push(caller.isDisconnected ? null : reply);
     }
     progress.hasChanged ||= calls.some(({ command }) => changesKeys(command));
   } catch (error) {

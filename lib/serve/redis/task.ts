@@ -21,7 +21,7 @@ export interface Task {
 
 export interface Caller {
   /** Nobody will read the reply. */
-  readonly isGone: boolean;
+  readonly isDisconnected: boolean;
   /**
    * Counts bytes that the reply will have.
    *
@@ -39,7 +39,7 @@ export class GoneError extends Error {
 }
 
 /** For calls of the server's own. */
-export const nobody: Caller = { isGone: false, hold() {}, stopIfGone() {} };
+export const nobody: Caller = { isDisconnected: false, hold() {}, stopIfGone() {} };
 
 /** Begins with the code that Redis has for a full memory. */
 export function outOfMemory(): ReplyError {

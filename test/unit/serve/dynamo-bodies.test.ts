@@ -107,7 +107,7 @@ function openService(memory: MemoryBudget) {
   const ask = async (operation: string, request: object) => {
     let heldBytes = 0;
     const client = {
-      isGone: false,
+      isDisconnected: false,
       releaseWhenSent(bytes: number) {
         heldBytes += bytes;
       },

@@ -1,7 +1,7 @@
 /** What DynamoDB's operations answer, without HTTP. */
 import test from 'ava';
 import { prepareBatchGet } from '../../../lib/serve/dynamo/operations/batches.ts';
-import { unfailing } from '../../../lib/serve/dynamo/request-faults.ts';
+import { faultFree } from '../../../lib/serve/dynamo/request-faults.ts';
 import { unsupported } from '../../../lib/serve/dynamo/request-handler.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
@@ -32,7 +32,7 @@ test('a batch returns up to 16 MB, and leaves the rest to be asked for again', a
   type Part = { readonly Keys: typeof keys; readonly ConsistentRead?: boolean };
   const read = async (RequestItems: Record<string, Part>) => {
     const run = await prepareBatchGet(catalog, { RequestItems });
-    return (await run(unfailing)) as {
+    return (await run(faultFree)) as {
       readonly Responses: Readonly<Record<string, typeof keys>>;
       readonly UnprocessedKeys: Record<string, Part>;
     };
@@ -412,8 +412,11 @@ test('a local index fetches from its table what it lacks, which costs a read for
 test('a request that reads a whole table for its index ends when its client has gone', async (t) => {
   const cluster = SimulatedCluster.open({ nodes: 1 });
   const service = new DynamoService(cluster, noFaults);
-  const call = (operation: string, request: object, client?: { readonly isGone: boolean }) =>
-    cluster.settle(service.handle(operation, request, client && { client }));
+  const call = (
+    operation: string,
+    request: object,
+    client?: { readonly isDisconnected: boolean },
+  ) => cluster.settle(service.handle(operation, request, client && { client }));
   await call('CreateTable', usersBySize);
   for (let at = 0; at < 10; at++) {
     const Item = { id: { S: 'a' }, at: { N: String(at) } };
@@ -431,7 +434,7 @@ test('a request that reads a whole table for its index ends when its client has 
   ] as const) {
     let count = 0;
     await call(operation, request, {
-      get isGone() {
+      get isDisconnected() {
         return ++count > 3;
       },
     });

@@ -2,7 +2,11 @@
 import test from 'ava';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Table } from '../../../lib/serve/dynamo/tables/table.ts';
-import { type Consumed, type RequestKind, Spending } from '../../../lib/serve/dynamo/throughput.ts';
+import {
+  CapacityCharge,
+  type ConsumedCapacity,
+  type RequestKind,
+} from '../../../lib/serve/dynamo/throughput.ts';
 import type { FaultOptions } from '../../../lib/serve/fault-options.ts';
 
 const TableName = 'orders';
@@ -16,10 +20,14 @@ const tableOf = (more: object = {}) => {
 /** Sends requests, and counts how many go through before one is refused. */
 function openTable(options: FaultOptions, table = tableOf()) {
   let timeMs = 1000;
-  const send = (kind: RequestKind, consumed?: Omit<Consumed, 'TableName'>, index?: string) => {
-    const spending = Spending.begin(kind, options, () => timeMs)!;
-    const refusal = spending.take(table, index);
-    if (refusal === null) spending.settle(consumed && { TableName, ...consumed });
+  const send = (
+    kind: RequestKind,
+    consumed?: Omit<ConsumedCapacity, 'TableName'>,
+    index?: string,
+  ) => {
+    const charge = CapacityCharge.begin(kind, options, () => timeMs)!;
+    const refusal = charge.reserve(table, index);
+    if (refusal === null) charge.settle(consumed && { TableName, ...consumed });
     return refusal;
   };
   const countWrites = () => {
@@ -107,5 +115,5 @@ test('a table on demand and its indexes are limited to their maximums', (t) => {
 test('tables on demand without maximums have no limit, and without the option none has', (t) => {
   const table = tableOf({ billingMode: 'PAY_PER_REQUEST' });
   t.is(openTable({ burstSeconds: 0 }, table).countWrites(), 10_000);
-  t.is(Spending.begin('Write', {}), null);
+  t.is(CapacityCharge.begin('Write', {}), null);
 });

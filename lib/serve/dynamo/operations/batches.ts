@@ -23,8 +23,8 @@ import {
   type CapacityMode,
   capacityOf,
   consumedByWrite,
-  isCounted,
   readUnits,
+  returnsCapacity,
 } from './capacity.ts';
 
 const GET_COUNT_MAX = 100;
@@ -54,14 +54,14 @@ export async function prepareBatchGet(
   const refs = plans.flatMap(({ table, keys }) => keys.map((key) => ({ table, key })));
   return async (faults) => {
     const consistencies = plans.map(({ part }) => chooseConsistency(faults, part.ConsistentRead));
-    const isLeft = drawUnprocessed(faults, refs);
+    const isUnprocessed = drawUnprocessed(faults, refs);
     const reader = new BatchReader();
     const responses: Record<string, Item[]> = Object.create(null);
     const unprocessed: Record<string, unknown> = Object.create(null);
     const capacities: object[] = [];
     for (const [index, { name, part, show, table, keys }] of plans.entries()) {
       const reads = keys.map((key) =>
-        isLeft.shift() ? null : () => table.items.get(key, consistencies[index]!),
+        isUnprocessed.shift() ? null : () => table.items.get(key, consistencies[index]!),
       );
       const found: Item[] = [];
       const left: unknown[] = [];
@@ -82,7 +82,7 @@ export async function prepareBatchGet(
     return {
       Responses: responses,
       UnprocessedKeys: unprocessed,
-      ...(isCounted(request.ReturnConsumedCapacity) ? { ConsumedCapacity: capacities } : {}),
+      ...(returnsCapacity(request.ReturnConsumedCapacity) ? { ConsumedCapacity: capacities } : {}),
     };
   };
 }
@@ -147,14 +147,16 @@ export async function prepareBatchWrite(
   );
   const refs = plans.flatMap(({ table, writes }) => writes.map(({ key }) => ({ table, key })));
   return async (faults) => {
-    const isLeft = drawUnprocessed(faults, refs);
+    const isUnprocessed = drawUnprocessed(faults, refs);
     const { ReturnConsumedCapacity: mode } = request;
     const unprocessed: Record<string, unknown> = Object.create(null);
     const capacities = await Promise.all(
       plans.map(async ({ name, parts, table, writes }) => {
         const results = await Promise.all(
           writes.map((write) =>
-            isLeft.shift() ? null : attempt(() => writeOne(table, write, mode, faults.sender)),
+            isUnprocessed.shift()
+              ? null
+              : attempt(() => writeOne(table, write, mode, faults.sender)),
           ),
         );
         const left = parts.filter((_, index) => results[index] === null);
@@ -165,7 +167,7 @@ export async function prepareBatchWrite(
     );
     return {
       UnprocessedItems: unprocessed,
-      ...(isCounted(mode) ? { ConsumedCapacity: capacities } : {}),
+      ...(returnsCapacity(mode) ? { ConsumedCapacity: capacities } : {}),
     };
   };
 }
@@ -177,7 +179,7 @@ async function writeOne(
   mode: CapacityMode | undefined,
   sender: RequestFaults['sender'],
 ): Promise<{ readonly ConsumedCapacity?: object }> {
-  if (isCounted(mode)) {
+  if (returnsCapacity(mode)) {
     return consumedByWrite(mode, record, await items.change(key, () => item, sender));
   }
   await items.put(key, item, sender);

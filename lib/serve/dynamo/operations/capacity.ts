@@ -23,7 +23,7 @@ export function writeUnits(...sizes: readonly number[]): number {
   return Math.max(1, ...sizes.map((size) => Math.ceil(size / WRITE_BYTES)));
 }
 
-export function isCounted(mode: CapacityMode | undefined): boolean {
+export function returnsCapacity(mode: CapacityMode | undefined): boolean {
   return mode !== undefined && mode !== 'NONE';
 }
 
@@ -87,7 +87,7 @@ export function consumed(
   units: number,
   indexes: readonly IndexUnits[] = [],
 ): object {
-  return isCounted(mode) ? { ConsumedCapacity: capacityOf(mode, table, units, indexes) } : {};
+  return returnsCapacity(mode) ? { ConsumedCapacity: capacityOf(mode, table, units, indexes) } : {};
 }
 
 /** The same for a single write. */
@@ -96,7 +96,7 @@ export function consumedByWrite(
   table: TableRecord,
   { before, after }: Changed,
 ): { readonly ConsumedCapacity?: object } {
-  if (!isCounted(mode)) return {};
+  if (!returnsCapacity(mode)) return {};
   const units = writeUnits(...[before, after].map((item) => (item ? itemSize(item) : 0)));
   return consumed(mode, table.name, units, indexWriteUnits(table, before, after));
 }

@@ -5,7 +5,7 @@ import type { Counts } from '../tables/item-counts.ts';
 import { type KeySchema, keyAttributes, partitionAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import { streamsOf, type TableRecord } from '../tables/table-record.ts';
-import { type Throughput, warmUnitsOf } from '../tables/unit-limits.ts';
+import { type Throughput, warmUnitsOf } from '../tables/throughput-settings.ts';
 
 export type TableStatus = 'CREATING' | 'ACTIVE' | 'UPDATING' | 'DELETING';
 

@@ -5,7 +5,7 @@ import { invalidParameter, validationError } from '../errors.ts';
 import type { CreateTable, IndexRequest } from '../requests/table-requests.ts';
 import { type KeyAttribute, type KeySchema, keyAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
-import { unitsOf } from '../tables/unit-limits.ts';
+import { unitsOf } from '../tables/throughput-settings.ts';
 
 const LOCAL_COUNT_MAX = 5;
 export const GLOBAL_COUNT_MAX = 20;

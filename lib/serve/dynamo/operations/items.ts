@@ -12,7 +12,7 @@ import { readKey } from '../tables/key-schema.ts';
 import type { Changed } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
-import { consumed, consumedByWrite, isCounted, readUnits } from './capacity.ts';
+import { consumed, consumedByWrite, readUnits, returnsCapacity } from './capacity.ts';
 import { NO_ITEM, type PlannedWrite, planDelete, planPut, planUpdate } from './planned-writes.ts';
 
 type Conditional = DeleteItem | PutItem | UpdateItem;
@@ -26,12 +26,12 @@ export async function prepareGet(catalog: Catalog, request: GetItem): Promise<Pr
   return async (faults) => {
     const consistency = chooseConsistency(faults, request.ConsistentRead);
     const isAsStored = consistency.lag === null && items.uncommitted.size === 0;
-    if (show === wholeItem && !isCounted(mode) && isAsStored) {
+    if (show === wholeItem && !returnsCapacity(mode) && isAsStored) {
       const text = await items.getText(primaryKey, consistency.copy);
       return text === undefined ? {} : new JsonText(`{"Item":${text}}`);
     }
     const item = await items.get(primaryKey, consistency);
-    const units = isCounted(mode)
+    const units = returnsCapacity(mode)
       ? readUnits(itemSize(item ?? NO_ITEM), request.ConsistentRead)
       : 0;
     const found = item === undefined ? {} : { Item: show(item) };
@@ -68,7 +68,7 @@ function prepareWrite(
   needsOld: boolean,
 ): PreparedRequest {
   const { table, key, decide, paths } = planned;
-  return async ({ sender, noteRepeat }) => {
+  return async ({ sender, reportRetryEffect }) => {
     const { items, record } = table;
     catalog.transactionLocks.checkUnlocked(items, key);
     if (!needsOld) {
@@ -76,7 +76,7 @@ function prepareWrite(
       return {};
     }
     const changed = await items.change(key, decide, sender);
-    noteRepeat?.(isRepeatNoticed(request, planned, changed));
+    reportRetryEffect?.(isRetryObservable(request, planned, changed));
     const attributes = returnedAttributes(request, changed, paths);
     return {
       ...(attributes && { Attributes: attributes }),
@@ -86,7 +86,7 @@ function prepareWrite(
 }
 
 /** Whether a program can tell that the same write has come twice. */
-function isRepeatNoticed(
+function isRetryObservable(
   request: Conditional,
   { decide, paths }: PlannedWrite,
   first: Changed,
@@ -110,7 +110,7 @@ function needsOldItem(request: Conditional): boolean {
   return (
     ConditionExpression !== undefined ||
     ReturnValues !== 'NONE' ||
-    isCounted(ReturnConsumedCapacity)
+    returnsCapacity(ReturnConsumedCapacity)
   );
 }
 

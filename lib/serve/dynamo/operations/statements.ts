@@ -21,7 +21,7 @@ import type {
 import type { Catalog } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
 import { type Item, readAttributeValue } from '../values/attribute-value.ts';
-import { addCapacities, isCounted } from './capacity.ts';
+import { addCapacities, returnsCapacity } from './capacity.ts';
 import { prepareDelete, preparePut, prepareUpdate } from './items.ts';
 import { type PlannedWrite, planCheck, planDelete, planPut, planUpdate } from './planned-writes.ts';
 import { prepareSelect } from './select.ts';
@@ -171,7 +171,7 @@ export async function batchExecuteStatement(
     }),
   );
   const capacities = [...responsesByTable.values()].map(addCapacities);
-  return { Responses: responses, ...(isCounted(mode) && { ConsumedCapacity: capacities }) };
+  return { Responses: responses, ...(returnsCapacity(mode) && { ConsumedCapacity: capacities }) };
 }
 
 async function checkMember(catalog: Catalog, request: ExecuteStatement): Promise<Member> {

@@ -8,7 +8,7 @@ import type { IndexUpdate, ThroughputRequest, UpdateTable } from '../requests/ta
 import { isArn, keyArnOf } from '../tables/arns.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import { endStream, type TableRecord } from '../tables/table-record.ts';
-import { type Throughput, unitsOf } from '../tables/unit-limits.ts';
+import { type Throughput, unitsOf } from '../tables/throughput-settings.ts';
 import {
   checkIndexes,
   definitionsFor,

@@ -13,7 +13,12 @@ import type {
 import { arnOf } from '../tables/arns.ts';
 import type { TableSettings } from '../tables/table-record.ts';
 import { withTags } from '../tables/tags.ts';
-import { type Throughput, unitsOf, type WarmUnits, warmUnitsOf } from '../tables/unit-limits.ts';
+import {
+  type Throughput,
+  unitsOf,
+  type WarmUnits,
+  warmUnitsOf,
+} from '../tables/throughput-settings.ts';
 import {
   checkAllUsed,
   checkIndexes,

@@ -20,7 +20,13 @@ import { readKey } from '../tables/key-schema.ts';
 import { areNew, changeItems, type ItemRef, nameOfItem, readItems } from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
-import { type CapacityMode, capacityOf, isCounted, readUnits, writeUnits } from './capacity.ts';
+import {
+  type CapacityMode,
+  capacityOf,
+  readUnits,
+  returnsCapacity,
+  writeUnits,
+} from './capacity.ts';
 import { digestOf } from './digests.ts';
 import {
   NO_ITEM,
@@ -131,7 +137,7 @@ export function prepareTransaction(
       return catalog.transactionLocks.run(refs, conflictOf, work);
     });
     // Without a token a transaction that comes again is another one.
-    faults.noteRepeat?.(token === undefined);
+    faults.reportRetryEffect?.(token === undefined);
     return consumedBy(planned, mode, (index) => 2 * writeUnits(sizes[index] ?? 0));
   };
 }
@@ -202,7 +208,7 @@ function consumedBy(
   mode: CapacityMode | undefined,
   unitsOf: (index: number) => number,
 ): object {
-  if (!isCounted(mode)) return {};
+  if (!returnsCapacity(mode)) return {};
   const units = new Map<string, number>();
   for (const [index, { table }] of planned.entries()) {
     const { name } = table.record;

@@ -167,7 +167,7 @@ async function* sortedBy(
 ): AsyncGenerator<Item> {
   const found: { readonly sort: Uint8Array; readonly item: Item }[] = [];
   for await (const item of items) {
-    if (client?.isGone) return;
+    if (client?.isDisconnected) return;
     const sort = entryKeyOf(index, keys, item)?.sort;
     if (sort && isWithin(sort, range)) found.push({ sort, item });
   }
@@ -191,7 +191,7 @@ async function* localScan(
     undefined,
     consistency,
   )) {
-    if (client?.isGone) return;
+    if (client?.isDisconnected) return;
     if (entryKeyOf(index, table.record.keys, item) !== null) yield item;
   }
 }

@@ -30,7 +30,7 @@ import {
   sortAttributes,
   sortBytes,
 } from './key-schema.ts';
-import type { Throughput } from './unit-limits.ts';
+import type { Throughput } from './throughput-settings.ts';
 
 export interface SecondaryIndex extends Throughput {
   readonly name: string;

@@ -4,7 +4,7 @@ import { hostTime } from '../../../../workers/system/host-time.ts';
 import { CHANGE_TTL_MS } from '../changes/change-log.ts';
 import type { KeySchema } from './key-schema.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
-import type { Throughput } from './unit-limits.ts';
+import type { Throughput } from './throughput-settings.ts';
 
 /** A program may switch a stream on and off all day. The oldest go then. */
 const ENDED_COUNT_MAX = 100;
