@@ -14,7 +14,7 @@ import { JsonText } from './json-text.ts';
 import type { WaitingClient } from './request-faults.ts';
 import { isRead, parseBody, readBytesMaxOf, tooMany } from './request-memory.ts';
 import { isOperation } from './service.ts';
-import type { TableSpaces } from './table-spaces.ts';
+import type { TableNamespaces } from './table-namespaces.ts';
 
 export interface RequestHeaders extends SenderHeaders {
   readonly 'content-type'?: string | undefined;
@@ -54,13 +54,13 @@ export function acceptedType({ 'content-type': given = '' }: RequestHeaders): st
 
 /** Never fails. */
 export async function handleRequest(
-  spaces: TableSpaces,
+  namespaces: TableNamespaces,
   memory: MemoryBudget,
   { headers, body }: ApiRequest,
   client: RequestClient,
 ): Promise<ApiResponse> {
   const type = acceptedType(headers)!;
-  const service = spaces.of(headers);
+  const service = namespaces.of(headers);
   try {
     const given = parseBody(body);
     const [, name = ''] = TARGET.exec(String(headers['x-amz-target'])) ?? [];

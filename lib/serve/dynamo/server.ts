@@ -29,7 +29,7 @@ import {
 } from './request-handler.ts';
 import { RequestBodies, tooMany } from './request-memory.ts';
 import { DynamoService, type RequestCheck } from './service.ts';
-import { TableSpaces } from './table-spaces.ts';
+import { TableNamespaces } from './table-namespaces.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 
 /** Reasons are read by people, who need no more of a header than this. */
@@ -63,7 +63,7 @@ export interface DynamoServerOptions {
   readonly faults?: FaultDraws;
   /** Without it all is allowed that the service has. */
   readonly check?: RequestCheck | undefined;
-  /** Names the tables of a request by the address that it would have gone to: see {@link TableSpaces}. */
+  /** Names the tables of a request by the address that it would have gone to: see {@link TableNamespaces}. */
   readonly spaceOf?: ((address: string) => string) | undefined;
   /** Answers requests whose path begins with `/ringlet/`. Without it they are unknown. */
   readonly control?: RequestListener;
@@ -80,7 +80,7 @@ export class DynamoServer {
   readonly url: string;
   private readonly servers: readonly Server[];
   private readonly sockets: ReadonlySet<Socket>;
-  private readonly spaces: TableSpaces;
+  private readonly namespaces: TableNamespaces;
 
   /** @throws what `listen` of Node.js reports, such as EADDRINUSE */
   static async open(
@@ -97,9 +97,9 @@ export class DynamoServer {
     }: DynamoServerOptions = {},
   ): Promise<DynamoServer> {
     const open = (space: DynamoCluster) => new DynamoService(space, faults, check);
-    const spaces = new TableSpaces(cluster, open, spaceOf);
+    const namespaces = new TableNamespaces(cluster, open, spaceOf);
     const memory = new MemoryBudget(memoryBytesMax);
-    const respond = createResponder(spaces, memory);
+    const respond = createResponder(namespaces, memory);
     const sockets = new Set<Socket>();
     const create = () => {
       const server = createServer({ keepAliveTimeout: keepAliveMs }, (request, response) => {
@@ -118,16 +118,16 @@ export class DynamoServer {
         new FastPathConnection(socket, {
           memory,
           keepAliveMs,
-          handle: (request, client) => handleRequest(spaces, memory, request, client),
+          handle: (request, client) => handleRequest(namespaces, memory, request, client),
           takeOver: () => takeOver!.call(server, socket),
         });
       });
       return server;
     };
     try {
-      return new DynamoServer(await listenLocally(create, { port, host }), sockets, spaces);
+      return new DynamoServer(await listenLocally(create, { port, host }), sockets, namespaces);
     } catch (error) {
-      spaces.close();
+      namespaces.close();
       throw error;
     }
   }
@@ -135,24 +135,24 @@ export class DynamoServer {
   private constructor(
     servers: readonly [Server, ...Server[]],
     sockets: ReadonlySet<Socket>,
-    spaces: TableSpaces,
+    namespaces: TableNamespaces,
   ) {
     this.servers = servers;
     this.sockets = sockets;
-    this.spaces = spaces;
+    this.namespaces = namespaces;
     this.url = `http://${authorityOf(servers[0])}`;
   }
 
   /** Empties all tables. */
   clear(): Promise<void> {
-    return this.spaces.clear();
+    return this.namespaces.clear();
   }
 
   /** Ends all connections at once, idle or not. The cluster stays open. */
   async close(): Promise<void> {
     const closed = this.servers.map(closeServer);
     for (const socket of this.sockets) socket.destroy();
-    this.spaces.close();
+    this.namespaces.close();
     await Promise.all(closed);
   }
 }
@@ -163,7 +163,7 @@ export class DynamoServer {
  * Invariant: the requests of a connection take place one after the other, also if they came in one packet.
  * So the second write to an item is the one that stays.
  */
-function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
+function createResponder(namespaces: TableNamespaces, memory: MemoryBudget) {
   const bodies = new RequestBodies(memory);
   /** For each connection the end of its last request. */
   const lastResponseClosed = new WeakMap<Socket, Promise<unknown>>();
@@ -190,7 +190,7 @@ function createResponder(spaces: TableSpaces, memory: MemoryBudget) {
     else if (body === 'too many') send(response, errorResponse(tooMany(), acceptedType(headers)!));
     else {
       const client = clientOf(response, socket, memory);
-      send(response, await handleRequest(spaces, memory, { headers, body }, client));
+      send(response, await handleRequest(namespaces, memory, { headers, body }, client));
     }
   };
 }

@@ -11,7 +11,7 @@ import * as backups from './operations/backups.ts';
 import * as batches from './operations/batches.ts';
 import { returnsCapacity } from './operations/capacity.ts';
 import * as items from './operations/items.ts';
-import { prepareQuery, prepareScan } from './operations/listing.ts';
+import { prepareQuery, prepareScan } from './operations/query-scan.ts';
 import * as resources from './operations/resources.ts';
 import {
   batchExecuteStatement,
@@ -128,7 +128,7 @@ const operations: Readonly<Record<string, Operation>> = {
   CreateTable: async (catalog, given, { faults, sender }) => {
     const request = readRequest(tableRequests.createTable, given);
     const response = await tables.createTable(catalog, request);
-    if (faults.mayMeet('tableLagMs', sender)) catalog.delay(request.TableName);
+    if (faults.mayMeet('tableLagMs', sender)) catalog.delayActivation(request.TableName);
     return response;
   },
   DescribeTable: onTables(tableRequests.namedTable, tables.describeTable),
@@ -240,7 +240,7 @@ export class DynamoService {
   readonly check: RequestCheck;
   private readonly catalog: Catalog;
   private readonly faults: FaultDraws;
-  private readonly unfollow: () => void;
+  private readonly unregisterLags: () => void;
   private readonly closing = new AbortController();
   /** Removes the items of deleted tables, one table after another. */
   private clearing: Promise<unknown> = Promise.resolve();
@@ -250,7 +250,7 @@ export class DynamoService {
     this.check = check;
     this.faults = faults;
     this.catalog = Catalog.of(cluster);
-    this.unfollow = this.catalog.follow(() => lagsOf(faults.options));
+    this.unregisterLags = this.catalog.registerLags(() => lagsOf(faults.options));
     // An earlier process may have left some.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
     // What goes wrong here shows again when somebody uses the table.
@@ -298,7 +298,7 @@ export class DynamoService {
    */
   close(): void {
     this.closing.abort();
-    this.unfollow();
+    this.unregisterLags();
   }
 
   private clearLater(): void {

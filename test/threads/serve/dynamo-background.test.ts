@@ -279,7 +279,7 @@ test('a transaction has its items to itself, also in a table that got a stream w
   const tables = await Promise.all([catalog.table('first'), catalog.table('second')]);
   const key = primaryKeyOf('ann');
   const changes = tables.map(({ items }) => ({ items, key, decide: () => itemOf('ann') }));
-  const { changing } = tables[0].items.environment;
+  const { changeQueue: changing } = tables[0].items.environment;
   const [first, second] = tables.map(({ items }) => nameOfItem(items, key)) as [string, string];
   t.true(changing.takeFree([first]));
   const transaction = changeItems(changes);
@@ -386,7 +386,7 @@ test('an index waits for its lag, until there is none any more', async (t) => {
   await catalog.create('late', { ...settings, indexes: [newIndex(false)] });
   await put(catalog, 'late', 'first');
   await indexedOnce(catalog, 'late', 'first');
-  catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
+  catalog.registerLags(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
   await put(catalog, 'late', 'second');
   await (await catalog.table('late')).items.put(primaryKeyOf('first'), undefined);
   t.deepEqual(await indexed(catalog, 'late', new ReplicationLag(3_600_000)), ['first']);
@@ -466,7 +466,7 @@ test('old pages of a table and of its index show it as it was', async (t) => {
   for (let count = 0; count < 60; count++) await changeAny();
   for (let round = 0; round < 3; round++) {
     const before = await readAll(null);
-    const unfollow = catalog.follow(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
+    const unfollow = catalog.registerLags(() => ({ readMs: 3_600_000, tableMs: 0, expiryMs: 0 }));
     for (let count = 0; count < 4; count++) {
       await changeAny();
       t.deepEqual(await readAll(new ReplicationLag(3_600_000)), before);

@@ -10,7 +10,7 @@ import { ChangeLog, Sequence } from '../../../lib/serve/dynamo/changes/change-lo
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
 import { RecentChanges } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
-import { TableSpaces } from '../../../lib/serve/dynamo/table-spaces.ts';
+import { TableNamespaces } from '../../../lib/serve/dynamo/table-namespaces.ts';
 import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { ItemCounts } from '../../../lib/serve/dynamo/tables/item-counts.ts';
@@ -428,8 +428,8 @@ test('a token is refused while its transaction is under way, unless the tables w
 
 test('the lags of a server end with it', async (t) => {
   const { catalog, table } = await open();
-  const unfollow = catalog.follow(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
-  catalog.delay(TableName);
+  const unfollow = catalog.registerLags(() => ({ readMs: 600_000, tableMs: 600_000, expiryMs: 0 }));
+  catalog.delayActivation(TableName);
   t.deepEqual([catalog.isCreating(TableName), table.items.recentChanges.isOn], [true, true]);
   unfollow();
   t.deepEqual([catalog.isCreating(TableName), table.items.recentChanges.isOn], [false, false]);
@@ -489,7 +489,7 @@ test('numbers of changes go on in a further range when theirs is used up', async
 test('a hundred servers have tables of their own, and further ones share those of the first', (t) => {
   let closeCount = 0;
   const openService = () => ({ close: () => closeCount++ }) as never;
-  const spaces = new TableSpaces(openSmallCluster(), openService, (address) => address);
+  const spaces = new TableNamespaces(openSmallCluster(), openService, (address) => address);
   const at = (index: number) => spaces.of({ [ADDRESS_HEADER]: `server ${index}` });
   const services = Array.from({ length: 99 }, (_, index) => at(index));
   t.is(new Set([spaces.of({}), ...services]).size, 100);

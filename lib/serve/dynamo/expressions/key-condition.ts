@@ -57,7 +57,7 @@ export function readKeyParts(condition: Condition): KeyParts {
 /** @throws {DynamoError} ValidationException */
 export function toKeyCondition(parts: KeyParts, keys: KeySchema): KeyCondition {
   const found = new Map(parts);
-  if (keys.further !== undefined) return readFurther(found, keys);
+  if (keys.further !== undefined) return toMultiAttributeCondition(found, keys);
   const { partition, sort } = keys;
   const ofPartition = take(found, partition);
   if (ofPartition === undefined) {
@@ -74,7 +74,10 @@ export function toKeyCondition(parts: KeyParts, keys: KeySchema): KeyCondition {
 }
 
 /** The same for a key with several attributes of a kind. The service checks it in another order. */
-function readFurther(found: Map<string, AttributeCondition>, keys: KeySchema): KeyCondition {
+function toMultiAttributeCondition(
+  found: Map<string, AttributeCondition>,
+  keys: KeySchema,
+): KeyCondition {
   const [partitions, sorts] = [partitionAttributes(keys), sortAttributes(keys)];
   const keyCount = partitions.length + sorts.length;
   if (found.size > keyCount) {

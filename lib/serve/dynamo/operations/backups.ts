@@ -33,7 +33,7 @@ import type { TableRecord, TableSettings } from '../tables/table-record.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { describeRecord } from './describe-table.ts';
-import { readShown, readUnits } from './table-settings.ts';
+import { readDescriptiveSettings, readUnits } from './table-settings.ts';
 import { findTable } from './tables.ts';
 
 const RETRY_MS = 200;
@@ -55,7 +55,7 @@ const ALL = 'all';
 const TIME_DIGITS = 14;
 const LIST_COUNT_MAX = 100;
 /** Items that are copied at the same time. */
-const COPIED_COUNT = 64;
+const COPY_CONCURRENCY = 64;
 
 function recordsOf({ cluster }: Catalog): ClusterMap<Backup> {
   return cluster.map('dynamodb backups');
@@ -82,7 +82,7 @@ export async function copyItems(
     if (failed !== undefined) throw failed.reason;
   };
   for await (const item of items) {
-    if (next.push(item) === COPIED_COUNT) await flush();
+    if (next.push(item) === COPY_CONCURRENCY) await flush();
   }
   await flush();
 }
@@ -371,7 +371,7 @@ function settingsOf(table: TableRecord, request: RestoreRequest): TableSettings 
     tags: {},
     ...(table.tableClass && { tableClass: table.tableClass }),
     ...(table.encryptionKey && { encryptionKey: table.encryptionKey }),
-    ...readShown({
+    ...readDescriptiveSettings({
       ...(request.SSESpecificationOverride && {
         SSESpecification: request.SSESpecificationOverride,
       }),

@@ -58,7 +58,7 @@ export function readIndex(
     projection,
     included,
     id: randomUUID().slice(0, 8),
-    keys: (isGlobal ? readFurtherKeys : readKeys)(KeySchema, definitions),
+    keys: (isGlobal ? readGlobalIndexKeys : readKeys)(KeySchema, definitions),
     ...unitsOf(units),
     ...(OnDemandThroughput && { onDemand: OnDemandThroughput }),
     ...(WarmThroughput && { warm: WarmThroughput }),
@@ -82,7 +82,7 @@ export function readKeys(schema: GivenKeys, definitions: Definitions): KeySchema
 }
 
 /** The key of a global index, which may have several attributes of each kind. */
-function readFurtherKeys(schema: GivenKeys, definitions: Definitions): KeySchema {
+function readGlobalIndexKeys(schema: GivenKeys, definitions: Definitions): KeySchema {
   const partitionCount = schema.filter(({ KeyType }) => KeyType === 'HASH').length;
   const sortCount = schema.length - partitionCount;
   if (partitionCount <= 1 && sortCount <= 1) return readKeys(schema, definitions);

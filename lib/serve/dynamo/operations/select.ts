@@ -15,7 +15,7 @@ import { emptyItem, type Item } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import { addCapacities } from './capacity.ts';
 import { digestOf } from './digests.ts';
-import { prepareQuery, prepareScan } from './listing.ts';
+import { prepareQuery, prepareScan } from './query-scan.ts';
 
 /** A page ends when it has this much. */
 const PAGE_BYTES_MAX = 1024 * 1024;
@@ -161,7 +161,7 @@ function columnsOf(item: Item, paths: readonly Path[]): Item {
  */
 function writeToken(request: ExecuteStatement, { index, after }: Position): string {
   const position = JSON.stringify([index, after]);
-  return Buffer.concat([markOf(request, position), Buffer.from(position)]).toString('base64');
+  return Buffer.concat([checksumOf(request, position), Buffer.from(position)]).toString('base64');
 }
 
 function readToken(request: ExecuteStatement, count: number): Position {
@@ -169,7 +169,7 @@ function readToken(request: ExecuteStatement, count: number): Position {
   const token = Buffer.from(request.NextToken, 'base64');
   if (token.length <= DIGEST_BYTES) throw validationError('Invalid NextToken');
   const position = token.toString('utf8', DIGEST_BYTES);
-  const [index, after] = markOf(request, position).equals(token.subarray(0, DIGEST_BYTES))
+  const [index, after] = checksumOf(request, position).equals(token.subarray(0, DIGEST_BYTES))
     ? (JSON.parse(position) as [number, Item | null])
     : [count, null];
   // The table may have been created anew, with another key.
@@ -178,6 +178,6 @@ function readToken(request: ExecuteStatement, count: number): Position {
 }
 
 /** Belongs to one statement with its parameters, and to one position. */
-function markOf({ Statement, Parameters }: ExecuteStatement, position: string): Buffer {
+function checksumOf({ Statement, Parameters }: ExecuteStatement, position: string): Buffer {
   return digestOf([Statement, Parameters, position]).subarray(0, DIGEST_BYTES);
 }

@@ -93,17 +93,17 @@ export function readSettings(request: CreateTable): TableSettings {
     ...(request.ResourcePolicy && {
       policies: { [arnOf(request.TableName)]: newPolicy(request.ResourcePolicy) },
     }),
-    ...readShown(request),
+    ...readDescriptiveSettings(request),
   };
 }
 
-type ShownRequest = Pick<
+type DescriptiveSettings = Pick<
   CreateTable,
   'TableClass' | 'SSESpecification' | 'OnDemandThroughput' | 'WarmThroughput'
 >;
 
 /** Settings that change nothing here. `DescribeTable` shows them, because tools compare them with their plans. */
-export function readShown(request: ShownRequest): Partial<TableSettings> {
+export function readDescriptiveSettings(request: DescriptiveSettings): Partial<TableSettings> {
   const { TableClass, SSESpecification, OnDemandThroughput, WarmThroughput } = request;
   return {
     ...(TableClass && { tableClass: TableClass }),

@@ -12,8 +12,8 @@ import type { Catalog } from '../tables/catalog.ts';
 import type { Table } from '../tables/table.ts';
 import type { TableRecord } from '../tables/table-record.ts';
 import { describeRecord } from './describe-table.ts';
-import { changed } from './table-changes.ts';
 import { readSettings } from './table-settings.ts';
+import { applyTableUpdate } from './update-table.ts';
 
 const LIST_COUNT_MAX = 100;
 
@@ -38,7 +38,7 @@ export async function updateTable(catalog: Catalog, request: UpdateTable): Promi
   const { record: old, log } = await findTable(catalog, request.TableName);
   // If a stream ends, it has all changes that were answered before.
   const lastNumber = request.StreamSpecification === undefined ? 0 : await log.last();
-  const change = (present: TableRecord) => changed(present, request, lastNumber);
+  const change = (present: TableRecord) => applyTableUpdate(present, request, lastNumber);
   const { record, counts } = await catalog.update(old.name, change);
   return { TableDescription: describeRecord(record, 'UPDATING', counts.last) };
 }
@@ -132,7 +132,7 @@ function checkUpdate(request: UpdateTable): void {
     );
   }
   checkIndexUpdates(updates ?? []);
-  const problem = problemOfCompany(request, changes);
+  const problem = problemOfCombination(request, changes);
   if (problem !== null) throw invalidParameter(problem);
 }
 
@@ -168,19 +168,21 @@ function checkIndexUpdates(updates: readonly IndexUpdate[]): void {
 }
 
 /** Changes that have a request for themselves. Of several the service names the first. */
-const lonely: readonly (readonly [Change, string])[] = [
+const exclusiveChanges: readonly (readonly [Change, string])[] = [
   ['SSESpecification', 'Server-Side Encryption modification'],
   ['TableClass', 'TableClass modification'],
   ['DeletionProtectionEnabled', 'DeletionProtection modification'],
 ];
 
 /** @returns why the changes of a request cannot be made together */
-function problemOfCompany(request: UpdateTable, changes: readonly Change[]): string | null {
+function problemOfCombination(request: UpdateTable, changes: readonly Change[]): string | null {
   const has = (...names: readonly Change[]) => names.some((name) => changes.includes(name));
   // The service refuses this. Programs of earlier releases may do it.
-  const isPromised = changes.length === 2 && has('DeletionProtectionEnabled') && has('BillingMode');
-  const alone = changes.length > 1 && !isPromised && lonely.find(([name]) => has(name));
-  if (alone) return `${alone[1]} must be the only operation in the request`;
+  const isGrandfathered =
+    changes.length === 2 && has('DeletionProtectionEnabled') && has('BillingMode');
+  const exclusive =
+    changes.length > 1 && !isGrandfathered && exclusiveChanges.find(([name]) => has(name));
+  if (exclusive) return `${exclusive[1]} must be the only operation in the request`;
   if (has('OnDemandThroughput') && has('StreamSpecification', 'WarmThroughput')) {
     return 'OnDemandThroughput can only be combined with BillingMode in an UpdateTable request';
   }

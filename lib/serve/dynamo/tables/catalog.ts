@@ -29,7 +29,7 @@ const ALL = 'all';
  * Deleted tables whose items are removed at the same time. Each request listens to the same signal, and
  * to add one listener takes the longer the more there are.
  */
-const CLEARED_COUNT = 4;
+const CLEAR_CONCURRENCY = 4;
 
 /**
  * In the package this module is there twice: by itself, which the page of `ringlet serve` loads, and in
@@ -69,16 +69,16 @@ export class Catalog {
   private readonly records: ClusterMap<TableRecord>;
   /** Parts of tables that were deleted, as long as they may have items. Keys begin with the table's id. */
   private readonly dropped: ClusterMap<readonly string[]>;
-  private readonly known = new Map<string, Table>();
-  /** Tables in `known` whose record may have changed, because nobody knows how a request ended. */
-  private readonly unsure = new Set<string>();
+  private readonly cached = new Map<string, Table>();
+  /** Tables in `cached` whose record may have changed, because nobody knows how a request ended. */
+  private readonly stale = new Set<string>();
   /** Changes with each record, so that a read notices a change that came between. */
   private changeCount = 0;
   private areOldEntriesGone = false;
   /** Tables that an earlier release has deleted are cleared too. */
   private areOldMapsGone = false;
-  /** True once `known` has all tables that may have items: nobody uses a table that it lacks. */
-  private areUsedKnown = false;
+  /** True once `cached` has all tables that may have items: nobody uses a table that it lacks. */
+  private areUsedTablesCached = false;
 
   static of(cluster: DynamoCluster): Catalog {
     const catalog = registry().get(cluster) ?? new Catalog(cluster);
@@ -90,11 +90,11 @@ export class Catalog {
     this.cluster = cluster;
     this.environment = {
       cluster,
-      changing: new KeyQueue({ time: hostTime }),
+      changeQueue: new KeyQueue({ time: hostTime }),
       sequence: new Sequence(cluster),
       lagMs: () => this.lag('readMs'),
       expiryLagMs: () => this.lag('expiryMs'),
-      onFilled: (table, index) => this.onFilled(table, index),
+      onBackfilled: (table, index) => this.onBackfilled(table, index),
     };
     this.tokens = new ClientTokens(
       cluster,
@@ -102,22 +102,22 @@ export class Catalog {
     );
     this.records = cluster.map('dynamodb tables');
     this.dropped = cluster.map('dynamodb dropped tables');
-    if (cluster.config?.shared) void this.followOthers();
+    if (cluster.config?.shared) void this.watchOtherProcesses();
   }
 
   /** Other processes may change tables too. Resolves when the cluster is closed. */
-  private async followOthers(): Promise<void> {
+  private async watchOtherProcesses(): Promise<void> {
     for (;;) {
       try {
         for await (const { key } of this.records.watch({ group: ALL })) {
           const name = String(key[1]);
           this.changeCount++;
-          if (this.known.has(name)) this.unsure.add(name);
+          if (this.cached.has(name)) this.stale.add(name);
         }
         return;
       } catch (error) {
         if (!isRingletError(error, 'RINGLET_WATCH_BEHIND')) return;
-        for (const name of this.known.keys()) this.unsure.add(name);
+        for (const name of this.cached.keys()) this.stale.add(name);
       }
     }
   }
@@ -131,7 +131,7 @@ export class Catalog {
   }
 
   /** Follows the lags of a server. @returns a function that ends this */
-  follow(lags: () => Lags): () => void {
+  registerLags(lags: () => Lags): () => void {
     this.lags.add(lags);
     return () => this.lags.delete(lags);
   }
@@ -143,7 +143,7 @@ export class Catalog {
   }
 
   /** Lets a new table wait for its lag. */
-  delay(name: string): void {
+  delayActivation(name: string): void {
     this.creating.set(name, hostTime.wallMs);
   }
 
@@ -164,7 +164,7 @@ export class Catalog {
     const record = { ...settings, name, id, createdMs: hostTime.wallMs };
     const { changeCount } = this;
     if (await this.records.add([ALL, name], record)) {
-      if (changeCount === this.changeCount) this.remember(record, false);
+      if (changeCount === this.changeCount) this.addToCache(record, false);
       return record;
     }
     throw new DynamoError('ResourceInUseException', `Table already exists: ${name}`);
@@ -177,32 +177,32 @@ export class Catalog {
   async find(nameOrArn: string): Promise<Table | undefined> {
     const name = tableNameOf(nameOrArn);
     for (;;) {
-      const known = this.known.get(name);
-      if (known !== undefined && !this.unsure.has(name)) return known;
+      const cached = this.cached.get(name);
+      if (cached !== undefined && !this.stale.has(name)) return cached;
       const { changeCount } = this;
       const record = await this.records.get([ALL, name]);
       // A table that was deleted meanwhile must not become known.
       if (changeCount !== this.changeCount) continue;
-      this.unsure.delete(name);
-      if (known !== undefined && known.record.id !== record?.id) this.forget(known);
+      this.stale.delete(name);
+      if (cached !== undefined && cached.record.id !== record?.id) this.evict(cached);
       if (record === undefined) return undefined;
-      const table = this.remember(record, true);
-      if (table === known) await table.update(record);
+      const table = this.addToCache(record, true);
+      if (table === cached) await table.update(record);
       return table;
     }
   }
 
-  private forget(table: Table): void {
-    this.known.delete(table.record.name);
+  private evict(table: Table): void {
+    this.cached.delete(table.record.name);
     void table.close();
   }
 
-  private remember(record: TableRecord, mayHaveItems: boolean): Table {
-    const known = this.known.get(record.name);
-    if (known !== undefined) return known;
+  private addToCache(record: TableRecord, mayHaveItems: boolean): Table {
+    const cached = this.cached.get(record.name);
+    if (cached !== undefined) return cached;
     const isUsed = mayHaveItems || this.cluster.config?.shared === true;
     const table = new Table(this.environment, record, isUsed);
-    this.known.set(record.name, table);
+    this.cached.set(record.name, table);
     return table;
   }
 
@@ -212,8 +212,8 @@ export class Catalog {
    * @throws {DynamoError} ResourceNotFoundException, and as {@link find}
    */
   table(name: string): Table | Promise<Table> {
-    const known = this.known.get(name);
-    return known !== undefined && this.unsure.size === 0 ? known : this.findOrThrow(name);
+    const cached = this.cached.get(name);
+    return cached !== undefined && this.stale.size === 0 ? cached : this.findOrThrow(name);
   }
 
   private async findOrThrow(name: string): Promise<Table> {
@@ -247,7 +247,7 @@ export class Catalog {
       await table.update(record!);
       return table;
     } catch (error) {
-      this.noteFailure(name, error);
+      this.invalidateIfInDoubt(name, error);
       throw error;
     } finally {
       this.changeCount++;
@@ -255,11 +255,14 @@ export class Catalog {
   }
 
   /** After some errors a change of a record may have taken place. */
-  private noteFailure(name: string, error: unknown): void {
-    if (isRingletError(error) && !error.definite) this.unsure.add(name);
+  private invalidateIfInDoubt(name: string, error: unknown): void {
+    if (isRingletError(error) && !error.definite) this.stale.add(name);
   }
 
-  private async onFilled(table: TableRecord, { id }: Pick<SecondaryIndex, 'id'>): Promise<void> {
+  private async onBackfilled(
+    table: TableRecord,
+    { id }: Pick<SecondaryIndex, 'id'>,
+  ): Promise<void> {
     const finish = (index: SecondaryIndex) =>
       index.id === id ? { ...index, isFilling: false } : index;
     try {
@@ -291,12 +294,12 @@ export class Catalog {
    * nothing. {@link clearDropped} removes the items.
    */
   async clear(): Promise<void> {
-    if (!this.areUsedKnown || this.cluster.config?.shared) {
+    if (!this.areUsedTablesCached || this.cluster.config?.shared) {
       for await (const [, name] of this.records.keys({ group: ALL }))
         await this.find(name as string);
-      this.areUsedKnown = true;
+      this.areUsedTablesCached = true;
     }
-    const used = [...this.known.values()].filter(({ items }) => items.mayHaveItems);
+    const used = [...this.cached.values()].filter(({ items }) => items.mayHaveItems);
     await Promise.all(used.map(({ record }) => this.replace(record, randomUUID())));
     this.tokens.clearInFlight();
   }
@@ -307,7 +310,7 @@ export class Catalog {
     nextId: string | null,
   ): Promise<void> {
     let next: TableRecord | undefined;
-    let isThere = false;
+    let exists = false;
     let isReplaced = false;
     try {
       await this.cluster.transaction(
@@ -317,33 +320,33 @@ export class Catalog {
         ],
         // Somebody else may have deleted the table, and created another one of that name.
         ([record, isDropped]) => {
-          isThere = record?.id === id;
-          if (!isThere) return [record, isDropped];
+          exists = record?.id === id;
+          if (!exists) return [record, isDropped];
           next = nextId === null ? undefined : { ...record!, id: nextId, endedStreams: [] };
           return [next, partsOf(record!)];
         },
       );
-      isReplaced = isThere;
-      const known = this.known.get(name);
-      if (known?.record.id === id) {
-        this.droppedWriteCount += known.items.writeCount / 2;
-        this.forget(known);
+      isReplaced = exists;
+      const cached = this.cached.get(name);
+      if (cached?.record.id === id) {
+        this.droppedWriteCount += cached.items.writeCount / 2;
+        this.evict(cached);
       }
     } catch (error) {
-      this.noteFailure(name, error);
+      this.invalidateIfInDoubt(name, error);
       throw error;
     } finally {
       this.changeCount++;
-      if (!isReplaced) this.areUsedKnown = false;
+      if (!isReplaced) this.areUsedTablesCached = false;
     }
-    if (next !== undefined) this.remember(next, false);
+    if (next !== undefined) this.addToCache(next, false);
   }
 
   /** Removes the items of tables that were deleted, also before a restart. */
   async clearDropped(signal: AbortSignal): Promise<void> {
     await this.clearOldEntries(signal);
     const dropped = this.dropped.entries({ group: ALL, signal });
-    for await (const some of partsOfList(dropped, CLEARED_COUNT)) {
+    for await (const some of partsOfList(dropped, CLEAR_CONCURRENCY)) {
       await inParallel(some, some.length, async ([key, parts]) => {
         const [id] = String(key[1]).split(' ');
         await this.clearParts(id!, parts, signal);

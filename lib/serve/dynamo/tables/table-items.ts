@@ -15,7 +15,7 @@ import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 export interface TableEnvironment {
   readonly cluster: DynamoCluster;
   /** Lets logged changes of an item follow each other, by {@link nameOfItem}. */
-  readonly changing: KeyQueue;
+  readonly changeQueue: KeyQueue;
   /** Milliseconds until the last read knows of a change. */
   readonly lagMs: () => number;
 }
@@ -77,7 +77,7 @@ export class TableItems {
   }
 
   /** Keeps these indexes from now on, and makes entries for the items that are there. */
-  keepIndexes(indexes: IndexOptions): void {
+  setIndexes(indexes: IndexOptions): void {
     this.map = this.environment.cluster.map(this.map.name, { codec: itemCodec, indexes });
   }
 
@@ -239,7 +239,7 @@ export async function changeItems(
   changes: readonly ItemChange[],
   options: ChangeOptions = {},
 ): Promise<void> {
-  const { changing } = changes[0]!.items.environment;
+  const { changeQueue } = changes[0]!.items.environment;
   let isWritten = false;
   // It begins again if a further table got a log while it waited.
   while (!isWritten) {
@@ -249,7 +249,7 @@ export async function changeItems(
     const write = () => writeChanges(changes, logged, options);
     isWritten = await (names.length === 0
       ? write()
-      : changing.run(names, { operation: 'change' }, write));
+      : changeQueue.run(names, { operation: 'change' }, write));
   }
 }
 

@@ -14,7 +14,7 @@ export interface TablesEnvironment extends TableEnvironment {
   readonly expiryLagMs: () => number;
   readonly sequence: Sequence;
   /** Called when an index has entries for all items. */
-  readonly onFilled: (table: TableRecord, index: Pick<SecondaryIndex, 'id'>) => Promise<void>;
+  readonly onBackfilled: (table: TableRecord, index: Pick<SecondaryIndex, 'id'>) => Promise<void>;
 }
 
 const RETRY_MS = 200;
@@ -29,8 +29,8 @@ export class Table {
   /** Ends the deletion of expired items. */
   private sweep: AbortController | null = null;
   /** The ids of the indexes that the items have. */
-  private keptIndexes = '';
-  private awaiting: Promise<void> | null = null;
+  private indexIds = '';
+  private backfill: Promise<void> | null = null;
   private readonly closing = new AbortController();
 
   constructor(environment: TablesEnvironment, record: TableRecord, mayHaveItems: boolean) {
@@ -55,11 +55,11 @@ export class Table {
     this.sweepIf(record.expiryAttribute !== null);
     const indexes = record.indexes.filter(({ kind }) => kind === 'global');
     const ids = indexes.map(({ id }) => id).join();
-    if (ids !== this.keptIndexes) {
-      this.keptIndexes = ids;
-      this.items.keepIndexes(mapIndexesOf(indexes, record.keys));
+    if (ids !== this.indexIds) {
+      this.indexIds = ids;
+      this.items.setIndexes(mapIndexesOf(indexes, record.keys));
     }
-    if (indexes.some(({ isFilling }) => isFilling)) this.awaiting ??= this.awaitIndexes();
+    if (indexes.some(({ isFilling }) => isFilling)) this.backfill ??= this.awaitBackfill();
     if (record.stream === null) this.items.stopLog();
     else await this.items.startLog(this.log);
   }
@@ -68,11 +68,11 @@ export class Table {
   async close(): Promise<void> {
     this.closing.abort();
     this.sweepIf(false);
-    await this.awaiting;
+    await this.backfill;
   }
 
   /** Tells when indexes that were added have entries for all items. */
-  private async awaitIndexes(): Promise<void> {
+  private async awaitBackfill(): Promise<void> {
     const { signal } = this.closing;
     const next = () => this.record.indexes.find(({ isFilling }) => isFilling);
     for (let index = next(); index !== undefined && !signal.aborted; index = next()) {
@@ -80,14 +80,14 @@ export class Table {
       const isOpen = await attempt(async () => {
         // It lists nothing, but waits for the entries.
         for await (const _ of this.items.byIndex({ index: id, limit: 0 }));
-        await this.environment.onFilled(this.record, { id });
+        await this.environment.onBackfilled(this.record, { id });
       });
       if (!isOpen) break;
       // Nodes may be down.
       if (next()?.id === id) await pause(RETRY_MS, signal);
     }
     // This follows the last look at the indexes at once. Otherwise a further one could be missed.
-    this.awaiting = null;
+    this.backfill = null;
   }
 
   private sweepIf(hasExpiry: boolean): void {

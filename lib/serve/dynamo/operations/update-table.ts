@@ -22,7 +22,7 @@ import {
   checkThroughput,
   checkWarm,
   NO_LIMIT,
-  readShown,
+  readDescriptiveSettings,
   readStream,
   readUnits,
 } from './table-settings.ts';
@@ -31,7 +31,7 @@ import {
  * @param lastNumber The number of the last change that a stream has if it ends.
  * @throws {DynamoError} ValidationException, ResourceNotFoundException, LimitExceededException
  */
-export function changed(
+export function applyTableUpdate(
   record: TableRecord,
   request: UpdateTable,
   lastNumber: number,
@@ -58,12 +58,15 @@ export function changed(
     ...(isBilled ? readUnits(billingMode, units) : {}),
     isProtected: request.DeletionProtectionEnabled ?? record.isProtected,
     ...changedStreams(record, request, lastNumber),
-    ...changedShown(record, request),
+    ...changedDescriptiveSettings(record, request),
   };
 }
 
-function changedShown(record: TableRecord, request: UpdateTable): Partial<TableRecord> {
-  const next = readShown(request);
+function changedDescriptiveSettings(
+  record: TableRecord,
+  request: UpdateTable,
+): Partial<TableRecord> {
+  const next = readDescriptiveSettings(request);
   if (next.encryptionKey === null && !record.encryptionKey) {
     throw invalidParameter('Table is already encrypted by default');
   }

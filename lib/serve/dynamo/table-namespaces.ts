@@ -7,9 +7,9 @@ import type { DynamoService } from './service.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 
 /** Further servers share the tables of the first one. */
-const SPACE_COUNT_MAX = 100;
+const NAMESPACE_COUNT_MAX = 100;
 
-export class TableSpaces {
+export class TableNamespaces {
   private readonly cluster: DynamoCluster;
   private readonly open: (cluster: DynamoCluster) => DynamoService;
   /** Names the server that a program would have asked; '' for the usual one. */
@@ -32,7 +32,7 @@ export class TableSpaces {
     const name = address === undefined ? '' : this.nameOf(String(address));
     const known = this.services.get(name);
     if (known !== undefined) return known;
-    if (this.services.size >= SPACE_COUNT_MAX) return this.services.get('')!;
+    if (this.services.size >= NAMESPACE_COUNT_MAX) return this.services.get('')!;
     const { cluster } = this;
     const map: DynamoCluster['map'] = (map: string, options?: object) =>
       cluster.map(`${name} ${map}`, options);

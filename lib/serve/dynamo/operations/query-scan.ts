@@ -183,14 +183,17 @@ function readView(request: Query | Scan, table: Table, { paths }: Output): View 
       `Select type ALL_ATTRIBUTES is not supported for global secondary index ${index.name} because its projection type is not ALL`,
     );
   }
-  const lacking = lackingIn(view, paths);
+  const lacking = unprojectedAttributes(view, paths);
   if (lacking.length === 0) return view;
   const problem = `Global secondary index ${index.name} does not project [${lacking.join(', ')}]`;
   throw invalidParameter(problem);
 }
 
 /** Attributes that a request asks for, and the index of the view lacks. */
-function lackingIn({ index, keyNames }: View, paths: readonly Path[] | null): readonly string[] {
+function unprojectedAttributes(
+  { index, keyNames }: View,
+  paths: readonly Path[] | null,
+): readonly string[] {
   if (index === null || index.projection === 'ALL' || paths === null) return [];
   const shown = new Set([...keyNames, ...index.included]);
   return paths.map(([name]) => name).filter((name) => !shown.has(name));
@@ -252,7 +255,8 @@ async function readPage(
   // A local index fetches whole items from its table if it lacks something of them.
   const isPartial = view.index?.kind === 'local' && view.index.projection !== 'ALL';
   const isFetching =
-    isPartial && (request.Select === 'ALL_ATTRIBUTES' || lackingIn(view, paths).length > 0);
+    isPartial &&
+    (request.Select === 'ALL_ATTRIBUTES' || unprojectedAttributes(view, paths).length > 0);
   const size = new PageSize(view.keys.sort?.name);
   let fetchedUnits = 0;
   let previous: Item | null = null;
