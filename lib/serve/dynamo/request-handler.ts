@@ -12,7 +12,7 @@ import { readSender, type SenderHeaders } from '../sender.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
 import { JsonText } from './json-text.ts';
 import type { WaitingClient } from './request-faults.ts';
-import { isRead, parseBody, readBytesMaxOf, tooMany } from './request-memory.ts';
+import { isRead, memoryLimitError, parseBody, readBytesMaxOf } from './request-memory.ts';
 import { isOperation } from './service.ts';
 import type { TableNamespaces } from './table-namespaces.ts';
 
@@ -74,7 +74,7 @@ export async function handleRequest(
     try {
       // The answers of writes may have taken more than there is. Further ones wait until clients have
       // read them.
-      if (memory.isExceeded) throw tooMany();
+      if (memory.isExceeded) throw memoryLimitError();
       // If nobody waits for the answer any more, nothing has happened yet, and nothing needs to.
       if (!client.isDisconnected) {
         const source = { address: headers.host, client, sender: readSender(headers) };
@@ -84,7 +84,7 @@ export async function handleRequest(
       memory.giveBack(reservedBytes);
     }
     if (!memory.hold(text.length)) {
-      if (isRead(name, given)) throw tooMany();
+      if (isRead(name, given)) throw memoryLimitError();
       // The write has taken place. If its answer was refused, SDKs would send it again, and an `ADD` would
       // count twice.
       memory.change(text.length);

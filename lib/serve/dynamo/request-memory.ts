@@ -50,7 +50,7 @@ export class RequestBodies {
       let chunks: Buffer[] = [];
       let size = 0;
       let heldBytes = 0;
-      let isRefused = false;
+      let isRejected = false;
       const hold = (size: number) => {
         const isHeld = this.memory.hold(size);
         if (isHeld) heldBytes += size;
@@ -61,21 +61,21 @@ export class RequestBodies {
         heldBytes = 0;
         chunks = [];
       };
-      const refuse = (problem: BodyProblem) => {
-        isRefused = true;
+      const reject = (problem: BodyProblem) => {
+        isRejected = true;
         release();
         resolve(problem);
       };
       request.on('data', (chunk: Buffer) => {
         // Bytes that still arrive are dropped, so that the client gets to reading the answer.
-        if (isRefused) return;
-        if (size + chunk.length > REQUEST_BYTES_MAX) return refuse('too large');
-        if (!hold(chunk.length)) return refuse('too many');
+        if (isRejected) return;
+        if (size + chunk.length > REQUEST_BYTES_MAX) return reject('too large');
+        if (!hold(chunk.length)) return reject('too many');
         size += chunk.length;
         chunks.push(chunk);
       });
-      if (announcedSize > REQUEST_BYTES_MAX) refuse('too large');
-      else if (!hold(HEAD_BYTES)) refuse('too many');
+      if (announcedSize > REQUEST_BYTES_MAX) reject('too large');
+      else if (!hold(HEAD_BYTES)) reject('too many');
       request.on('end', () => resolve(Buffer.concat(chunks)));
       request.on('close', () => resolve('cut off'));
       // `close` follows. Without a listener the error would end the process.
@@ -111,7 +111,7 @@ function isDeep(json: Buffer): boolean {
   return false;
 }
 
-export function tooMany(): DynamoError {
+export function memoryLimitError(): DynamoError {
   return new DynamoError(
     'ServiceUnavailable',
     'The server has reached its memory limit for requests in flight. Retry, or send fewer requests concurrently.',

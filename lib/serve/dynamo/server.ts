@@ -27,7 +27,7 @@ import {
   headersOf,
   type RequestClient,
 } from './request-handler.ts';
-import { RequestBodies, tooMany } from './request-memory.ts';
+import { memoryLimitError, RequestBodies } from './request-memory.ts';
 import { DynamoService, type RequestCheck } from './service.ts';
 import { TableNamespaces } from './table-namespaces.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
@@ -187,7 +187,8 @@ function createResponder(namespaces: TableNamespaces, memory: MemoryBudget) {
     await earlier;
     if (socket.destroyed || body === 'cut off') return;
     if (body === 'too large') send(response, textResponse(413, ''));
-    else if (body === 'too many') send(response, errorResponse(tooMany(), acceptedType(headers)!));
+    else if (body === 'too many')
+      send(response, errorResponse(memoryLimitError(), acceptedType(headers)!));
     else {
       const client = clientOf(response, socket, memory);
       send(response, await handleRequest(namespaces, memory, { headers, body }, client));

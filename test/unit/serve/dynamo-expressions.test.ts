@@ -2,7 +2,7 @@
 import test from 'ava';
 import { applyUpdate } from '../../../lib/serve/dynamo/expressions/apply-update.ts';
 import { readCondition } from '../../../lib/serve/dynamo/expressions/condition.ts';
-import { isMet } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
+import { matchesCondition } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
 import { readProjection } from '../../../lib/serve/dynamo/expressions/expression-reader.ts';
 import {
   readKeyParts,
@@ -65,8 +65,8 @@ test('conditions', (t) => {
     'parts[0].weight = :three',
     'attribute_exists(toString)',
   ];
-  for (const text of met) t.true(isMet(condition(text), item), text);
-  for (const text of unmet) t.false(isMet(condition(text), item), text);
+  for (const text of met) t.true(matchesCondition(condition(text), item), text);
+  for (const text of unmet) t.false(matchesCondition(condition(text), item), text);
 });
 
 test('mistakes in conditions', (t) => {

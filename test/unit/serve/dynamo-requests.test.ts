@@ -2,7 +2,7 @@
 import * as sdk from '@aws-sdk/client-dynamodb';
 import test from 'ava';
 import type { Condition } from '../../../lib/serve/dynamo/expressions/condition-nodes.ts';
-import { isMet } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
+import { matchesCondition } from '../../../lib/serve/dynamo/expressions/evaluate.ts';
 import * as itemRequests from '../../../lib/serve/dynamo/requests/item-requests.ts';
 import { toExpressions } from '../../../lib/serve/dynamo/requests/legacy-parameters.ts';
 import { readRequest } from '../../../lib/serve/dynamo/requests/shapes.ts';
@@ -259,7 +259,7 @@ test('older operators meet all types, and attributes that are missing', (t) => {
       const ScanFilter = { [name]: condition(operator, ...values) };
       const given = { TableName: 'users', ScanFilter };
       const { FilterExpression } = toExpressions(readRequest(itemRequests.scan, given));
-      return isMet(FilterExpression as Condition, item);
+      return matchesCondition(FilterExpression as Condition, item);
     };
     t.deepEqual(
       [...all, 'missing'].filter(isFound),

@@ -30,7 +30,7 @@ export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
   /** Reads what follows `IN`. */
   protected abstract readOptions(): readonly Operand[];
   /** @param kind `operand`: a wrong one. `misuse`: of a function, where it cannot be. */
-  protected abstract note(problem: string, kind: 'operand' | 'misuse'): void;
+  protected abstract deferError(problem: string, kind: 'operand' | 'misuse'): void;
 
   /** @throws {DynamoError} ValidationException */
   readCondition(): Condition {
@@ -82,34 +82,34 @@ export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
 
   protected readonly readOperand = (): Operand => this.asOperand(this.readTerm());
 
-  /** @param noteUnknown Called if no function of a condition has this name. */
-  protected functionOf(name: string, operands: readonly Operand[], noteUnknown: () => void): Node {
+  /** @param onUnknown Called if no function of a condition has this name. */
+  protected functionOf(name: string, operands: readonly Operand[], onUnknown: () => void): Node {
     if (name === 'size') {
-      if (operands.length !== 1) this.note(describeCount(name, operands.length), 'operand');
+      if (operands.length !== 1) this.deferError(describeCount(name, operands.length), 'operand');
       return this.checked({ kind: 'size', operand: operands[0] ?? NO_OPERAND });
     }
     if (isPredicateName(name)) return this.checked({ kind: 'predicate', name, operands });
-    noteUnknown();
+    onUnknown();
     return { kind: 'predicate', name: 'attribute_exists', operands };
   }
 
   protected checked<T extends Node>(node: T): T {
     const problem = problemOf(node);
-    if (problem !== null) this.note(problem, 'operand');
+    if (problem !== null) this.deferError(problem, 'operand');
     return node;
   }
 
   protected asCondition(node: Node): Condition {
     if (node.kind === 'path' || node.kind === 'value') throw this.reader.unexpected();
     if (node.kind !== 'size') return node;
-    this.note(describeMisuse('size'), 'misuse');
+    this.deferError(describeMisuse('size'), 'misuse');
     return { kind: 'predicate', name: 'attribute_exists', operands: [] };
   }
 
   protected asOperand(node: Node): Operand {
     if (node.kind === 'path' || node.kind === 'value' || node.kind === 'size') return node;
     if (node.kind !== 'predicate') throw this.reader.unexpected();
-    this.note(describeMisuse(node.name), 'misuse');
+    this.deferError(describeMisuse(node.name), 'misuse');
     return NO_OPERAND;
   }
 }

@@ -8,7 +8,7 @@
  */
 import { ConditionGrammar } from './condition-grammar.ts';
 import type { Condition, Node, Operand } from './condition-nodes.ts';
-import { ExpressionReader, Rank } from './expression-reader.ts';
+import { ErrorRank, ExpressionReader } from './expression-reader.ts';
 import type { Placeholders } from './placeholders.ts';
 
 const keywords = ['AND', 'OR', 'NOT', 'BETWEEN', 'IN'];
@@ -38,7 +38,7 @@ class ExpressionConditions extends ConditionGrammar<ExpressionReader> {
     const node = reader.readEnclosed(() => this.readOr());
     if (node !== undefined) {
       if (node === this.lastEnclosed) {
-        reader.note(Rank.parentheses, 'The expression has redundant parentheses;');
+        reader.deferError(ErrorRank.parentheses, 'The expression has redundant parentheses;');
       }
       this.lastEnclosed = node;
       return node;
@@ -62,11 +62,14 @@ class ExpressionConditions extends ConditionGrammar<ExpressionReader> {
       const problem = isUpdating
         ? 'The function is not allowed in a condition expression'
         : 'Invalid function name';
-      reader.note(Rank.functionName, `${problem}; function: ${name}`);
+      reader.deferError(ErrorRank.functionName, `${problem}; function: ${name}`);
     });
   }
 
-  protected note(problem: string, kind: 'operand' | 'misuse'): void {
-    this.reader.note(kind === 'operand' ? Rank.operand : Rank.misusedFunction, problem);
+  protected deferError(problem: string, kind: 'operand' | 'misuse'): void {
+    this.reader.deferError(
+      kind === 'operand' ? ErrorRank.operand : ErrorRank.misusedFunction,
+      problem,
+    );
   }
 }

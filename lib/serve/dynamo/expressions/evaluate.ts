@@ -8,14 +8,14 @@ import type { Comparator } from './token-reader.ts';
 
 type Value = AttributeValue | undefined;
 
-export function isMet(condition: Condition, item: Item): boolean {
+export function matchesCondition(condition: Condition, item: Item): boolean {
   switch (condition.kind) {
     case 'and':
-      return condition.conditions.every((part) => isMet(part, item));
+      return condition.conditions.every((part) => matchesCondition(part, item));
     case 'or':
-      return condition.conditions.some((part) => isMet(part, item));
+      return condition.conditions.some((part) => matchesCondition(part, item));
     case 'not':
-      return !isMet(condition.condition, item);
+      return !matchesCondition(condition.condition, item);
     case 'compare': {
       const [left, right] = condition.operands.map((operand) => operandValue(operand, item));
       return compare(condition.comparator, left, right);

@@ -3,7 +3,7 @@
  * other kind of expression has a reader of its own, by recursive descent.
  *
  * A mistake in the grammar ends the reading. Other mistakes wait until the end, because the service
- * names the one of the lowest {@link Rank}, wherever in the text it is.
+ * names the one of the lowest {@link ErrorRank}, wherever in the text it is.
  */
 import { type DynamoError, validationError } from '../errors.ts';
 import type { AttributeValue, Item } from '../values/attribute-value.ts';
@@ -17,7 +17,7 @@ const EXPRESSION_BYTES_MAX = 4096;
 const PATH_LENGTH_MAX = 32;
 
 /** Kinds of mistakes. The first is named first. */
-export const Rank = {
+export const ErrorRank = {
   parentheses: 0,
   functionName: 1,
   misusedFunction: 2,
@@ -27,7 +27,7 @@ export const Rank = {
   overlap: 6,
   operand: 7,
 } as const;
-export type Rank = (typeof Rank)[keyof typeof Rank];
+export type ErrorRank = (typeof ErrorRank)[keyof typeof ErrorRank];
 
 export interface PathOperand {
   readonly kind: 'path';
@@ -48,7 +48,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
   private readonly placeholders: Placeholders;
   /** Without operators between them, parentheses in parentheses would be redundant anyway. */
   protected readonly tooDeep = 'The expression has redundant parentheses;';
-  private problem: { readonly rank: Rank; readonly message: string } | null = null;
+  private problem: { readonly rank: ErrorRank; readonly message: string } | null = null;
 
   /** @throws {DynamoError} ValidationException */
   constructor(parameter: string, text: string, placeholders: Placeholders) {
@@ -58,7 +58,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
   }
 
   /** Notes a mistake that is no mistake of grammar. */
-  note(rank: Rank, message: string): void {
+  deferError(rank: ErrorRank, message: string): void {
     if (this.problem === null || rank < this.problem.rank) this.problem = { rank, message };
   }
 
@@ -120,7 +120,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     const value = this.placeholders.valueOf(placeholder);
     if (value === undefined) {
       const problem = 'An expression attribute value used in expression is not defined';
-      this.note(Rank.placeholder, `${problem}; attribute value: ${placeholder}`);
+      this.deferError(ErrorRank.placeholder, `${problem}; attribute value: ${placeholder}`);
     }
     return { kind: 'value', value: value ?? NO_VALUE };
   }
@@ -136,7 +136,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
       } else {
         if (path.length > PATH_LENGTH_MAX) {
           const problem = 'The document path has too many nesting levels; nesting levels';
-          this.note(Rank.placeholder, `${problem}: ${path.length}`);
+          this.deferError(ErrorRank.placeholder, `${problem}: ${path.length}`);
         }
         return { kind: 'path', path };
       }
@@ -148,7 +148,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
       const name = this.take('word');
       if (isReservedWord(name)) {
         const problem = 'Attribute name is a reserved keyword; reserved keyword';
-        this.note(Rank.reserved, `${problem}: ${name}`);
+        this.deferError(ErrorRank.reserved, `${problem}: ${name}`);
       }
       return name;
     }
@@ -156,7 +156,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     const name = this.placeholders.nameOf(placeholder);
     if (name === undefined) {
       const problem = 'An expression attribute name used in the document path is not defined';
-      this.note(Rank.placeholder, `${problem}; attribute name: ${placeholder}`);
+      this.deferError(ErrorRank.placeholder, `${problem}; attribute name: ${placeholder}`);
     }
     return name ?? placeholder;
   }
@@ -164,7 +164,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
   /** Notes if two of the paths overlap. */
   checkPaths(paths: readonly Path[]): void {
     const problem = overlapOf(paths);
-    if (problem !== null) this.note(Rank.overlap, problem);
+    if (problem !== null) this.deferError(ErrorRank.overlap, problem);
   }
 }
 
@@ -229,18 +229,18 @@ const TOKEN =
   /([A-Za-z][A-Za-z0-9_]*)|(#[A-Za-z0-9_]+)|(:[A-Za-z0-9_]+)|([0-9]+)|(<>|<=|>=|[=<>()[\],.+-])|(\S)/g;
 const kinds = ['word', '#', ':', 'number', 'symbol', 'unknown'] as const;
 
-const KEPT_COUNT_MAX = 250;
+const CACHED_COUNT_MAX = 250;
 /** Longer texts are rare, and their tokens take much memory. */
-const KEPT_LENGTH_MAX = 1000;
-const kept = new Map<string, readonly Token<Placeholder>[]>();
+const CACHED_LENGTH_MAX = 1000;
+const tokenCache = new Map<string, readonly Token<Placeholder>[]>();
 
 /** Splits the text of an expression into tokens. Programs use few texts, so their tokens are kept. */
 function tokensOf(text: string): readonly Token<Placeholder>[] {
-  const known = kept.get(text);
+  const known = tokenCache.get(text);
   if (known !== undefined) return known;
   const tokens = splitTokens<Placeholder>(text, TOKEN, kinds, '<EOF>');
   // Programs that write values into their expressions would fill the memory.
-  if (kept.size >= KEPT_COUNT_MAX) kept.clear();
-  if (text.length <= KEPT_LENGTH_MAX) kept.set(text, tokens);
+  if (tokenCache.size >= CACHED_COUNT_MAX) tokenCache.clear();
+  if (text.length <= CACHED_LENGTH_MAX) tokenCache.set(text, tokens);
   return tokens;
 }

@@ -3,9 +3,9 @@ import { typeOf, type ValueType } from '../values/attribute-value.ts';
 import { describeCount, describeMisuse, describeNoPath, describeType } from './condition-checks.ts';
 import { isPredicateName } from './condition-nodes.ts';
 import {
+  ErrorRank,
   ExpressionReader,
   type PathOperand,
-  Rank,
   type ValueOperand,
 } from './expression-reader.ts';
 import type { Path } from './paths.ts';
@@ -57,7 +57,7 @@ export function readUpdate(
     if (section === undefined) throw reader.unexpected();
     if (seen.has(section)) {
       const problem = 'section can only be used once in an update expression;';
-      reader.note(Rank.section, `The "${section}" ${problem}`);
+      reader.deferError(ErrorRank.section, `The "${section}" ${problem}`);
     }
     seen.add(section);
     actions.push(...reader.readList(() => readAction(reader, section)));
@@ -80,7 +80,7 @@ function readAction(reader: ExpressionReader, kind: Action['kind']): Action {
   const name = typeNames[type];
   if (name !== undefined && !(kind === 'ADD' && type === 'N')) {
     const problem = 'Incorrect operand type for operator or function';
-    reader.note(Rank.operand, `${problem}; operator: ${kind}, operand type: ${name}`);
+    reader.deferError(ErrorRank.operand, `${problem}; operator: ${kind}, operand type: ${name}`);
   }
   return { kind, path, value };
 }
@@ -109,15 +109,15 @@ function readFunction(reader: ExpressionReader): NewValue {
     const problem = isCondition
       ? 'The function is not allowed in an update expression'
       : 'Invalid function name';
-    reader.note(Rank.functionName, `${problem}; function: ${name}`);
+    reader.deferError(ErrorRank.functionName, `${problem}; function: ${name}`);
   } else {
     const isNested = name === 'list_append' && operands.some(({ kind }) => kind === name);
     if (isNested && operands.length === 2) {
-      reader.note(Rank.misusedFunction, describeMisuse(name));
+      reader.deferError(ErrorRank.misusedFunction, describeMisuse(name));
     }
     const value = valueOfFunction(name, operands);
     if (typeof value !== 'string') return value;
-    reader.note(Rank.operand, value);
+    reader.deferError(ErrorRank.operand, value);
   }
   return operands[0]!;
 }
@@ -139,7 +139,7 @@ export function valueOfFunction(
 
 function checked(reader: ExpressionReader, value: NewValue): NewValue {
   const problem = problemOfValue(value);
-  if (problem !== null) reader.note(Rank.operand, problem);
+  if (problem !== null) reader.deferError(ErrorRank.operand, problem);
   return value;
 }
 

@@ -7,7 +7,7 @@ import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import { applyUpdate } from '../expressions/apply-update.ts';
 import { readCondition } from '../expressions/condition.ts';
 import type { Condition } from '../expressions/condition-nodes.ts';
-import { isMet } from '../expressions/evaluate.ts';
+import { matchesCondition } from '../expressions/evaluate.ts';
 import type { Path } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
 import { type Action, readUpdate } from '../expressions/update.ts';
@@ -141,7 +141,7 @@ function readOwnCondition(
     text === undefined ? null : readCondition('ConditionExpression', text, placeholders);
   placeholders.checkUnused();
   return (old) => {
-    if (condition === null || isMet(condition, old ?? NO_ITEM)) return;
+    if (condition === null || matchesCondition(condition, old ?? NO_ITEM)) return;
     const members = returned === 'ALL_OLD' && old !== undefined ? { Item: old } : {};
     const type = 'ConditionalCheckFailedException';
     throw new DynamoError(type, 'The conditional request failed', members);

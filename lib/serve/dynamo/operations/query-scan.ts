@@ -2,7 +2,7 @@
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import { readCondition } from '../expressions/condition.ts';
 import type { Condition } from '../expressions/condition-nodes.ts';
-import { isMet } from '../expressions/evaluate.ts';
+import { matchesCondition } from '../expressions/evaluate.ts';
 import { readProjection } from '../expressions/expression-reader.ts';
 import { type KeyCondition, readKeyParts, toKeyCondition } from '../expressions/key-condition.ts';
 import { type Path, project } from '../expressions/paths.ts';
@@ -123,7 +123,7 @@ function readStart(item: Item, view: View, condition: KeyCondition): StartKey {
       'The provided starting key is outside query boundaries based on provided conditions',
     );
   }
-  if (condition.sort.every((one) => isMet(one.condition, item))) return start;
+  if (condition.sort.every((one) => matchesCondition(one.condition, item))) return start;
   throw validationError('The provided starting key does not match the range key predicate');
 }
 
@@ -271,7 +271,7 @@ async function readPage(
     const entry = isPartial ? shownBy(view, record.keys, item) : item;
     size.add(entry);
     if (isFetching) fetchedUnits += readUnits(itemSize(item), request.ConsistentRead);
-    if (filter === null || isMet(filter, item)) {
+    if (filter === null || matchesCondition(filter, item)) {
       const shown = isFetching ? item : entry;
       found.push(paths === null ? shown : project(shown, paths));
     }

@@ -34,12 +34,12 @@ export class StatementReader extends TokenReader<Quoted> {
   }
 
   /** Notes a mistake that is no mistake of grammar. The first one counts. */
-  note(problem: string | null): void {
+  deferError(problem: string | null): void {
     this.problem ??= problem;
   }
 
-  noteAt(token: Token<Quoted>, problem: string): void {
-    this.note(`${problem} at ${this.describePosition(token)}`);
+  deferErrorAt(token: Token<Quoted>, problem: string): void {
+    this.deferError(`${problem} at ${this.describePosition(token)}`);
   }
 
   /** @throws {DynamoError} ValidationException if there is more text, or any mistake */
@@ -107,7 +107,7 @@ export class StatementReader extends TokenReader<Quoted> {
     const { kind, text } = this.token;
     const isName = kind === 'quoted' || (kind === 'word' && kindOfWord(text) === 'name');
     if (!this.takeIf(isName)) return null;
-    if (text === '') this.note('Path component cannot be an empty string');
+    if (text === '') this.deferError('Path component cannot be an empty string');
     return text;
   }
 
@@ -148,7 +148,7 @@ export class StatementReader extends TokenReader<Quoted> {
       return readAttributeValue(json);
     } catch (error) {
       if (!(error instanceof DynamoError)) throw error;
-      this.note(error.message);
+      this.deferError(error.message);
       return NO_VALUE;
     }
   }
@@ -195,7 +195,7 @@ export class StatementReader extends TokenReader<Quoted> {
   private takeParameter(): Json {
     const value = this.parameters[this.parameterCount++];
     if (value === undefined) {
-      this.note("Number of parameters in request and statement don't match.");
+      this.deferError("Number of parameters in request and statement don't match.");
     }
     return value ?? NO_VALUE;
   }
@@ -208,7 +208,7 @@ export class StatementReader extends TokenReader<Quoted> {
       this.expectSymbol(':', 'COLON');
       const value = this.readJson();
       if (name in members) {
-        this.noteAt(start, `Duplicate keys in tuple. Key: ${name} under root`);
+        this.deferErrorAt(start, `Duplicate keys in tuple. Key: ${name} under root`);
       }
       members[name] = value;
     });
@@ -221,7 +221,7 @@ export class StatementReader extends TokenReader<Quoted> {
     if (members.length > 0 && type !== undefined) {
       return { [`${type}S`]: members.map((member) => member[type]) };
     }
-    this.note(
+    this.deferError(
       type === undefined
         ? 'Unsupported data type in Bag. DynamoDB only supports either numbers or strings in bags'
         : 'Empty bags are not supported',

@@ -109,7 +109,7 @@ function readSelect(reader: StatementReader): Select {
   const path = reader.takePath();
   if (path === null) throw reader.unexpected();
   const target = toTarget(reader, path);
-  noteAlias(reader);
+  rejectAlias(reader);
   const where = takeWhere(reader);
   return { kind: 'SELECT', ...target, paths, where, order: readOrder(reader) };
 }
@@ -128,15 +128,17 @@ function readColumns(reader: StatementReader): readonly Path[] {
     if (reader.isAtFunction) throw reader.wrongComponent(reader.token);
     const path = reader.takePath();
     if (path === null) throw reader.unexpected();
-    noteAlias(reader);
+    rejectAlias(reader);
     paths.push(path);
   } while (reader.takeSymbol(','));
   const names = paths.map(columnName);
   const repeated = names.filter((name, index) => names.indexOf(name) < index);
   if (repeated.length > 0) {
-    reader.note(`Duplicate identifiers in select clause: ${[...new Set(repeated)].join(', ')}`);
+    reader.deferError(
+      `Duplicate identifiers in select clause: ${[...new Set(repeated)].join(', ')}`,
+    );
   }
-  reader.note(overlapOf(paths));
+  reader.deferError(overlapOf(paths));
   return paths;
 }
 
@@ -173,7 +175,7 @@ function readInsert(reader: StatementReader): Insert {
   const value = reader.takeValue();
   if (value === null) throw reader.unexpected();
   if (isSingle && 'M' in value) return { kind: 'INSERT', ...target, item: value.M };
-  reader.note(
+  reader.deferError(
     'Unsupported operation: Inserting multiple items in a single statement is not supported, use "INSERT INTO tableName VALUE item" instead',
   );
   return { kind: 'INSERT', ...target, item: {} };
@@ -181,7 +183,7 @@ function readInsert(reader: StatementReader): Insert {
 
 function readUpdate(reader: StatementReader): Update {
   const target = toTarget(reader, reader.readSimplePath());
-  noteAlias(reader);
+  rejectAlias(reader);
   const actions: Action[] = [];
   for (;;) {
     if (reader.takeKeyword('SET')) {
@@ -197,7 +199,7 @@ function readUpdate(reader: StatementReader): Update {
     }
   }
   if (actions.length === 0) throw reader.malformed('Expected data manipulation');
-  reader.note(overlapOf(actions.map(({ path }) => path)));
+  reader.deferError(overlapOf(actions.map(({ path }) => path)));
   const where = takeWhere(reader);
   return { kind: 'UPDATE', ...target, actions, where, returned: readReturned(reader) };
 }
@@ -205,13 +207,13 @@ function readUpdate(reader: StatementReader): Update {
 function readDelete(reader: StatementReader): Delete {
   if (!reader.takeKeyword('FROM')) throw reader.malformed('Expected FROM after DELETE');
   const target = toTarget(reader, reader.readSimplePath());
-  noteAlias(reader);
+  rejectAlias(reader);
   const where = takeWhere(reader);
   const returned = readReturned(reader);
   if (returned !== 'NONE' && returned !== 'ALL_OLD') {
     const clause = `RETURNING ${returned.replace('UPDATED', 'MODIFIED').replace('_', ' ')} *`;
     const rule = 'Only RETURNING ALL OLD * is allowed in DELETE statements.';
-    reader.note(`Invalid returning clause: ${clause}. ${rule}`);
+    reader.deferError(`Invalid returning clause: ${clause}. ${rule}`);
   }
   return { kind: 'DELETE', ...target, where, returned: returned === 'NONE' ? returned : 'ALL_OLD' };
 }
@@ -237,15 +239,15 @@ function takeWhere(reader: StatementReader): Condition | null {
 function toTarget(reader: StatementReader, path: Path): Target {
   const [table, index = null] = path;
   if (path.length > 2) {
-    reader.note('A path may contain at most 2 components in the FROM clause');
+    reader.deferError('A path may contain at most 2 components in the FROM clause');
   }
   return { table, index: index === null ? null : String(index) };
 }
 
-function noteAlias(reader: StatementReader): void {
+function rejectAlias(reader: StatementReader): void {
   const isNamed = reader.takeKeyword('AS');
   const alias = reader.takeName();
-  if (alias !== null) reader.note('Aliasing is not supported');
+  if (alias !== null) reader.deferError('Aliasing is not supported');
   else if (isNamed) throw reader.malformed('Expected identifier for AS-alias');
 }
 
@@ -273,13 +275,13 @@ function readSetValue(reader: StatementReader, path: Path): Action {
   const operands = readOperands(reader);
   const [first, second] = operands;
   if (operands.length !== 2) {
-    reader.noteAt(token, `${name} must have exactly two arguments`);
+    reader.deferErrorAt(token, `${name} must have exactly two arguments`);
   } else if (first!.kind !== 'path' || describePath(first!.path) !== describePath(path)) {
-    reader.noteAt(token, `The first argument to ${name} must equal the assignment value`);
+    reader.deferErrorAt(token, `The first argument to ${name} must equal the assignment value`);
   } else if (second!.kind === 'value' && membersOf(second!.value) !== undefined) {
     return { kind, path, value: second! };
   } else {
-    reader.note('An operand in the update expression has an incorrect data type');
+    reader.deferError('An operand in the update expression has an incorrect data type');
   }
   return { kind: 'REMOVE', path };
 }
@@ -293,7 +295,7 @@ function readSum(reader: StatementReader): NewValue {
     }
     const second = reader.afterOperator(() => readOperand(reader));
     value = { kind: text, operands: [value, second] };
-    reader.note(problemOfValue(value));
+    reader.deferError(problemOfValue(value));
   }
   return value;
 }
@@ -324,8 +326,8 @@ function readFunction(reader: StatementReader, token: Token<Quoted>): NewValue {
   if (name === 'list_append' || name === 'if_not_exists') {
     const value = valueOfFunction(name, operands);
     if (typeof value !== 'string') return value;
-    reader.note(value);
-  } else reader.noteAt(token, `Unrecognized function: ${token.text}`);
+    reader.deferError(value);
+  } else reader.deferErrorAt(token, `Unrecognized function: ${token.text}`);
   return { kind: 'value', value: { NULL: true } };
 }
 
@@ -425,12 +427,12 @@ class WhereConditions extends ConditionGrammar<StatementReader> {
     reader.takeSymbol('(');
     const operands = reader.readList(')', 'RIGHT_PAREN', this.readOperand);
     return this.functionOf(token.text.toLowerCase(), operands, () =>
-      reader.noteAt(token, `Unrecognized function: ${token.text}`),
+      reader.deferErrorAt(token, `Unrecognized function: ${token.text}`),
     );
   }
 
-  protected note(problem: string): void {
-    this.reader.note(problem);
+  protected deferError(problem: string): void {
+    this.reader.deferError(problem);
   }
 }
 

@@ -5,17 +5,17 @@ import type { Action } from '../expressions/update.ts';
 import { legacy } from './legacy-parameters.ts';
 import {
   attributeValue,
-  demanded,
   flag,
+  integer,
   list,
   oneOf,
   type RequestOf,
   record,
   required,
+  requiredWithMessage,
   type Shape,
   structure,
   text,
-  whole,
 } from './shapes.ts';
 import { indexName, itemTableName, tableName, tableNames } from './table-requests.ts';
 
@@ -101,7 +101,7 @@ const listing = {
   TableName: required(itemTableName),
   IndexName: indexName,
   ConsistentRead: flag,
-  Limit: whole({ min: 1, isHidden: true }),
+  Limit: integer({ min: 1, isHidden: true }),
   ExclusiveStartKey: item,
   Select: oneOf('SPECIFIC_ATTRIBUTES', 'COUNT', 'ALL_ATTRIBUTES', 'ALL_PROJECTED_ATTRIBUTES'),
   FilterExpression: conditionExpression,
@@ -123,15 +123,15 @@ export type Query = RequestOf<typeof query>;
 
 export const scan = structure({
   ...listing,
-  Limit: whole({ min: 1 }),
-  Segment: whole({ min: 0, max: SEGMENT_COUNT_MAX - 1 }),
-  TotalSegments: whole({ min: 1, max: SEGMENT_COUNT_MAX }),
+  Limit: integer({ min: 1 }),
+  Segment: integer({ min: 0, max: SEGMENT_COUNT_MAX - 1 }),
+  TotalSegments: integer({ min: 1, max: SEGMENT_COUNT_MAX }),
   ScanFilter: legacy('ScanFilter'),
 });
 export type Scan = RequestOf<typeof scan>;
 
 export const batchGetItem = structure({
-  RequestItems: demanded(
+  RequestItems: requiredWithMessage(
     record(
       structure({
         Keys: required(list(item, { min: 1, max: 100, isHidden: true })),
@@ -148,7 +148,7 @@ export const batchGetItem = structure({
 export type BatchGetItem = RequestOf<typeof batchGetItem>;
 
 export const batchWriteItem = structure({
-  RequestItems: demanded(
+  RequestItems: requiredWithMessage(
     record(
       list(
         structure(
@@ -217,7 +217,7 @@ const statement = { ...transactStatement, ConsistentRead: flag };
 export const executeStatement = structure({
   ...statement,
   ReturnConsumedCapacity: capacity,
-  Limit: whole({ min: 1 }),
+  Limit: integer({ min: 1 }),
   NextToken: text({ min: 1, max: 32_768 }),
 });
 export type ExecuteStatement = RequestOf<typeof executeStatement>;

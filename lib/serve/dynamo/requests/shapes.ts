@@ -34,20 +34,20 @@ interface Bounds {
 }
 
 /** A value that broke a limit. */
-interface Shown {
+interface InvalidValue {
   readonly path: string;
   /** `null` if it is missing. */
   readonly text: (() => string) | null;
   readonly isHidden?: boolean | undefined;
 }
 
-function report(problems: string[], shown: Shown, rule: string): void {
+function report(problems: string[], shown: InvalidValue, rule: string): void {
   reportConstraint(problems, shown, `Member must ${rule}`);
 }
 
 function reportConstraint(
   problems: string[],
-  { path, text, isHidden = false }: Shown,
+  { path, text, isHidden = false }: InvalidValue,
   constraint: string,
 ): void {
   // A long list of problems would only be cut again.
@@ -65,7 +65,7 @@ function isWithin(size: number, { min, max }: Bounds): boolean {
 function reportLength(
   length: number,
   { min, max, isHidden }: Bounds,
-  shown: Shown,
+  shown: InvalidValue,
   problems: string[],
 ): void {
   if (min !== undefined && length < min) {
@@ -105,7 +105,7 @@ function joined<T>(parts: readonly T[], showPart: (part: T) => string): string {
 export interface Shape<T> {
   readonly isRequired?: boolean;
   /** The only message if the parameter is missing or an empty map. */
-  readonly demand?: string;
+  readonly missingMessage?: string;
   /**
    * Returns the content without members that nobody knows.
    *
@@ -139,8 +139,8 @@ export function required<T>(shape: Shape<T>): RequiredShape<T> {
 }
 
 /** As {@link required}, for a parameter whose absence has a sentence of its own. */
-export function demanded<T>(shape: Shape<T>, demand: string): RequiredShape<T> {
-  return { ...shape, isRequired: true, demand };
+export function requiredWithMessage<T>(shape: Shape<T>, missingMessage: string): RequiredShape<T> {
+  return { ...shape, isRequired: true, missingMessage };
 }
 
 export function text({
@@ -181,14 +181,14 @@ export const flag: Shape<boolean> = {
 };
 
 /** The service has numbers of 32 bits, and takes the nearest one. */
-const WHOLE_MAX = 2 ** 31 - 1;
+const INT32_MAX = 2 ** 31 - 1;
 
-export function whole(bounds: Bounds = {}): Shape<number> {
+export function integer(bounds: Bounds = {}): Shape<number> {
   const { min, max, isHidden } = bounds;
   return {
     read(given) {
       if (typeof given === 'number') {
-        return Math.trunc(Math.min(Math.max(given, -WHOLE_MAX - 1), WHOLE_MAX));
+        return Math.trunc(Math.min(Math.max(given, -INT32_MAX - 1), INT32_MAX));
       }
       throw wrongType(given, 'Integer');
     },
@@ -280,7 +280,12 @@ export function record<T>(
 }
 
 /** Names that break a rule are reported together. */
-function checkNames(values: object, rule: NameRule, subject: Shown, problems: string[]): void {
+function checkNames(
+  values: object,
+  rule: NameRule,
+  subject: InvalidValue,
+  problems: string[],
+): void {
   const found: string[] = [];
   for (const name of Object.keys(values))
     if (!rule.isExempt(name)) text(rule).check(name, '', found);
@@ -306,7 +311,9 @@ export function structure<const M extends Members>(members: M, type?: string): S
   const shapes = Object.entries(members).map(
     ([name, shape]) => [name, `${name[0]!.toLowerCase()}${name.slice(1)}`, shape] as const,
   );
-  const demands = shapes.filter(([, , { demand }]) => demand !== undefined);
+  const withMissingMessage = shapes.filter(
+    ([, , { missingMessage }]) => missingMessage !== undefined,
+  );
   const showMembers = (value: StructureOf<M>) =>
     joined(shapes, ([name, shownName, shape]) => {
       const part = (value as Record<string, unknown>)[name];
@@ -325,9 +332,9 @@ export function structure<const M extends Members>(members: M, type?: string): S
       return result as StructureOf<M>;
     },
     check(value, path, problems) {
-      for (const [name, , { demand }] of demands) {
+      for (const [name, , { missingMessage }] of withMissingMessage) {
         const part = (value as Record<string, unknown>)[name];
-        if (part === undefined || isEmptyMap(part)) throw validationError(demand!);
+        if (part === undefined || isEmptyMap(part)) throw validationError(missingMessage!);
       }
       for (const [name, shownName, shape] of shapes) {
         const part = (value as Record<string, unknown>)[name];
@@ -345,7 +352,7 @@ function isEmptyMap(value: unknown): boolean {
   return typeof value === 'object' && Object.keys(value!).length === 0;
 }
 
-function shown(value: unknown, path: string): Shown {
+function shown(value: unknown, path: string): InvalidValue {
   return { path, text: () => show(value) };
 }
 
@@ -356,7 +363,7 @@ export const ignored: Shape<unknown> = { read: () => true, check() {} };
  * A parameter that Ringlet does not have. To ignore it would be worse than to refuse it: an `Expected`
  * that nobody looks at lets every write pass.
  */
-export function missing(name: string, advice: string): Shape<never> {
+export function unsupportedParameter(name: string, advice: string): Shape<never> {
   return {
     read() {
       throw validationError(`${name} is not supported by Ringlet: ${advice}`);

@@ -2,18 +2,18 @@
 import { isArn } from '../tables/arns.ts';
 import { wrongType } from '../values/attribute-value.ts';
 import {
-  demanded,
   flag,
   ignored,
+  integer,
   list,
-  missing,
   oneOf,
   type RequestOf,
   required,
+  requiredWithMessage,
   type Shape,
   structure,
   text,
-  whole,
+  unsupportedParameter,
 } from './shapes.ts';
 
 const NO_TABLE_NAME = "The parameter 'TableName' is required but was not present in the request";
@@ -38,19 +38,19 @@ export const tableName = orArn(ownName);
 /** The same in requests about items, to which the service says it in its other way. */
 export const itemTableName = orArn(nameOrElse(text({ min: 1, isHidden: true })));
 
-/** A number of 64 bits. Those of {@link whole} have 32, and become the nearest one that fits. */
+/** A number of 64 bits. Those of {@link integer} have 32, and become the nearest one that fits. */
 const long: Shape<number> = {
   read(given) {
     if (typeof given === 'number') return Math.trunc(given);
     throw wrongType(given, 'Long');
   },
-  check: whole({ min: 1 }).check,
+  check: integer({ min: 1 }).check,
 };
 const units = required(long);
 export const throughput = structure({ ReadCapacityUnits: units, WriteCapacityUnits: units });
 export type ThroughputRequest = RequestOf<typeof throughput>;
 
-const limit = whole();
+const limit = integer();
 export const onDemand = structure({ MaxReadRequestUnits: limit, MaxWriteRequestUnits: limit });
 export type OnDemandRequest = RequestOf<typeof onDemand>;
 
@@ -119,18 +119,21 @@ const settings = {
   SSESpecification: encryption,
   WarmThroughput: warm,
   OnDemandThroughput: onDemand,
-  GlobalTableSettingsReplicationMode: missing('GlobalTableSettingsReplicationMode', notYet),
+  GlobalTableSettingsReplicationMode: unsupportedParameter(
+    'GlobalTableSettingsReplicationMode',
+    notYet,
+  ),
 };
 
 export const createTable = structure({
   ...settings,
-  TableName: demanded(ownName, NO_TABLE_NAME),
+  TableName: requiredWithMessage(ownName, NO_TABLE_NAME),
   AttributeDefinitions: required(attributeDefinitions),
   KeySchema: keySchema,
   GlobalSecondaryIndexes: list(globalIndex),
   LocalSecondaryIndexes: list(localIndex),
-  VectorIndexes: missing('VectorIndexes', notYet),
-  GlobalTableSourceArn: missing('GlobalTableSourceArn', notYet),
+  VectorIndexes: unsupportedParameter('VectorIndexes', notYet),
+  GlobalTableSourceArn: unsupportedParameter('GlobalTableSourceArn', notYet),
   Tags: tags,
   ResourcePolicy: text(),
 });
@@ -145,19 +148,19 @@ export type IndexUpdate = RequestOf<typeof indexUpdate>;
 
 export const updateTable = structure({
   ...settings,
-  TableName: demanded(tableName, NO_TABLE_NAME),
+  TableName: requiredWithMessage(tableName, NO_TABLE_NAME),
   AttributeDefinitions: attributeDefinitions,
   GlobalSecondaryIndexUpdates: list(indexUpdate),
   DisassociationProtectionEnabled: ignored,
-  VectorIndexUpdates: missing('VectorIndexUpdates', notYet),
-  ReplicaUpdates: missing('ReplicaUpdates', notYet),
-  GlobalTableWitnessUpdates: missing('GlobalTableWitnessUpdates', notYet),
-  MultiRegionConsistency: missing('MultiRegionConsistency', notYet),
+  VectorIndexUpdates: unsupportedParameter('VectorIndexUpdates', notYet),
+  ReplicaUpdates: unsupportedParameter('ReplicaUpdates', notYet),
+  GlobalTableWitnessUpdates: unsupportedParameter('GlobalTableWitnessUpdates', notYet),
+  MultiRegionConsistency: unsupportedParameter('MultiRegionConsistency', notYet),
 });
 export type UpdateTable = RequestOf<typeof updateTable>;
 
 export const updateTimeToLive = structure({
-  TableName: demanded(tableName, NO_TABLE_NAME),
+  TableName: requiredWithMessage(tableName, NO_TABLE_NAME),
   TimeToLiveSpecification: required(
     structure({
       Enabled: required(flag),
@@ -167,29 +170,29 @@ export const updateTimeToLive = structure({
 });
 export type UpdateTimeToLive = RequestOf<typeof updateTimeToLive>;
 
-export const namedTable = structure({ TableName: demanded(tableName, NO_TABLE_NAME) });
+export const namedTable = structure({ TableName: requiredWithMessage(tableName, NO_TABLE_NAME) });
 export type NamedTable = RequestOf<typeof namedTable>;
 
 export const listTables = structure({
   ExclusiveStartTableName: ownName,
-  Limit: whole({ min: 1, max: 100 }),
+  Limit: integer({ min: 1, max: 100 }),
 });
 export type ListTables = RequestOf<typeof listTables>;
 
-const ResourceArn = demanded(text({ min: 1, max: 1283 }), 'Invalid TableArn');
+const ResourceArn = requiredWithMessage(text({ min: 1, max: 1283 }), 'Invalid TableArn');
 
 export const taggedResource = structure({ ResourceArn, NextToken: text() });
 export type TaggedResource = RequestOf<typeof taggedResource>;
 
 export const tagResource = structure({
   ResourceArn,
-  Tags: demanded(tags, 'Atleast one Tag needs to be provided as Input.'),
+  Tags: requiredWithMessage(tags, 'Atleast one Tag needs to be provided as Input.'),
 });
 export type TagResource = RequestOf<typeof tagResource>;
 
 export const untagResource = structure({
   ResourceArn,
-  TagKeys: demanded(list(text()), 'Atleast one Tag Key needs to be provided as Input.'),
+  TagKeys: requiredWithMessage(list(text()), 'Atleast one Tag Key needs to be provided as Input.'),
 });
 export type UntagResource = RequestOf<typeof untagResource>;
 
@@ -201,14 +204,14 @@ const shardId = text({ min: 28, max: 65 });
 
 export const listStreams = structure({
   TableName: tableName,
-  Limit: whole({ min: 1, max: 100 }),
+  Limit: integer({ min: 1, max: 100 }),
   ExclusiveStartStreamArn: streamArn,
 });
 export type ListStreams = RequestOf<typeof listStreams>;
 
 export const describeStream = structure({
   StreamArn: required(streamArn),
-  Limit: whole({ min: 1, max: 100 }),
+  Limit: integer({ min: 1, max: 100 }),
   ExclusiveStartShardId: shardId,
   ShardFilter: structure({ Type: oneOf('CHILD_SHARDS'), ShardId: shardId }),
 });
@@ -226,6 +229,6 @@ export type GetShardIterator = RequestOf<typeof getShardIterator>;
 
 export const getRecords = structure({
   ShardIterator: required(text({ min: 1, max: 2048 })),
-  Limit: whole({ min: 1, max: 1000 }),
+  Limit: integer({ min: 1, max: 1000 }),
 });
 export type GetRecords = RequestOf<typeof getRecords>;

@@ -1,14 +1,14 @@
 /** Requests of deployment tools and consoles about what surrounds a table. */
 import {
   flag,
+  integer,
   list,
-  missing,
   oneOf,
   type RequestOf,
   required,
   structure,
   text,
-  whole,
+  unsupportedParameter,
 } from './shapes.ts';
 import {
   encryption,
@@ -23,7 +23,7 @@ import {
 
 const token = text();
 /** In seconds. */
-const time = whole();
+const time = integer();
 const resourceArn = text({ min: 1, max: 1024 });
 
 export const updateContinuousBackups = structure({
@@ -31,7 +31,7 @@ export const updateContinuousBackups = structure({
   PointInTimeRecoverySpecification: required(
     structure({
       PointInTimeRecoveryEnabled: required(flag),
-      RecoveryPeriodInDays: whole({ min: 1, max: 35 }),
+      RecoveryPeriodInDays: integer({ min: 1, max: 35 }),
     }),
   ),
 });
@@ -87,7 +87,10 @@ const restored = {
   BillingModeOverride: oneOf('PROVISIONED', 'PAY_PER_REQUEST'),
   GlobalSecondaryIndexOverride: list(globalIndex),
   LocalSecondaryIndexOverride: list(localIndex),
-  VectorIndexOverride: missing('VectorIndexOverride', 'restore the table without this parameter'),
+  VectorIndexOverride: unsupportedParameter(
+    'VectorIndexOverride',
+    'restore the table without this parameter',
+  ),
   ProvisionedThroughputOverride: throughput,
   OnDemandThroughputOverride: onDemand,
   SSESpecificationOverride: encryption,
@@ -111,7 +114,7 @@ export const describeImport = structure({ ImportArn: required(longArn) });
 
 export const listBackups = structure({
   TableName: tableName,
-  Limit: whole({ min: 1, max: 100 }),
+  Limit: integer({ min: 1, max: 100 }),
   TimeRangeLowerBound: time,
   TimeRangeUpperBound: time,
   ExclusiveStartBackupArn: longArn,
@@ -121,25 +124,25 @@ export type ListBackups = RequestOf<typeof listBackups>;
 
 export const listGlobalTables = structure({
   ExclusiveStartGlobalTableName: tableName,
-  Limit: whole({ min: 1 }),
+  Limit: integer({ min: 1 }),
   RegionName: text(),
 });
 
 export const listExports = structure({
   TableArn: resourceArn,
-  MaxResults: whole({ min: 1, max: 25 }),
+  MaxResults: integer({ min: 1, max: 25 }),
   NextToken: token,
 });
 
 export const listImports = structure({
   TableArn: resourceArn,
-  PageSize: whole({ min: 1, max: 25 }),
+  PageSize: integer({ min: 1, max: 25 }),
   NextToken: token,
 });
 
 export const listContributorInsights = structure({
   TableName: tableName,
   NextToken: token,
-  MaxResults: whole({ max: 100 }),
+  MaxResults: integer({ max: 100 }),
 });
 export type ListContributorInsights = RequestOf<typeof listContributorInsights>;

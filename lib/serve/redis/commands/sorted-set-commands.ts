@@ -181,9 +181,9 @@ function runZadd([, key, ...given]: Request, items: Items): Reply {
     const old = scores.get(name);
     const next = isSum ? (old ?? 0) + step : step;
     if (Number.isNaN(next)) throw new ReplyError('ERR resulting score is not a number (NaN)');
-    const isRefused =
+    const isRejected =
       old === undefined ? isOld : isNew || (isGreater && next <= old) || (isLess && next >= old);
-    if (isRefused) continue;
+    if (isRejected) continue;
     if (old === undefined) addedCount++;
     else if (old !== next) changedCount++;
     scores.set(name, next);

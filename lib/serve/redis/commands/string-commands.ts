@@ -75,10 +75,10 @@ function runSet(request: Request, items: Items): Reply {
   const { words, value } = readSet(request, items.nowMs);
   const old = words.has('GET') ? items.getString(key) : items.get(key);
   const endMs = words.has('KEEPTTL') ? (old?.endMs ?? LASTING) : value.endMs;
-  const isRefused = words.has(old === undefined ? 'XX' : 'NX');
-  if (!isRefused) items.set(key, { ...value, endMs });
+  const isRejected = words.has(old === undefined ? 'XX' : 'NX');
+  if (!isRejected) items.set(key, { ...value, endMs });
   if (words.has('GET')) return old?.bytes ?? null;
-  return isRefused ? null : 'OK';
+  return isRejected ? null : 'OK';
 }
 
 function counter(arity: number, stepOf: (request: Request) => bigint): KeyCommand {
