@@ -12,7 +12,7 @@ import {
   decodeFields,
   encodeFields,
   encodeValue,
-  LASTING,
+  NO_EXPIRY,
   type StoredValue,
 } from '../../serve/redis/stored-value.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
@@ -79,7 +79,7 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Show
       const value = text.format === 'hash' ? hashOf(text.text) : { bytes: bytesOfValue(text) };
       await change(bytesOfKey(json), version, (old) => ({
         ...value,
-        endMs: ttlMs === undefined ? (old?.endMs ?? LASTING) : hostTime.wallMs + ttlMs,
+        endMs: ttlMs === undefined ? (old?.endMs ?? NO_EXPIRY) : hostTime.wallMs + ttlMs,
       }));
     },
     async remove(json, version) {
@@ -106,7 +106,7 @@ function bytesOfKey(json: ItemKeyJson): Buffer {
 }
 
 function summaryOf([name, value]: readonly [Buffer, StoredValue]): ItemSummary {
-  const endMs = value.endMs === LASTING ? null : Number(value.endMs);
+  const endMs = value.endMs === NO_EXPIRY ? null : Number(value.endMs);
   const summary = summarize(keyOf(name), value.bytes, endMs);
   return value.isHash ? { ...summary, preview: previewOfHash(value) } : summary;
 }

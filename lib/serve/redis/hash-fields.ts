@@ -22,7 +22,7 @@ import {
   decodeFields,
   encodeFields,
   type Fields,
-  LASTING,
+  NO_EXPIRY,
   type StoredValue,
 } from './stored-value.ts';
 
@@ -76,7 +76,7 @@ export function fieldsOf(items: Items, key: Buffer): HashFields {
 /** Writes the fields of a hash, which keeps its end. One without fields is no key. */
 export function saveFields(items: Items, key: Buffer, fields: HashFields): void {
   const old = items.getHash(key);
-  const endMs = old?.endMs ?? LASTING;
+  const endMs = old?.endMs ?? NO_EXPIRY;
   if (fields instanceof DividedFields) {
     const kept = fields.save();
     if (kept === fields.division) return;
@@ -166,7 +166,7 @@ function isLarge(fields: Fields): boolean {
 /** @returns the bytes of the fields */
 function writePart(snapshot: Snapshot, name: string, fields: Fields, count: number): number {
   const bytes = encodeFields(fields);
-  snapshot.write(name, { bytes: Buffer.concat([Buffer.of(count), bytes]), endMs: LASTING });
+  snapshot.write(name, { bytes: Buffer.concat([Buffer.of(count), bytes]), endMs: NO_EXPIRY });
   return bytes.length;
 }
 
@@ -196,7 +196,7 @@ export function noteOwners(snapshot: Snapshot): string[] {
   }
   snapshot.need(owners.map(([id]) => ownerName(id)));
   for (const [id, name] of owners) {
-    snapshot.write(ownerName(id), { bytes: Buffer.from(name, 'latin1'), endMs: LASTING });
+    snapshot.write(ownerName(id), { bytes: Buffer.from(name, 'latin1'), endMs: NO_EXPIRY });
     dropped.delete(id);
   }
   return [...dropped];

@@ -7,7 +7,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import { keyName } from './key-names.ts';
 import type { Message, PubSub } from './pub-sub.ts';
 import { type Reply, ReplyError, refusalOf } from './reply.ts';
-import { checkSize, type EndMs, type StoredValue } from './stored-value.ts';
+import { checkSize, type ExpiryMs, type StoredValue } from './stored-value.ts';
 
 /** Thrown to begin a step again with these items, by name. */
 export class MissingItems extends Error {
@@ -157,7 +157,7 @@ export class Items {
 
   get(key: Buffer): StoredValue | undefined {
     const value = this.snapshot.read(keyName(this.database, key));
-    return value === undefined || this.hasEnded(value.endMs) ? undefined : value;
+    return value === undefined || this.hasExpired(value.endMs) ? undefined : value;
   }
 
   /** @throws {ReplyError} if the key holds something else, as for the two below */
@@ -181,11 +181,11 @@ export class Items {
 
   /** `undefined` deletes the key. So does an end that has passed. */
   set(key: Buffer, value: StoredValue | undefined): void {
-    const isGone = value === undefined || this.hasEnded(value.endMs);
+    const isGone = value === undefined || this.hasExpired(value.endMs);
     this.snapshot.write(keyName(this.database, key), isGone ? undefined : value);
   }
 
-  private hasEnded(endMs: EndMs): boolean {
+  private hasExpired(endMs: ExpiryMs): boolean {
     return endMs <= this.nowMs;
   }
 }

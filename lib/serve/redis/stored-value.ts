@@ -4,7 +4,7 @@
  * | bytes | |
  * | --- | --- |
  * | 1 | the sum of the flags below |
- * | 8, only with `OWN_END` | the end, in milliseconds since 1970 |
+ * | 8, only with `INLINE_EXPIRY` | the end, in milliseconds since 1970 |
  * | the rest | the string; of a hash each name and each value, after its length in 4 bytes; the same of a sorted set, whose values are scores |
  *
  * Two kinds of values have their end themselves: those whose end is too late for a map, and all that
@@ -13,14 +13,14 @@
 import { ReplyError } from './reply.ts';
 
 /** Milliseconds since 1970, a bigint beyond 2^53; `Infinity` if the value stays. */
-export type EndMs = number | bigint;
+export type ExpiryMs = number | bigint;
 
 /** The end of a value that stays. */
-export const LASTING: number = Number.POSITIVE_INFINITY;
+export const NO_EXPIRY: number = Number.POSITIVE_INFINITY;
 
 export interface StoredValue {
   readonly bytes: Uint8Array;
-  readonly endMs: EndMs;
+  readonly endMs: ExpiryMs;
   /** The bytes are those of {@link encodeFields}, unless the hash is divided. */
   readonly isHash?: true;
   /** The bytes say where the fields are: see `hash-fields.ts`. */
@@ -32,21 +32,21 @@ export interface StoredValue {
 /** Names, as binary strings, and values, in the order in which they were added. */
 export type Fields = Map<string, Uint8Array>;
 
-const OWN_END = 1;
+const INLINE_EXPIRY = 1;
 const HASH = 2;
 /** A hash whose fields are elsewhere. */
 const DIVIDED = 4;
 /** The end of the value is stored as a whole number, not as a double. */
-const LATE = 8;
+const BIGINT_EXPIRY = 8;
 /**
  * It ends with its item. Earlier releases refuse such a value. They would take it for one that stays, and
  * their next change of it would make it stay.
  */
-const ITEM_END = 16;
+const ITEM_EXPIRY = 16;
 /** Earlier releases refuse it. */
 const SORTED = 32;
 
-const FLAGS = [0, OWN_END, OWN_END + LATE, ITEM_END].flatMap((flags) => [
+const FLAGS = [0, INLINE_EXPIRY, INLINE_EXPIRY + BIGINT_EXPIRY, ITEM_EXPIRY].flatMap((flags) => [
   flags,
   flags + HASH,
   flags + HASH + DIVIDED,
@@ -55,15 +55,15 @@ const FLAGS = [0, OWN_END, OWN_END + LATE, ITEM_END].flatMap((flags) => [
 /** The greatest first byte of a value. */
 export const FIRST_BYTE_MAX: number = Math.max(...FLAGS);
 
-const OWN_END_BYTES = 8;
+const INLINE_EXPIRY_BYTES = 8;
 const LENGTH_BYTES = 4;
 
 /** The last end that an item of a map can have. */
-const ITEM_END_MS_MAX = 8.64e15;
+const ITEM_EXPIRY_MS_MAX = 8.64e15;
 
 /** When the item of a value ends; `null`: never. */
 export function expiresMsOf({ endMs }: StoredValue): number | null {
-  return endMs <= ITEM_END_MS_MAX ? Number(endMs) : null;
+  return endMs <= ITEM_EXPIRY_MS_MAX ? Number(endMs) : null;
 }
 
 export function encodeValue(value: StoredValue): Uint8Array {
@@ -72,12 +72,12 @@ export function encodeValue(value: StoredValue): Uint8Array {
   const encoded = Buffer.allocUnsafeSlow(headerBytes + bytes.length);
   encoded[0] = (isHash ? HASH : 0) + (isDivided ? DIVIDED : 0) + (isSorted ? SORTED : 0);
   if (headerBytes > 1) {
-    encoded[0] += OWN_END;
+    encoded[0] += INLINE_EXPIRY;
     if (typeof endMs === 'bigint') {
-      encoded[0] += LATE;
+      encoded[0] += BIGINT_EXPIRY;
       encoded.writeBigInt64BE(endMs, 1);
     } else encoded.writeDoubleBE(endMs, 1);
-  } else if (endMs !== LASTING) encoded[0] += ITEM_END;
+  } else if (endMs !== NO_EXPIRY) encoded[0] += ITEM_EXPIRY;
   encoded.set(bytes, headerBytes);
   return encoded;
 }
@@ -93,19 +93,19 @@ export function decodeValue(
   expiresMs: number | null | undefined,
 ): StoredValue {
   const flags = encoded[0]!;
-  const hasOwnEnd = (flags & OWN_END) !== 0;
-  const headerBytes = hasOwnEnd ? 1 + OWN_END_BYTES : 1;
+  const hasInlineExpiry = (flags & INLINE_EXPIRY) !== 0;
+  const headerBytes = hasInlineExpiry ? 1 + INLINE_EXPIRY_BYTES : 1;
   if (!FLAGS.includes(flags) || encoded.length < headerBytes) {
     throw new ReplyError(
       `ERR the stored value has the unknown type ${flags}. Open the data directory with the Ringlet release that wrote it`,
     );
   }
   const bytes = encoded.subarray(headerBytes);
-  const endMs = hasOwnEnd
-    ? readEnd(encoded, (flags & LATE) !== 0)
-    : (flags & ITEM_END) === 0
-      ? LASTING
-      : (expiresMs ?? LASTING);
+  const endMs = hasInlineExpiry
+    ? readExpiry(encoded, (flags & BIGINT_EXPIRY) !== 0)
+    : (flags & ITEM_EXPIRY) === 0
+      ? NO_EXPIRY
+      : (expiresMs ?? NO_EXPIRY);
   if ((flags & SORTED) !== 0) return { bytes, endMs, isSorted: true };
   if ((flags & HASH) === 0) return { bytes, endMs };
   return (flags & DIVIDED) === 0
@@ -113,9 +113,9 @@ export function decodeValue(
     : { bytes, endMs, isHash: true, isDivided: true };
 }
 
-function readEnd({ buffer, byteOffset }: Uint8Array, isLate: boolean): EndMs {
+function readExpiry({ buffer, byteOffset }: Uint8Array, isBigint: boolean): ExpiryMs {
   const view = new DataView(buffer, byteOffset);
-  return isLate ? view.getBigInt64(1) : view.getFloat64(1);
+  return isBigint ? view.getBigInt64(1) : view.getFloat64(1);
 }
 
 /** Refuses what the cluster would refuse. @throws {ReplyError} */
@@ -127,7 +127,7 @@ export function checkSize(value: StoredValue, bytesMax: number): void {
 
 /** Bytes before those of the value. */
 function headerBytesOf({ endMs }: StoredValue): number {
-  return endMs === LASTING || endMs <= ITEM_END_MS_MAX ? 1 : 1 + OWN_END_BYTES;
+  return endMs === NO_EXPIRY || endMs <= ITEM_EXPIRY_MS_MAX ? 1 : 1 + INLINE_EXPIRY_BYTES;
 }
 
 export function encodeFields(fields: Iterable<readonly [string, Uint8Array]>): Uint8Array {

@@ -3,7 +3,7 @@ import { NO_BYTES } from '../../../core/base/bytes.ts';
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
-import { LASTING } from '../stored-value.ts';
+import { NO_EXPIRY } from '../stored-value.ts';
 import {
   type CommandTable,
   grown,
@@ -47,7 +47,7 @@ function runSetbit([, key, position, given]: Request, items: Items): Reply {
   const bytes = grown(old?.bytes ?? NO_BYTES, Math.floor(offset / 8) + 1);
   const before = bitAt(bytes, offset);
   setBit(bytes, offset, bit === 1);
-  items.set(key!, { bytes, endMs: old?.endMs ?? LASTING });
+  items.set(key!, { bytes, endMs: old?.endMs ?? NO_EXPIRY });
   return before;
 }
 
@@ -167,7 +167,7 @@ function runBitop([, name, key, ...sources]: Request, items: Items): Reply {
         ? operation(start, 0)
         : others.reduce((result, other) => operation(result, other[at] ?? 0), start);
   }
-  items.set(key!, length === 0 ? undefined : { bytes, endMs: LASTING });
+  items.set(key!, length === 0 ? undefined : { bytes, endMs: NO_EXPIRY });
   return length;
 }
 
@@ -290,7 +290,7 @@ function runBitfield([, key, ...words]: Request, items: Items): Reply {
   );
   const replies = operations.map((operation) => apply(operation, bytes));
   // As in Redis, the string grows even if no number could be written.
-  items.set(key!, { bytes, endMs: old?.endMs ?? LASTING });
+  items.set(key!, { bytes, endMs: old?.endMs ?? NO_EXPIRY });
   return replies;
 }
 

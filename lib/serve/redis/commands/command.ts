@@ -7,7 +7,7 @@ import type { PubSub, Subscriber } from '../pub-sub.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import type { Cursors } from '../scan-cursors.ts';
-import type { EndMs, StoredValue } from '../stored-value.ts';
+import type { ExpiryMs, StoredValue } from '../stored-value.ts';
 import type { Caller } from '../task.ts';
 import type { WatchedKeys } from '../watched-keys.ts';
 
@@ -268,25 +268,30 @@ export function grown(present: Uint8Array, length: number): Buffer {
 
 /** How a command says when a value ends: the unit, and whether it counts from now. */
 export const timeUnits: Readonly<
-  Record<string, { readonly ms: number; readonly isSpan: boolean }>
+  Record<string, { readonly ms: number; readonly isRelative: boolean }>
 > = {
-  EX: { ms: 1000, isSpan: true },
-  PX: { ms: 1, isSpan: true },
-  EXAT: { ms: 1000, isSpan: false },
-  PXAT: { ms: 1, isSpan: false },
+  EX: { ms: 1000, isRelative: true },
+  PX: { ms: 1, isRelative: true },
+  EXAT: { ms: 1000, isRelative: false },
+  PXAT: { ms: 1, isRelative: false },
 };
 
 /** Reads when a value ends. @throws {ReplyError} */
-export function readEnd(argument: Buffer, unit: string, nowMs: number, command: string): EndMs {
-  const { ms, isSpan } = timeUnits[unit]!;
+export function readExpiry(
+  argument: Buffer,
+  unit: string,
+  nowMs: number,
+  command: string,
+): ExpiryMs {
+  const { ms, isRelative } = timeUnits[unit]!;
   const value = readInteger(argument) * BigInt(ms);
-  const endMs = value + (isSpan ? BigInt(nowMs) : 0n);
+  const endMs = value + (isRelative ? BigInt(nowMs) : 0n);
   if (isInteger(value) && isInteger(endMs)) {
     return endMs > Number.MAX_SAFE_INTEGER ? endMs : Number(endMs);
   }
-  throw invalidEnd(command);
+  throw invalidExpiry(command);
 }
 
-export function invalidEnd(command: string): ReplyError {
+export function invalidExpiry(command: string): ReplyError {
   return new ReplyError(`ERR invalid expire time in '${command}' command`);
 }

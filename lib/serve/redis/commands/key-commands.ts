@@ -5,16 +5,16 @@ import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import {
   decodeFields,
-  type EndMs,
+  type ExpiryMs,
   encodeValue,
-  LASTING,
+  NO_EXPIRY,
   type StoredValue,
 } from '../stored-value.ts';
 import {
   type CommandTable,
   type KeyCommand,
   readDatabase,
-  readEnd,
+  readExpiry,
   readInteger,
   reading,
   subcommands,
@@ -53,13 +53,13 @@ function runExists([, ...keys]: Request, items: Items): Reply {
 }
 
 /** `EXPIRE` and its kin. @param unit As `SET` has them. */
-function expiry(name: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): KeyCommand {
+function expireCommand(name: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): KeyCommand {
   const run = (request: Request, items: Items): Reply => {
     const [, key, span, ...options] = request as [Buffer, Buffer, Buffer, ...Buffer[]];
     const conditions = readConditions(options);
-    const endMs = readEnd(span, unit, items.nowMs, name);
+    const endMs = readExpiry(span, unit, items.nowMs, name);
     const value = items.get(key);
-    const isMet = meetsAll(conditions, endMs, value?.endMs ?? LASTING);
+    const isMet = meetsAll(conditions, endMs, value?.endMs ?? NO_EXPIRY);
     if (value === undefined || !isMet) return 0;
     items.set(key, { ...value, endMs });
     return 1;
@@ -85,26 +85,26 @@ function readConditions(options: Request): ReadonlySet<string> {
   return conditions;
 }
 
-function meetsAll(conditions: ReadonlySet<string>, endMs: EndMs, oldEndMs: EndMs): boolean {
-  if (conditions.has('NX') && oldEndMs !== LASTING) return false;
-  if (conditions.has('XX') && oldEndMs === LASTING) return false;
+function meetsAll(conditions: ReadonlySet<string>, endMs: ExpiryMs, oldEndMs: ExpiryMs): boolean {
+  if (conditions.has('NX') && oldEndMs !== NO_EXPIRY) return false;
+  if (conditions.has('XX') && oldEndMs === NO_EXPIRY) return false;
   if (conditions.has('GT') && endMs <= oldEndMs) return false;
   return !conditions.has('LT') || endMs < oldEndMs;
 }
 
 /** Milliseconds in another unit, rounded. */
-function inUnits(ms: EndMs, unitMs: number): Reply {
+function inUnits(ms: ExpiryMs, unitMs: number): Reply {
   if (typeof ms === 'number') return Math.round(ms / unitMs);
   return (ms + BigInt(unitMs >> 1)) / BigInt(unitMs);
 }
 
 /** `TTL` and `PTTL`, `EXPIRETIME` and `PEXPIRETIME`. */
-function end(unitMs: number, isSpan: boolean): KeyCommand {
+function ttlCommand(unitMs: number, isRelative: boolean): KeyCommand {
   const run = ([, key]: Request, items: Items): Reply => {
     const endMs = items.get(key!)?.endMs;
     if (endMs === undefined) return -2;
-    if (endMs === LASTING) return -1;
-    if (!isSpan) return inUnits(endMs, unitMs);
+    if (endMs === NO_EXPIRY) return -1;
+    if (!isRelative) return inUnits(endMs, unitMs);
     const { nowMs } = items;
     return inUnits(typeof endMs === 'number' ? endMs - nowMs : endMs - BigInt(nowMs), unitMs);
   };
@@ -214,18 +214,18 @@ export const keyCommands: CommandTable = {
     const value = items.get(key!);
     return value === undefined ? 'none' : typeOf(value);
   }),
-  expire: expiry('expire', 'EX'),
-  pexpire: expiry('pexpire', 'PX'),
-  expireat: expiry('expireat', 'EXAT'),
-  pexpireat: expiry('pexpireat', 'PXAT'),
-  expiretime: end(1000, false),
-  pexpiretime: end(1, false),
-  ttl: end(1000, true),
-  pttl: end(1, true),
+  expire: expireCommand('expire', 'EX'),
+  pexpire: expireCommand('pexpire', 'PX'),
+  expireat: expireCommand('expireat', 'EXAT'),
+  pexpireat: expireCommand('pexpireat', 'PXAT'),
+  expiretime: ttlCommand(1000, false),
+  pexpiretime: ttlCommand(1, false),
+  ttl: ttlCommand(1000, true),
+  pttl: ttlCommand(1, true),
   persist: writing(2, ([, key], items) => {
     const value = items.get(key!);
-    if (value === undefined || value.endMs === LASTING) return 0;
-    items.set(key!, { ...value, endMs: LASTING });
+    if (value === undefined || value.endMs === NO_EXPIRY) return 0;
+    items.set(key!, { ...value, endMs: NO_EXPIRY });
     return 1;
   }),
   // Tools for people ask these.

@@ -5,7 +5,7 @@
 import type { Items } from '../items.ts';
 import { itemsOf, type Reply, ReplyDouble, ReplyError, ReplyPairs } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
-import { decodeFields, encodeFields, LASTING } from '../stored-value.ts';
+import { decodeFields, encodeFields, NO_EXPIRY } from '../stored-value.ts';
 import {
   type CommandTable,
   type KeyCommand,
@@ -39,7 +39,7 @@ function save(items: Items, key: Buffer, scores: Scores): void {
     bytes.writeDoubleBE(score);
     return [name, bytes] as const;
   });
-  const endMs = items.get(key)?.endMs ?? LASTING;
+  const endMs = items.get(key)?.endMs ?? NO_EXPIRY;
   const isEmpty = fields.length === 0;
   items.set(key, isEmpty ? undefined : { bytes: encodeFields(fields), endMs, isSorted: true });
 }

@@ -3,14 +3,14 @@
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
-import { type EndMs, LASTING, type StoredValue } from '../stored-value.ts';
+import { type ExpiryMs, NO_EXPIRY, type StoredValue } from '../stored-value.ts';
 import {
   type CommandTable,
   grown,
-  invalidEnd,
+  invalidExpiry,
   isInteger,
   type KeyCommand,
-  readEnd,
+  readExpiry,
   readInteger,
   reading,
   syntaxError,
@@ -30,7 +30,7 @@ interface Options {
 
 /** Options that exclude each other. Each excludes a time too, if it is about the end. */
 const opposites: Readonly<Record<string, string>> = { NX: 'XX', XX: 'NX' };
-const endWords = ['KEEPTTL', 'PERSIST'];
+const ttlWords = ['KEEPTTL', 'PERSIST'];
 
 /**
  * Reads the options of `SET` and `GETEX`. As in Redis an option may be repeated.
@@ -45,11 +45,11 @@ function readOptions(given: Request, names: readonly string[]): Options {
     const argument = given[index + 1];
     if (Object.hasOwn(timeUnits, word) && argument !== undefined) {
       const isOnly = end === null || end.unit === word;
-      if (!isOnly || endWords.some((name) => words.has(name))) throw syntaxError();
+      if (!isOnly || ttlWords.some((name) => words.has(name))) throw syntaxError();
       end = { unit: word, argument };
       index++;
     } else {
-      const isExcluded = words.has(opposites[word]!) || (end !== null && endWords.includes(word));
+      const isExcluded = words.has(opposites[word]!) || (end !== null && ttlWords.includes(word));
       if (!names.includes(word) || isExcluded) throw syntaxError();
       words.add(word);
     }
@@ -58,15 +58,20 @@ function readOptions(given: Request, names: readonly string[]): Options {
 }
 
 /** When a value ends that is written with its end. That must be after 1970. @throws {ReplyError} */
-function readFutureEnd(argument: Buffer, unit: string, nowMs: number, command: string): EndMs {
-  if (readInteger(argument) <= 0n) throw invalidEnd(command);
-  return readEnd(argument, unit, nowMs, command);
+function readPositiveExpiry(
+  argument: Buffer,
+  unit: string,
+  nowMs: number,
+  command: string,
+): ExpiryMs {
+  if (readInteger(argument) <= 0n) throw invalidExpiry(command);
+  return readExpiry(argument, unit, nowMs, command);
 }
 
 /** Reads a `SET`: its options, and the value unless one of them changes it. @throws {ReplyError} */
 function readSet([, , bytes, ...given]: Request, nowMs: number) {
   const { words, end } = readOptions(given, ['NX', 'XX', 'GET', 'KEEPTTL']);
-  const endMs = end === null ? LASTING : readFutureEnd(end.argument, end.unit, nowMs, 'set');
+  const endMs = end === null ? NO_EXPIRY : readPositiveExpiry(end.argument, end.unit, nowMs, 'set');
   return { words, value: { bytes: bytes!, endMs } };
 }
 
@@ -74,7 +79,7 @@ function runSet(request: Request, items: Items): Reply {
   const key = request[1]!;
   const { words, value } = readSet(request, items.nowMs);
   const old = words.has('GET') ? items.getString(key) : items.get(key);
-  const endMs = words.has('KEEPTTL') ? (old?.endMs ?? LASTING) : value.endMs;
+  const endMs = words.has('KEEPTTL') ? (old?.endMs ?? NO_EXPIRY) : value.endMs;
   const isRejected = words.has(old === undefined ? 'XX' : 'NX');
   if (!isRejected) items.set(key, { ...value, endMs });
   if (words.has('GET')) return old?.bytes ?? null;
@@ -88,17 +93,17 @@ function counter(arity: number, stepOf: (request: Request) => bigint): KeyComman
     const old = items.getString(key);
     const sum = (old === undefined ? 0n : readInteger(old.bytes)) + step;
     if (!isInteger(sum)) throw new ReplyError('ERR increment or decrement would overflow');
-    items.set(key, { bytes: Buffer.from(String(sum)), endMs: old?.endMs ?? LASTING });
+    items.set(key, { bytes: Buffer.from(String(sum)), endMs: old?.endMs ?? NO_EXPIRY });
     return sum;
   };
   return writing(arity, run);
 }
 
 /** `SETEX` and `PSETEX`. */
-function setUntil(name: string, unit: 'EX' | 'PX'): KeyCommand {
+function setWithTtl(name: string, unit: 'EX' | 'PX'): KeyCommand {
   const run = (request: Request, items: Items): Reply => {
     const [, key, span, bytes] = request as [Buffer, Buffer, Buffer, Buffer];
-    items.set(key, { bytes, endMs: readFutureEnd(span, unit, items.nowMs, name) });
+    items.set(key, { bytes, endMs: readPositiveExpiry(span, unit, items.nowMs, name) });
     return 'OK';
   };
   return writing(4, run);
@@ -109,9 +114,9 @@ function runGetex([, key, ...given]: Request, items: Items): Reply {
   const value = items.getString(key!);
   if (value === undefined) return null;
   if (end !== null) {
-    const endMs = readFutureEnd(end.argument, end.unit, items.nowMs, 'getex');
+    const endMs = readPositiveExpiry(end.argument, end.unit, items.nowMs, 'getex');
     items.set(key!, { ...value, endMs });
-  } else if (words.has('PERSIST')) items.set(key!, { ...value, endMs: LASTING });
+  } else if (words.has('PERSIST')) items.set(key!, { ...value, endMs: NO_EXPIRY });
   return value.bytes;
 }
 
@@ -119,7 +124,7 @@ function runAppend(request: Request, items: Items): Reply {
   const [, key, bytes] = request as [Buffer, Buffer, Buffer];
   const old = items.getString(key);
   const joined = Buffer.concat([old?.bytes ?? Buffer.alloc(0), bytes]);
-  items.set(key, { bytes: joined, endMs: old?.endMs ?? LASTING });
+  items.set(key, { bytes: joined, endMs: old?.endMs ?? NO_EXPIRY });
   return joined.length;
 }
 
@@ -136,7 +141,7 @@ function runSetrange(request: Request, items: Items): Reply {
   if (bytes.length === 0) return present.length;
   const changed = grown(present, Number(offset) + bytes.length);
   changed.set(bytes, Number(offset));
-  items.set(key, { bytes: changed, endMs: old?.endMs ?? LASTING });
+  items.set(key, { bytes: changed, endMs: old?.endMs ?? NO_EXPIRY });
   return changed.length;
 }
 
@@ -152,13 +157,13 @@ function runIncrbyfloat([, key, step]: Request, items: Items): Reply {
   const old = items.getString(key!);
   const present = old === undefined ? ZERO : readDecimal(old.bytes);
   const bytes = addDecimals(present, readDecimal(step!));
-  items.set(key!, { bytes, endMs: old?.endMs ?? LASTING });
+  items.set(key!, { bytes, endMs: old?.endMs ?? NO_EXPIRY });
   return bytes;
 }
 
 function setAll(request: Request, items: Items): void {
   for (let index = 1; index < request.length; index += 2) {
-    items.set(request[index]!, { bytes: request[index + 1]!, endMs: LASTING });
+    items.set(request[index]!, { bytes: request[index + 1]!, endMs: NO_EXPIRY });
   }
 }
 
@@ -187,14 +192,14 @@ export const stringCommands: CommandTable<KeyCommand> = {
   }),
   setnx: writing(3, ([, key, bytes], items) => {
     if (items.get(key!) !== undefined) return 0;
-    items.set(key!, { bytes: bytes!, endMs: LASTING });
+    items.set(key!, { bytes: bytes!, endMs: NO_EXPIRY });
     return 1;
   }),
-  setex: setUntil('setex', 'EX'),
-  psetex: setUntil('psetex', 'PX'),
+  setex: setWithTtl('setex', 'EX'),
+  psetex: setWithTtl('psetex', 'PX'),
   getset: writing(3, ([, key, bytes], items) => {
     const old = items.getString(key!);
-    items.set(key!, { bytes: bytes!, endMs: LASTING });
+    items.set(key!, { bytes: bytes!, endMs: NO_EXPIRY });
     return old?.bytes ?? null;
   }),
   getdel: writing(2, ([, key], items) => {
@@ -215,7 +220,7 @@ export const stringCommands: CommandTable<KeyCommand> = {
   mset: writing(-3, runMset, {
     keys: [1, -1, 2],
     merge: () => 'OK',
-    overwrite: ([, , bytes]) => ({ bytes: bytes!, endMs: LASTING }),
+    overwrite: ([, , bytes]) => ({ bytes: bytes!, endMs: NO_EXPIRY }),
   }),
   incrbyfloat: writing(3, runIncrbyfloat),
   incr: counter(2, () => 1n),
