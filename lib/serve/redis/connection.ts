@@ -34,7 +34,7 @@ import {
 import { ProtocolError, RequestParser, sizeOfRequest } from './request-parser.ts';
 import type { Cursors } from './scan-cursors.ts';
 import { Session } from './session.ts';
-import { type Caller, GoneError, outOfMemory, type Task } from './task.ts';
+import { type Caller, DisconnectedError, outOfMemory, type Task } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
 /** Bytes of a request, and of one that is not complete. */
@@ -57,7 +57,7 @@ const COPIED_BYTES_MAX = 16 * 1024;
 const UNCOUNTED_BYTES_MAX = 8 * 1024;
 
 /** Time for a client to read the last reply and to hang up. To end the connection at once could cost it the reply. */
-const HANG_UP_MS = 1000;
+const LINGER_MS = 1000;
 
 /** The state that all connections of a server share. */
 export interface ServerState {
@@ -71,7 +71,7 @@ export interface ServerState {
 }
 
 /** A request, until its reply is sent. */
-class Slot implements Caller {
+class ReplySlot implements Caller {
   private readonly connection: Connection;
   /** The version of the protocol when the request came. */
   readonly version: ProtocolVersion;
@@ -95,14 +95,14 @@ class Slot implements Caller {
   }
 
   hold(bytes: number): void {
-    this.stopIfGone();
+    this.throwIfDisconnected();
     // Nobody keeps what a write returns to a client that has gone.
     if (!this.isDisconnected && !this.connection.hold(this, bytes)) throw outOfMemory();
   }
 
-  stopIfGone(): void {
+  throwIfDisconnected(): void {
     // Writes go on when the client has gone, as in Redis.
-    if (this.connection.isDisconnected && !this.isWrite) throw new GoneError();
+    if (this.connection.isDisconnected && !this.isWrite) throw new DisconnectedError();
   }
 }
 
@@ -113,13 +113,16 @@ export class Connection {
   private readonly session: Session;
   private readonly parser = new RequestParser(REQUEST_BYTES_MAX);
   /** The keys of the tasks under way, and how many of these use each. */
-  private readonly usedKeys = new Map<string, { readonly share: Task['share']; count: number }>();
+  private readonly lockedKeys = new Map<
+    string,
+    { readonly sharedAccess: Task['sharedAccess']; count: number }
+  >();
   /** A task of all keys is under way. */
-  private usesAllKeys = false;
+  private areAllKeysLocked = false;
   /** The requests whose replies were not sent, in their order. */
-  private slots: Slot[] = [];
+  private slots: ReplySlot[] = [];
   /** The task that was read last, until those before it let it begin. */
-  private next: { readonly task: Task; readonly slot: Slot } | null = null;
+  private next: { readonly task: Task; readonly slot: ReplySlot } | null = null;
   /** The sum of the bytes of {@link slots}. */
   private pendingBytes = 0;
   /** The part of it that belongs to requests under way. */
@@ -130,9 +133,9 @@ export class Connection {
   private heldBytes = 0;
   private sender: Sender | null = null;
   /** A task under way holds back the next request. */
-  private isHeld = false;
+  private isAtBarrier = false;
   /** The client sends nothing more, but may still read. */
-  private hasEnded = false;
+  private isInputClosed = false;
   private isFlushing = false;
   /** Requests may be there that could not begin. The socket is not read from. */
   private isPaused = false;
@@ -153,7 +156,7 @@ export class Connection {
       lastCommand: 'NULL',
       lastMs: hostTime.wallMs,
       queuedCount: -1,
-      isEnding: false,
+      isClosing: false,
       writtenKeys: [],
       watched: new WatchedKeys(),
       pubSub: server.pubSub,
@@ -166,21 +169,21 @@ export class Connection {
     this.session = new Session(server.keyspace, server.cursors, this.client);
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => {
-      if (this.client.isEnding) return;
+      if (this.client.isClosing) return;
       this.parser.push(chunk);
       // Without room for them no requests begin: some clients send a write again if the connection ends
       // before its reply, and an `INCR` would count twice.
-      this.account();
-      if (!this.isDisconnected) this.proceed();
+      this.enforceMemoryLimit();
+      if (!this.isDisconnected) this.processRequests();
     });
     socket.on('end', () => {
-      this.hasEnded = true;
-      this.proceed();
+      this.isInputClosed = true;
+      this.processRequests();
     });
-    socket.on('drain', () => this.proceed());
+    socket.on('drain', () => this.processRequests());
     // The connection ends with the error, and nobody else needs to hear of it.
     socket.on('error', () => {});
-    socket.on('close', () => this.forget());
+    socket.on('close', () => this.onClose());
   }
 
   /** Nobody will read a reply. */
@@ -189,7 +192,7 @@ export class Connection {
   }
 
   /** Counts bytes of a request under way. @returns false if there is no room for them */
-  hold(slot: Slot, bytes: number): boolean {
+  hold(slot: ReplySlot, bytes: number): boolean {
     this.add(slot, bytes);
     if (this.uncountedBytes <= UNCOUNTED_BYTES_MAX || this.count()) return true;
     this.add(slot, -bytes);
@@ -197,7 +200,7 @@ export class Connection {
     return false;
   }
 
-  private add(slot: Slot, bytes: number): void {
+  private add(slot: ReplySlot, bytes: number): void {
     slot.bytes += bytes;
     this.runningBytes += bytes;
     this.pendingBytes += bytes;
@@ -205,28 +208,28 @@ export class Connection {
   }
 
   /** Drops all that nobody waits for any more. What is under way counts until it has ended. */
-  private forget(): void {
-    this.client.isEnding = true;
+  private onClose(): void {
+    this.client.isClosing = true;
     this.server.clients.delete(this.client);
     this.next = null;
     this.slots.length = 0;
     this.parser.clear();
     this.session.end();
     this.server.pubSub.end(this.client.subscriber);
-    this.account();
+    this.enforceMemoryLimit();
   }
 
   /** Reads and begins as many requests as possible. */
-  private proceed(): void {
+  private processRequests(): void {
     let hasMore = true;
     // A task that had to wait begins before any further request is read.
     let hasBegun = this.beginNext();
-    while (hasBegun && hasMore && !this.isFull && !this.client.isEnding) {
+    while (hasBegun && hasMore && !this.isFull && !this.client.isClosing) {
       hasMore = this.readNext();
       hasBegun = this.beginNext();
     }
-    if (this.hasEnded && !hasMore) this.client.isEnding = true;
-    const isPaused = hasMore && !this.client.isEnding;
+    if (this.isInputClosed && !hasMore) this.client.isClosing = true;
+    const isPaused = hasMore && !this.client.isClosing;
     if (isPaused !== this.isPaused) {
       this.isPaused = isPaused;
       if (isPaused) this.socket.pause();
@@ -239,7 +242,7 @@ export class Connection {
 
   private get isFull(): boolean {
     const isUnread = this.socket.writableLength > UNREAD_BYTES_MAX;
-    if (this.isHeld || isUnread || this.slots.length >= PENDING_COUNT_MAX) return true;
+    if (this.isAtBarrier || isUnread || this.slots.length >= PENDING_COUNT_MAX) return true;
     return this.pendingBytes > PENDING_BYTES_MAX;
   }
 
@@ -259,31 +262,27 @@ export class Connection {
         this.destroy();
         return false;
       }
-      const answer = this.session.handle(name, request);
-      const task = 'run' in answer ? answer : null;
-      const isLost = task !== null && this.isAnswerLost(task, name, request);
-      const slot = new Slot(this, this.client.version, task?.isWrite, isLost);
+      const outcome = this.session.handle(name, request);
+      const task = 'run' in outcome ? outcome : null;
+      const isLost = task !== null && this.isReplyLost(task, name, request);
+      const slot = new ReplySlot(this, this.client.version, task?.isWrite, isLost);
       this.slots.push(slot);
       slot.bytes = sizeOfRequest(request);
       this.pendingBytes += slot.bytes;
-      if ('reply' in answer) slot.reply = answer.reply;
-      else this.next = { task: answer, slot };
+      if ('reply' in outcome) slot.reply = outcome.reply;
+      else this.next = { task: outcome, slot };
       return true;
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      const slot = new Slot(this, this.client.version);
+      const slot = new ReplySlot(this, this.client.version);
       slot.reply = new ReplyError(`ERR Protocol error: ${error.message}`);
       this.slots.push(slot);
-      this.client.isEnding = true;
+      this.client.isClosing = true;
       return false;
     }
   }
 
-  private isAnswerLost(
-    { isWrite, keys }: Task,
-    name: string,
-    [, word]: readonly Buffer[],
-  ): boolean {
+  private isReplyLost({ isWrite, keys }: Task, name: string, [, word]: readonly Buffer[]): boolean {
     const { faults } = this.server;
     faults.notes.requestCount++;
     if (!isWrite || !faults.isOn) return false;
@@ -300,7 +299,7 @@ export class Connection {
    * its messages is cut off.
    */
   private push(message: ReplyPush): void {
-    const slot = new Slot(this, this.client.version);
+    const slot = new ReplySlot(this, this.client.version);
     const unready = this.slots.findIndex(({ reply }) => reply === undefined);
     this.slots.splice(unready < 0 ? this.slots.length : unready, 0, slot);
     slot.reply = message;
@@ -314,10 +313,10 @@ export class Connection {
   private beginNext(): boolean {
     if (this.next === null) return true;
     const { task, slot } = this.next;
-    if (!this.takeKeys(task)) return false;
+    if (!this.lockKeys(task)) return false;
     this.next = null;
-    this.isHeld = task.isHolding === true;
-    if (slot.isLost) this.client.isEnding = true;
+    this.isAtBarrier = task.isBarrier === true;
+    if (slot.isLost) this.client.isClosing = true;
     const requestBytes = slot.bytes;
     this.runningBytes += requestBytes;
     const end = (reply: Reply) => {
@@ -326,48 +325,50 @@ export class Connection {
       const hasRoom = this.hold(slot, requestBytes + sizeOfReply(reply) - slot.bytes);
       this.runningBytes -= slot.bytes;
       slot.reply = hasRoom || task.isWrite ? reply : outOfMemory();
-      this.freeKeys(task);
-      this.isHeld = false;
+      this.unlockKeys(task);
+      this.isAtBarrier = false;
     };
     const endLater = (reply: Reply) => {
       end(reply);
-      if (this.isPaused) this.proceed();
+      if (this.isPaused) this.processRequests();
       else this.flushSoon();
     };
-    const answer = task.run(slot);
-    if (answer instanceof Promise) {
-      answer.then(endLater, (error) => endLater(replyOfFailure(error, task.isPartial)));
-    } else end(answer);
+    const outcome = task.run(slot);
+    if (outcome instanceof Promise) {
+      outcome.then(endLater, (error) => endLater(replyOfFailure(error, task.isPartial)));
+    } else end(outcome);
     return true;
   }
 
-  /** @returns false if the task must not run beside those under way. Otherwise {@link freeKeys} must follow. */
-  private takeKeys({ keys, share }: Task): boolean {
-    const { usedKeys } = this;
-    if (this.usesAllKeys) return false;
+  /** @returns false if the task must not run beside those under way. Otherwise {@link unlockKeys} must follow. */
+  private lockKeys({ keys, sharedAccess }: Task): boolean {
+    const { lockedKeys } = this;
+    if (this.areAllKeysLocked) return false;
     if (keys === null) {
-      this.usesAllKeys = usedKeys.size === 0;
-      return this.usesAllKeys;
+      this.areAllKeysLocked = lockedKeys.size === 0;
+      return this.areAllKeysLocked;
     }
     for (const key of keys) {
-      const use = usedKeys.get(key);
-      if (use !== undefined && (share === null || use.share !== share)) return false;
+      const use = lockedKeys.get(key);
+      if (use !== undefined && (sharedAccess === null || use.sharedAccess !== sharedAccess))
+        return false;
     }
     for (const key of keys)
-      usedKeys.set(key, { share, count: (usedKeys.get(key)?.count ?? 0) + 1 });
+      lockedKeys.set(key, { sharedAccess, count: (lockedKeys.get(key)?.count ?? 0) + 1 });
     return true;
   }
 
-  private freeKeys({ keys }: Task): void {
-    if (keys === null) this.usesAllKeys = false;
+  private unlockKeys({ keys }: Task): void {
+    if (keys === null) this.areAllKeysLocked = false;
     else
-      for (const key of keys) if (--this.usedKeys.get(key)!.count === 0) this.usedKeys.delete(key);
+      for (const key of keys)
+        if (--this.lockedKeys.get(key)!.count === 0) this.lockedKeys.delete(key);
   }
 
   /** Replies that are ready in the same round of the event loop leave together. */
   private flushSoon(): void {
     const isReady =
-      this.slots.length === 0 ? this.client.isEnding : this.slots[0]!.reply !== undefined;
+      this.slots.length === 0 ? this.client.isClosing : this.slots[0]!.reply !== undefined;
     if (this.isFlushing || !isReady) return;
     this.isFlushing = true;
     setImmediate(() => {
@@ -385,11 +386,11 @@ export class Connection {
       this.pendingBytes -= bytes;
     }
     if (chunks.length > 0 && !this.isDisconnected) this.write(chunks);
-    if (this.client.isEnding && this.slots.length === 0 && !this.isDisconnected) {
-      this.socket.end(() => setTimeout(() => this.socket.destroy(), HANG_UP_MS).unref());
+    if (this.client.isClosing && this.slots.length === 0 && !this.isDisconnected) {
+      this.socket.end(() => setTimeout(() => this.socket.destroy(), LINGER_MS).unref());
     }
-    if (this.isPaused) this.proceed();
-    else this.account();
+    if (this.isPaused) this.processRequests();
+    else this.enforceMemoryLimit();
   }
 
   /** Sends chunks together. Large ones are not copied. */
@@ -413,15 +414,15 @@ export class Connection {
   }
 
   /** Ends the connection if all of them together hold too much. What has begun is answered first. */
-  private account(): void {
-    if (this.count() || this.isDisconnected || this.client.isEnding) return;
+  private enforceMemoryLimit(): void {
+    if (this.count() || this.isDisconnected || this.client.isClosing) return;
     if (this.slots.length === 0 && this.socket.writableLength === 0) {
       this.destroy();
       return;
     }
     if (this.next !== null) this.next.slot.reply = outOfMemory();
     this.next = null;
-    this.client.isEnding = true;
+    this.client.isClosing = true;
     this.parser.clear();
     this.flushSoon();
   }
@@ -439,7 +440,7 @@ export class Connection {
   }
 
   private destroy(): void {
-    this.client.isEnding = true;
+    this.client.isClosing = true;
     this.socket.destroy();
   }
 }

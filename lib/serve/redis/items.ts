@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import type { Prng } from '../../core/base/prng.ts';
 import { keyName } from './key-names.ts';
 import type { Message, PubSub } from './pub-sub.ts';
-import { type Reply, ReplyError, refusalOf } from './reply.ts';
+import { asReplyError, type Reply, ReplyError } from './reply.ts';
 import { checkSize, type ExpiryMs, type StoredValue } from './stored-value.ts';
 
 /** Thrown to begin a step again with these items, by name. */
@@ -73,7 +73,7 @@ export class Snapshot {
   /** @returns how many will get it */
   publish(message: Message): number {
     this.messages.push(message);
-    return this.settings.pubSub.audienceOf(message);
+    return this.settings.pubSub.receiverCount(message);
   }
 
   /** The keys of a database. */
@@ -127,7 +127,7 @@ export class Snapshot {
         return command();
       } catch (error) {
         undo();
-        if (!(error instanceof MissingItems)) return refusalOf(error);
+        if (!(error instanceof MissingItems)) return asReplyError(error);
         missing.push(...error.names);
         return null;
       }

@@ -16,7 +16,7 @@ import { keyIn } from './key-names.ts';
 import { PubSub } from './pub-sub.ts';
 import { type Reply, ReplyError } from './reply.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
-import { type Caller, nobody, withRoom } from './task.ts';
+import { type Caller, internalCaller, withReplyReservation } from './task.ts';
 
 export type { MapSource } from './databases.ts';
 
@@ -111,7 +111,7 @@ export class Keyspace {
   async read<T>(
     names: readonly string[],
     decide: (snapshot: Snapshot) => T,
-    caller: Caller = nobody,
+    caller: Caller = internalCaller,
     { copy, onOld }: ChosenCopy = this.chooseCopy(names),
   ): Promise<T> {
     const values = new Map<string, StoredValue | undefined>();
@@ -158,10 +158,10 @@ export class Keyspace {
     }
   }
 
-  private async readOne(name: string, caller: Caller = nobody, options?: ReadOptions) {
+  private async readOne(name: string, caller: Caller = internalCaller, options?: ReadOptions) {
     const reservedBytes = await this.memory.reserve(1);
     try {
-      caller.stopIfGone();
+      caller.throwIfDisconnected();
       const value = await this.databases.get(name, options);
       const length = value?.bytes.length ?? 0;
       this.memory.saw(length);
@@ -182,7 +182,7 @@ export class Keyspace {
    * Writes one key. All writes that wait for it in the queue of its map are decided together, as if each
    * had followed the one before, and stored once. Otherwise a key that many clients write would be slow.
    */
-  async write(name: string, write: KeyWrite, caller: Caller = nobody): Promise<Reply> {
+  async write(name: string, write: KeyWrite, caller: Caller = internalCaller): Promise<Reply> {
     const last = this.writing.get(name);
     // It goes along with those that wait.
     if (last?.isDecided === false) return joined(last, write, caller);
@@ -368,12 +368,15 @@ export class Keyspace {
     for (const part of [0, undefined]) yield* this.list(this.databases.entries(part), caller);
   }
 
-  private async *list<T>(items: AsyncIterable<T>, caller: Caller = nobody): AsyncGenerator<T> {
+  private async *list<T>(
+    items: AsyncIterable<T>,
+    caller: Caller = internalCaller,
+  ): AsyncGenerator<T> {
     const reservedBytes = await this.memory.reserve(1, LISTING_BYTES);
     try {
-      caller.stopIfGone();
+      caller.throwIfDisconnected();
       for await (const item of items) {
-        caller.stopIfGone();
+        caller.throwIfDisconnected();
         yield item;
       }
     } finally {
@@ -405,6 +408,6 @@ export async function forEach<T>(
 }
 
 function joined(group: WriteGroup, write: KeyWrite, caller: Caller): Promise<Reply> {
-  const decide = withRoom(write.decide, caller);
+  const decide = withReplyReservation(write.decide, caller);
   return new Promise((resolve, reject) => group.writes.push({ decide, resolve, reject }));
 }

@@ -20,9 +20,9 @@ import {
 import { findCommand } from './commands/command-table.ts';
 import type { Snapshot } from './items.ts';
 import { type Keyspace, TooManyItems } from './keyspace.ts';
-import { NO_LIST, type Reply, ReplyError, refusalOf } from './reply.ts';
+import { asReplyError, NULL_ARRAY, type Reply, ReplyError } from './reply.ts';
 import { type Request, sizeOfRequest } from './request-parser.ts';
-import { type Caller, type Task, withRoom } from './task.ts';
+import { type Caller, type Task, withReplyReservation } from './task.ts';
 import type { WatchedKeys } from './watched-keys.ts';
 
 /** Keys that change in one step. Others wait for all of them. */
@@ -108,7 +108,7 @@ export class Multi {
         one.command = findCommand(nameOf(one.request), one.request);
         plan(index, one.command, one.request);
       } catch (error) {
-        replies[index]!.push(refusalOf(error));
+        replies[index]!.push(asReplyError(error));
       }
     }
     const isWatching = !watched.isEmpty;
@@ -119,7 +119,7 @@ export class Multi {
     const runAll = async (caller: Caller) => {
       const progress: Progress = { replies, hasChanged: false, watched };
       for (const batch of batches) {
-        caller.stopIfGone();
+        caller.throwIfDisconnected();
         if ('calls' in batch) await runBatch(batch, keyspace, progress, caller);
         else {
           replies[batch.index]!.push(await runOnAll(batch, { ...context, caller }));
@@ -137,11 +137,11 @@ export class Multi {
       } catch (error) {
         if (!(error instanceof WatchedKeyChanged)) throw error;
         Object.assign(client, { database, name });
-        return NO_LIST;
+        return NULL_ARRAY;
       }
     };
     const isOnKeys = batches.every(
-      (batch) => 'calls' in batch && !batch.calls.some(({ command }) => command.isAcross),
+      (batch) => 'calls' in batch && !batch.calls.some(({ command }) => command.reachesBeyondKeys),
     );
     const keys =
       isOnKeys && !isWatching
@@ -149,7 +149,7 @@ export class Multi {
         : null;
     const isWrite = this.commands.some(({ command }) => changesKeys(command));
     const isPartial = isWrite && batches.length > 1;
-    return { keys, share: null, isWrite, isPartial, isHolding: isWatching, run };
+    return { keys, sharedAccess: null, isWrite, isPartial, isBarrier: isWatching, run };
   }
 }
 
@@ -199,7 +199,7 @@ async function runBatch(
   };
   try {
     const names = [...keys, ...(watched?.names ?? [])];
-    const found = await keyspace.change(names, withRoom(decide, caller));
+    const found = await keyspace.change(names, withReplyReservation(decide, caller));
     progress.watched = null;
     for (const [index, reply] of found.entries()) {
       // Writes go on for a client that has gone, and what they return need not be kept.
@@ -210,7 +210,7 @@ async function runBatch(
     const halves = error instanceof TooManyItems ? halvesOf(calls) : null;
     if (halves === null) {
       if (!progress.hasChanged) throw error;
-      for (const { index } of calls) replies[index]!.push(refusalOf(error));
+      for (const { index } of calls) replies[index]!.push(asReplyError(error));
       return;
     }
     // Large hashes have several items, and values may be large. What is too much for a step is
@@ -244,6 +244,6 @@ async function runOnAll(
   try {
     return await command.run(request, { ...context, database });
   } catch (error) {
-    return refusalOf(error);
+    return asReplyError(error);
   }
 }

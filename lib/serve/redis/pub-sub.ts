@@ -67,7 +67,7 @@ export class PubSub {
   }
 
   /** How many get what is published now. A client that has subscribed in several ways counts as often. */
-  audienceOf({ kind, channel }: Message): number {
+  receiverCount({ kind, channel }: Message): number {
     const others = this.patternsFor(kind, channel).map(([, subscribers]) => subscribers.size);
     return others.reduce((sum, size) => sum + size, this.countOf(kind, channel));
   }

@@ -27,11 +27,11 @@ export type Reply =
   | ReplyTyped
   | ReplySet
   | ReplyPush
-  | typeof NO_LIST
+  | typeof NULL_ARRAY
   | readonly Reply[];
 
 /** Instead of a list, such as that of `EXEC`. Version 2 has another null for it. */
-export const NO_LIST: unique symbol = Symbol('no list');
+export const NULL_ARRAY: unique symbol = Symbol('no list');
 
 /** An error that a client shows or throws. Its text begins with a code, such as `ERR`. */
 export class ReplyError extends Error {
@@ -132,7 +132,7 @@ const OK = Buffer.from('+OK\r\n');
 /** Appends a reply to the chunks of an answer. */
 export function writeReply(chunks: Uint8Array[], reply: Reply, version: ProtocolVersion): void {
   if (reply === 'OK') chunks.push(OK);
-  else if (reply === NO_LIST) chunks.push(Buffer.from(version === 3 ? '_\r\n' : '*-1\r\n'));
+  else if (reply === NULL_ARRAY) chunks.push(Buffer.from(version === 3 ? '_\r\n' : '*-1\r\n'));
   else if (reply === null) chunks.push(Buffer.from(version === 3 ? '_\r\n' : '$-1\r\n'));
   else if (typeof reply === 'number' || typeof reply === 'bigint')
     chunks.push(Buffer.from(`:${reply}\r\n`));
@@ -196,7 +196,7 @@ export function replyOfFailure(error: unknown, isPartial: boolean): ReplyError {
 }
 
 /** Returns what a command throws to refuse its arguments. */
-export function refusalOf(error: unknown): ReplyError {
+export function asReplyError(error: unknown): ReplyError {
   if (error instanceof ReplyError) return error;
   throw error;
 }

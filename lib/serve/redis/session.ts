@@ -24,13 +24,13 @@ import { type Reply, ReplyError, replyOfFailure } from './reply.ts';
 import type { Request } from './request-parser.ts';
 import type { Cursors } from './scan-cursors.ts';
 import { checkSize } from './stored-value.ts';
-import { type Caller, type Task, withRoom } from './task.ts';
+import { type Caller, type Task, withReplyReservation } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
 /** The commands that a client of version 2 may send while it hears messages: it could not tell other replies from them. */
 const SUBSCRIBED = /^(?:[ps]?(?:un)?subscribe|ping|quit)$/;
 
-type Answer = { readonly reply: Reply } | Task;
+type Outcome = { readonly reply: Reply } | Task;
 
 export class Session {
   private readonly keyspace: Keyspace;
@@ -59,18 +59,18 @@ export class Session {
    * @param name The name of the command, as {@link nameOf} returns it.
    * @returns the reply, or what has to be done for it
    */
-  handle(name: string, request: Request): Answer {
+  handle(name: string, request: Request): Outcome {
     const { client } = this;
     client.lastCommand = name;
     client.lastMs = hostTime.wallMs;
     client.totals.total_commands_processed++;
-    const answer = this.answerTo(name, request);
+    const outcome = this.dispatch(name, request);
     client.queuedCount = this.multi?.count ?? -1;
-    if ('run' in answer && answer.isWrite && answer.keys) client.writtenKeys = answer.keys;
-    return answer;
+    if ('run' in outcome && outcome.isWrite && outcome.keys) client.writtenKeys = outcome.keys;
+    return outcome;
   }
 
-  private answerTo(name: string, request: Request): Answer {
+  private dispatch(name: string, request: Request): Outcome {
     try {
       if (name === 'multi' || name === 'exec' || name === 'discard')
         return this.handleMulti(name, request);
@@ -93,7 +93,7 @@ export class Session {
     }
   }
 
-  private handleMulti(name: string, request: Request): Answer {
+  private handleMulti(name: string, request: Request): Outcome {
     checkArity(name, { arity: 1 }, request);
     const { multi, keyspace, cursors, client } = this;
     if (name === 'multi') {
@@ -127,7 +127,7 @@ export class Session {
     const { isWrite } = command;
     return {
       keys: null,
-      share: null,
+      sharedAccess: null,
       isWrite,
       isPartial: isWrite,
       run: (caller) => command.run(request, { keyspace, cursors, client, database, caller }),
@@ -139,10 +139,10 @@ export class Session {
     const { database } = client;
     const names = namesOf(command, request, database, keyspace);
     const isWrite = command.kind === 'write';
-    if (isWrite && names.length <= 1 && !command.isAcross) {
+    if (isWrite && names.length <= 1 && !command.reachesBeyondKeys) {
       const write = this.write(command, request);
       const run = (caller: Caller) => keyspace.write(names[0]!, write, caller);
-      return { keys: names, share: 'write', isWrite, isPartial: false, run };
+      return { keys: names, sharedAccess: 'write', isWrite, isPartial: false, run };
     }
     const keys = [...new Set(names)];
     const decide = (snapshot: Snapshot) => command.run(request, snapshot.in(database));
@@ -150,11 +150,17 @@ export class Session {
       // The writes of `EXEC` may rest on the reply, and an old value would not count as a change.
       const run = (caller: Caller) =>
         keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : lastValue);
-      return { keys, share: 'read', isWrite, isPartial: false, run };
+      return { keys, sharedAccess: 'read', isWrite, isPartial: false, run };
     }
     if (command.merge !== undefined) return this.mergedTask(command, request, names);
-    const run = (caller: Caller) => keyspace.change(names, withRoom(decide, caller));
-    return { keys: command.isAcross ? null : keys, share: null, isWrite, isPartial: false, run };
+    const run = (caller: Caller) => keyspace.change(names, withReplyReservation(decide, caller));
+    return {
+      keys: command.reachesBeyondKeys ? null : keys,
+      sharedAccess: null,
+      isWrite,
+      isPartial: false,
+      run,
+    };
   }
 
   /** A command that treats each of its keys for itself. */
@@ -169,7 +175,7 @@ export class Session {
       });
       return command.merge!(replies);
     };
-    return { keys: [...new Set(names)], share: null, isWrite: true, isPartial: true, run };
+    return { keys: [...new Set(names)], sharedAccess: null, isWrite: true, isPartial: true, run };
   }
 
   /** @throws {ReplyError} */

@@ -9,11 +9,11 @@ export interface Task {
    * The tasks of its connection that may use its keys at the same time. Reads run beside reads, and writes of one key beside
    * others of it, which the keyspace carries out in the order of the calls. `null`: none.
    */
-  readonly share: 'read' | 'write' | null;
+  readonly sharedAccess: 'read' | 'write' | null;
   /** True if the task may change keys. */
   readonly isWrite: boolean;
   /** The next request is read only when the task has ended, because the task may change its meaning. */
-  readonly isHolding?: boolean;
+  readonly isBarrier?: boolean;
   /** If it fails, some of its keys may have changed. */
   readonly isPartial: boolean;
   run(caller: Caller): Promise<Reply> | Reply;
@@ -26,20 +26,24 @@ export interface Caller {
    * Counts bytes that the reply will have.
    *
    * @throws {ReplyError} if there is no room for them
-   * @throws {GoneError} see {@link stopIfGone}
+   * @throws {DisconnectedError} see {@link throwIfDisconnected}
    */
   hold(bytes: number): void;
-  /** @throws {GoneError} if nobody waits for the reply, and the command only reads */
-  stopIfGone(): void;
+  /** @throws {DisconnectedError} if nobody waits for the reply, and the command only reads */
+  throwIfDisconnected(): void;
 }
 
 /** Thrown to end the work for a client that has gone. */
-export class GoneError extends Error {
-  override readonly name = 'GoneError';
+export class DisconnectedError extends Error {
+  override readonly name = 'DisconnectedError';
 }
 
 /** For calls of the server's own. */
-export const nobody: Caller = { isDisconnected: false, hold() {}, stopIfGone() {} };
+export const internalCaller: Caller = {
+  isDisconnected: false,
+  hold() {},
+  throwIfDisconnected() {},
+};
 
 /** Begins with the code that Redis has for a full memory. */
 export function outOfMemory(): ReplyError {
@@ -54,7 +58,7 @@ export function outOfMemory(): ReplyError {
  *
  * @param decide May be called again. Then its last reply counts.
  */
-export function withRoom<Items, R extends Reply>(
+export function withReplyReservation<Items, R extends Reply>(
   decide: (items: Items) => R,
   caller: Caller,
 ): (items: Items) => R {

@@ -35,7 +35,7 @@ export interface KeyCommand extends CommandBase {
    */
   readonly overwrite?: (request: Request, nowMs: number) => StoredValue | null;
   /** The command concerns more than its keys: those of other databases, or who listens to a channel. */
-  readonly isAcross?: true;
+  readonly reachesBeyondKeys?: true;
 }
 
 /** A command on all keys. */
@@ -135,7 +135,7 @@ export interface ClientState {
   /** Commands since `MULTI`; -1 outside of it. */
   queuedCount: number;
   /** No further request is read. */
-  isEnding: boolean;
+  isClosing: boolean;
   /** The names of the keys of the last write. */
   writtenKeys: readonly string[];
   /** Another one after `UNWATCH`, `EXEC` and `DISCARD`. */

@@ -160,7 +160,7 @@ export const connectionCommands: CommandTable<ConnectionCommand | CommandFamily>
   client: clientFamily,
   config: subcommands('config', { get: onConnection(-3, runConfigGet) }),
   quit: onConnection(-1, (_, client) => {
-    client.isEnding = true;
+    client.isClosing = true;
     return 'OK';
   }),
 };

@@ -179,10 +179,10 @@ function encodingOf(value: StoredValue): string {
   }
 }
 
-/** @param answer What is said of a value. */
+/** @param toReply What is said of a value. */
 function about(
   arity: number,
-  answer: (value: StoredValue, key: Buffer, snapshot: Snapshot) => Reply,
+  toReply: (value: StoredValue, key: Buffer, snapshot: Snapshot) => Reply,
 ): KeyCommand {
   const run: KeyCommand['run'] = ([, , key, ...options], items) => {
     if (options.length > 0) {
@@ -190,7 +190,7 @@ function about(
       readInteger(options[1]!);
     }
     const value = items.get(key!);
-    return value === undefined ? null : answer(value, key!, items.snapshot);
+    return value === undefined ? null : toReply(value, key!, items.snapshot);
   };
   return reading(arity, run, { keys: [2, 2, 1] });
 }
@@ -206,8 +206,8 @@ export const keyCommands: CommandTable = {
   unlink: writing(-2, runDel, counting),
   rename: renaming(false),
   renamenx: renaming(true),
-  move: writing(3, runMove, { isAcross: true }),
-  copy: writing(-3, runCopy, { keys: [1, 2, 1], isAcross: true }),
+  move: writing(3, runMove, { reachesBeyondKeys: true }),
+  copy: writing(-3, runCopy, { keys: [1, 2, 1], reachesBeyondKeys: true }),
   exists: reading(-2, runExists, counting),
   touch: reading(-2, runExists, counting),
   type: reading(2, ([, key], items) => {

@@ -34,7 +34,7 @@ const publish = (kind: '' | 's') =>
     3,
     ([, channel, content], { snapshot }) =>
       snapshot.publish({ kind, channel: textOf(channel!), content: content! }),
-    { keys: NO_KEYS, isAcross: true },
+    { keys: NO_KEYS, reachesBeyondKeys: true },
   );
 
 const listNames = (kind: Kind) =>

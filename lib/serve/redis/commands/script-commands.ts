@@ -46,7 +46,11 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
         const places = { keys: [3, 2 + keys.length, 1] } as const;
         if (isReadonly) return reading(-3, run, places);
         // Without keys it may still publish something.
-        return writing(-3, run, keys.length === 0 ? { ...places, isAcross: true } : places);
+        return writing(
+          -3,
+          run,
+          keys.length === 0 ? { ...places, reachesBeyondKeys: true } : places,
+        );
       } catch (error) {
         // Within `MULTI` it is the reply of this command, and the others are carried out.
         const fail = () => {

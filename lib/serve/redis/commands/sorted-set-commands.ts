@@ -194,13 +194,13 @@ function runZadd([, key, ...given]: Request, items: Items): Reply {
   return words.has('CH') ? addedCount + changedCount : addedCount;
 }
 
-type Answer = (removed: readonly Member[], given: Request) => Reply;
+type ToReply = (removed: readonly Member[], given: Request) => Reply;
 
 /** Removes the members that a request names. */
 function removal(
   arity: number,
   read: (given: Request) => Choose,
-  answer: Answer = ({ length }) => length,
+  toReply: ToReply = ({ length }) => length,
 ): KeyCommand {
   return writing(arity, ([, key, ...given], items) => {
     const choose = read(given);
@@ -208,7 +208,7 @@ function removal(
     const found = choose(inOrder(scores));
     for (const { name } of found) scores.delete(name);
     if (found.length > 0) save(items, key!, scores);
-    return answer(found, given);
+    return toReply(found, given);
   });
 }
 
