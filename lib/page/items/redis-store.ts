@@ -64,7 +64,7 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Show
         const found = snapshot.in(database).get(key);
         return found === undefined ? undefined : wholeOf(snapshot, found);
       };
-      const choice = { copy, onOld() {} };
+      const choice = { copy, onStale() {} };
       const value = await keyspace.read([keyName(database, key)], find, undefined, choice);
       if (value === undefined) return null;
       const isText = !value.isHash || namesIn(value).every((name) => typeof name === 'string');

@@ -14,7 +14,7 @@ import {
   type Key,
   type ReadOptions,
 } from '../../index.ts';
-import { DATABASE_COUNT, databaseOf, keyIn, keyName, OWNER } from './key-names.ts';
+import { BACK_REFERENCE, DATABASE_COUNT, databaseOf, keyIn, keyName } from './key-names.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
 
 /** The parts of a cluster that commands use. */
@@ -143,8 +143,8 @@ export class Databases {
   }
 
   async *hashIds(): AsyncGenerator<string> {
-    for await (const key of this.others.keys({ prefix: OWNER })) {
-      yield nameOf(key, undefined).slice(OWNER.length);
+    for await (const key of this.others.keys({ prefix: BACK_REFERENCE })) {
+      yield nameOf(key, undefined).slice(BACK_REFERENCE.length);
     }
   }
 }

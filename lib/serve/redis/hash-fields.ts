@@ -16,7 +16,7 @@
  */
 import { hashString } from '../../core/base/hash.ts';
 import type { Items, Snapshot } from './items.ts';
-import { isKeyName, ownerName, partName } from './key-names.ts';
+import { backReferenceName, isKeyName, partName } from './key-names.ts';
 import { ReplyError } from './reply.ts';
 import {
   decodeFields,
@@ -48,18 +48,18 @@ export const PART_COUNT_MAX = 64;
 /** Thrown when a part is not what its key says. The reader has seen the key before a change, and the part after it. */
 export class StaleParts extends Error {}
 
-interface Division {
+interface HashLayout {
   readonly id: string;
   readonly count: number;
 }
 
 /** A key's value for a hash in parts. */
-function valueOfKey({ id, count }: Division): Uint8Array {
+function valueOfKey({ id, count }: HashLayout): Uint8Array {
   return Buffer.from(String.fromCharCode(count) + id, 'latin1');
 }
 
 /** How a hash is divided; `null` if it is small, or no hash. */
-export function divisionOf(value: StoredValue | undefined): Division | null {
+export function layoutOf(value: StoredValue | undefined): HashLayout | null {
   if (!value?.isDivided) return null;
   const text = Buffer.from(value.bytes).toString('latin1');
   return { id: text.slice(1), count: text.charCodeAt(0) };
@@ -68,8 +68,8 @@ export function divisionOf(value: StoredValue | undefined): Division | null {
 /** @throws {ReplyError} if the key holds a string */
 export function fieldsOf(items: Items, key: Buffer): HashFields {
   const value = items.getHash(key);
-  const division = divisionOf(value);
-  if (division !== null) return new DividedFields(items.snapshot, division);
+  const layout = layoutOf(value);
+  if (layout !== null) return new DividedFields(items.snapshot, layout);
   return value === undefined ? new Map() : decodeFields(value.bytes);
 }
 
@@ -79,7 +79,7 @@ export function saveFields(items: Items, key: Buffer, fields: HashFields): void 
   const endMs = old?.endMs ?? NO_EXPIRY;
   if (fields instanceof DividedFields) {
     const kept = fields.save();
-    if (kept === fields.division) return;
+    if (kept === fields.layout) return;
     const isDivided = 'count' in kept;
     if (!isDivided && kept.size === 0) items.set(key, undefined);
     else if (isDivided) items.set(key, { bytes: valueOfKey(kept), endMs, isHash: true, isDivided });
@@ -89,39 +89,39 @@ export function saveFields(items: Items, key: Buffer, fields: HashFields): void 
     const isSmall = fields.size <= SMALL_COUNT_MAX && bytes.length <= SMALL_BYTES_MAX;
     if (isSmall || fields.size === 1) items.set(key, { bytes, endMs, isHash: true });
     else {
-      const division = divide(items.snapshot, items.snapshot.newId(), fields, 2);
-      items.set(key, { bytes: valueOfKey(division), endMs, isHash: true, isDivided: true });
+      const layout = divide(items.snapshot, items.snapshot.newId(), fields, 2);
+      items.set(key, { bytes: valueOfKey(layout), endMs, isHash: true, isDivided: true });
     }
   } else if (old !== undefined) items.set(key, undefined);
 }
 
 /** The items of a key: its own, and the parts of a large hash. */
 export function itemNamesOf(snapshot: Snapshot, name: string): string[] {
-  const division = divisionOf(snapshot.read(name));
-  return division === null ? [name] : [name, ...namesOfParts(division)];
+  const layout = layoutOf(snapshot.read(name));
+  return layout === null ? [name] : [name, ...namesOfParts(layout)];
 }
 
 /** The value for a copy of a hash, whose parts it writes. */
 export function copyOf(snapshot: Snapshot, value: StoredValue): StoredValue {
-  const division = divisionOf(value);
-  if (division === null) return value;
+  const layout = layoutOf(value);
+  if (layout === null) return value;
   const id = snapshot.newId();
-  const names = namesOfParts(division);
-  const copies = namesOfParts({ ...division, id });
+  const names = namesOfParts(layout);
+  const copies = namesOfParts({ ...layout, id });
   snapshot.need([...names, ...copies]);
   for (const [index, name] of names.entries()) snapshot.write(copies[index]!, snapshot.read(name));
-  return { ...value, bytes: valueOfKey({ ...division, id }) };
+  return { ...value, bytes: valueOfKey({ ...layout, id }) };
 }
 
 /** A hash as one value, however it is stored. */
 export function wholeOf(snapshot: Snapshot, value: StoredValue): StoredValue {
-  const division = divisionOf(value);
-  if (division === null) return value;
+  const layout = layoutOf(value);
+  if (layout === null) return value;
   const { endMs } = value;
-  return { bytes: encodeFields(new DividedFields(snapshot, division)), endMs, isHash: true };
+  return { bytes: encodeFields(new DividedFields(snapshot, layout)), endMs, isHash: true };
 }
 
-function namesOfParts({ id, count }: Division): string[] {
+function namesOfParts({ id, count }: HashLayout): string[] {
   return Array.from({ length: count }, (_, index) => partName(id, index));
 }
 
@@ -131,7 +131,7 @@ function indexOf(name: string, count: number): number {
 }
 
 /** Writes all fields into this many parts, or more. */
-function divide(snapshot: Snapshot, id: string, fields: HashFields, countMin: number): Division {
+function divide(snapshot: Snapshot, id: string, fields: HashFields, countMin: number): HashLayout {
   let count = countMin;
   const { size } = fields;
   while (count < PART_COUNT_MAX && size > count * PART_FIELD_COUNT_MAX) count *= 2;
@@ -140,14 +140,14 @@ function divide(snapshot: Snapshot, id: string, fields: HashFields, countMin: nu
     count *= 2;
     parts = split(fields, count);
   }
-  const division = { id, count };
-  const names = namesOfParts(division);
-  snapshot.need([...names, ownerName(id)]);
+  const layout = { id, count };
+  const names = namesOfParts(layout);
+  snapshot.need([...names, backReferenceName(id)]);
   let bytes = 0;
   for (const [index, part] of parts.entries())
     bytes += writePart(snapshot, names[index]!, part, count);
   checkBytes(snapshot, bytes);
-  return division;
+  return layout;
 }
 
 function split(fields: HashFields, count: number): Fields[] {
@@ -183,20 +183,20 @@ function checkBytes({ settings }: Snapshot, bytes: number): void {
  *
  * @returns the ids of hashes that no key has any more
  */
-export function noteOwners(snapshot: Snapshot): string[] {
+export function updateBackReferences(snapshot: Snapshot): string[] {
   const dropped = new Set<string>();
-  const owners: (readonly [string, string])[] = [];
+  const references: (readonly [string, string])[] = [];
   for (const [name, value] of snapshot.changed) {
     if (!isKeyName(name)) continue;
-    const before = divisionOf(snapshot.before(name));
-    const after = divisionOf(value);
+    const before = layoutOf(snapshot.before(name));
+    const after = layoutOf(value);
     if (before?.id === after?.id) continue;
     if (before !== null) dropped.add(before.id);
-    if (after !== null) owners.push([after.id, name]);
+    if (after !== null) references.push([after.id, name]);
   }
-  snapshot.need(owners.map(([id]) => ownerName(id)));
-  for (const [id, name] of owners) {
-    snapshot.write(ownerName(id), { bytes: Buffer.from(name, 'latin1'), endMs: NO_EXPIRY });
+  snapshot.need(references.map(([id]) => backReferenceName(id)));
+  for (const [id, name] of references) {
+    snapshot.write(backReferenceName(id), { bytes: Buffer.from(name, 'latin1'), endMs: NO_EXPIRY });
     dropped.delete(id);
   }
   return [...dropped];
@@ -204,19 +204,19 @@ export function noteOwners(snapshot: Snapshot): string[] {
 
 /** The fields of a hash in parts, each of which is read when it is needed. */
 export class DividedFields implements HashFields {
-  readonly division: Division;
+  readonly layout: HashLayout;
   private readonly snapshot: Snapshot;
   private readonly parts = new Map<number, Fields>();
   private readonly changed = new Set<number>();
 
-  constructor(snapshot: Snapshot, division: Division) {
+  constructor(snapshot: Snapshot, layout: HashLayout) {
     this.snapshot = snapshot;
-    this.division = division;
+    this.layout = layout;
   }
 
   /** Reads the parts of these fields together. */
-  expect(names: readonly string[]): void {
-    const { id, count } = this.division;
+  prefetch(names: readonly string[]): void {
+    const { id, count } = this.layout;
     this.snapshot.need(names.map((name) => partName(id, indexOf(name, count))));
   }
 
@@ -234,12 +234,12 @@ export class DividedFields implements HashFields {
 
   set(name: string, value: Uint8Array): void {
     this.partOf(name).set(name, value);
-    this.changed.add(indexOf(name, this.division.count));
+    this.changed.add(indexOf(name, this.layout.count));
   }
 
   delete(name: string): boolean {
     const isDeleted = this.partOf(name).delete(name);
-    if (isDeleted) this.changed.add(indexOf(name, this.division.count));
+    if (isDeleted) this.changed.add(indexOf(name, this.layout.count));
     return isDeleted;
   }
 
@@ -255,7 +255,7 @@ export class DividedFields implements HashFields {
    * @param partCount How many parts to read.
    */
   from(position: number, partCount: number): { fields: Fields; next: number } {
-    const { id, count } = this.division;
+    const { id, count } = this.layout;
     const width = PART_COUNT_MAX / count;
     const first = Math.floor(position / width);
     const indexes = Array.from({ length: partCount }, (_, index) => first + index);
@@ -270,9 +270,9 @@ export class DividedFields implements HashFields {
    *
    * @returns how the hash is divided; its fields if it is small enough for one value
    */
-  save(): Division | Fields {
-    const { snapshot, division } = this;
-    const { id, count } = division;
+  save(): HashLayout | Fields {
+    const { snapshot, layout } = this;
+    const { id, count } = layout;
     const changed = [...this.changed].map((index) => [index, this.part(index)] as const);
     if (changed.some(([, part]) => part.size === 0) && this.size <= SMALL_COUNT_MAX / 2) {
       const fields: Fields = new Map(this);
@@ -288,30 +288,30 @@ export class DividedFields implements HashFields {
         checkBytes(snapshot, encodeFields(this).length);
       }
     }
-    return division;
+    return layout;
   }
 
   private dissolve(fields: Fields): Fields {
-    const names = [...namesOfParts(this.division), ownerName(this.division.id)];
+    const names = [...namesOfParts(this.layout), backReferenceName(this.layout.id)];
     this.snapshot.need(names);
     for (const name of names) this.snapshot.write(name, undefined);
     return fields;
   }
 
   private all(): Fields[] {
-    const names = namesOfParts(this.division);
+    const names = namesOfParts(this.layout);
     this.snapshot.need(names);
     return names.map((_, index) => this.part(index));
   }
 
   private partOf(name: string): Fields {
-    return this.part(indexOf(name, this.division.count));
+    return this.part(indexOf(name, this.layout.count));
   }
 
   private part(index: number): Fields {
     const present = this.parts.get(index);
     if (present !== undefined) return present;
-    const { id, count } = this.division;
+    const { id, count } = this.layout;
     const bytes = this.snapshot.read(partName(id, index))?.bytes;
     if (bytes?.[0] !== count) throw new StaleParts('a part of a hash is missing');
     const fields = decodeFields(bytes.subarray(1));

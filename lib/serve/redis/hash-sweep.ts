@@ -4,9 +4,9 @@
  */
 import { attempt, repeat } from '../background.ts';
 import type { Databases } from './databases.ts';
-import { divisionOf, PART_COUNT_MAX } from './hash-fields.ts';
+import { layoutOf, PART_COUNT_MAX } from './hash-fields.ts';
 import type { Snapshot } from './items.ts';
-import { ownerName, partName } from './key-names.ts';
+import { backReferenceName, partName } from './key-names.ts';
 
 const PAUSE_MS = 30_000;
 /** After a long sweep the pause is this many times as long. */
@@ -56,21 +56,21 @@ export class HashSweep {
   }
 
   private async remove(id: string): Promise<void> {
-    if (!(await this.isLeft(id))) return;
+    if (!(await this.isOrphaned(id))) return;
     const { databases } = this;
     const indexes = Array.from({ length: PART_COUNT_MAX }, (_, index) => index);
     await Promise.all(indexes.map((index) => databases.delete(partName(id, index))));
     // The last one, so that the others are found if this ends before.
-    await databases.delete(ownerName(id));
+    await databases.delete(backReferenceName(id));
   }
 
   /** Tells whether there is something of a hash that no key has. */
-  private isLeft(id: string): Promise<boolean> {
-    const owner = ownerName(id);
-    return this.keys.change([owner], (snapshot) => {
-      const name = snapshot.read(owner)?.bytes;
+  private isOrphaned(id: string): Promise<boolean> {
+    const reference = backReferenceName(id);
+    return this.keys.change([reference], (snapshot) => {
+      const name = snapshot.read(reference)?.bytes;
       if (name === undefined) return false;
-      return divisionOf(snapshot.read(Buffer.from(name).toString('latin1')))?.id !== id;
+      return layoutOf(snapshot.read(Buffer.from(name).toString('latin1')))?.id !== id;
     });
   }
 }

@@ -43,7 +43,7 @@ export class Snapshot {
   /** `null` until there are any: most commands only read. */
   private changes: Map<string, StoredValue | undefined> | null = null;
   /** Values that the changes have replaced, the oldest first. */
-  private readonly replaced: (readonly [string, StoredValue | undefined])[] = [];
+  private readonly undoLog: (readonly [string, StoredValue | undefined])[] = [];
   private idCount = 0;
   /** To be published once the changes have taken effect. */
   readonly messages: Message[] = [];
@@ -91,7 +91,7 @@ export class Snapshot {
   write(name: string, value: StoredValue | undefined): void {
     const old = this.read(name);
     if (value !== undefined) checkSize(value, this.settings.valueBytesMax);
-    this.replaced.push([name, old]);
+    this.undoLog.push([name, old]);
     this.changes ??= new Map();
     this.changes.set(name, value);
   }
@@ -103,11 +103,11 @@ export class Snapshot {
   }
 
   /** @returns a function that takes back what happens from now on */
-  mark(): () => void {
+  savepoint(): () => void {
     const { idCount } = this;
-    const [changeCount, messageCount] = [this.replaced.length, this.messages.length];
+    const [changeCount, messageCount] = [this.undoLog.length, this.messages.length];
     return () => {
-      while (this.replaced.length > changeCount) this.changes!.set(...this.replaced.pop()!);
+      while (this.undoLog.length > changeCount) this.changes!.set(...this.undoLog.pop()!);
       this.messages.length = messageCount;
       // Otherwise the next command would lack the parts of another new hash.
       this.idCount = idCount;
@@ -122,7 +122,7 @@ export class Snapshot {
   all(commands: readonly (() => Reply)[]): Reply[] {
     const missing: string[] = [];
     const replies = commands.map((command) => {
-      const undo = this.mark();
+      const undo = this.savepoint();
       try {
         return command();
       } catch (error) {

@@ -9,14 +9,14 @@ export const DATABASE_COUNT = 16;
 /** Begins the names of the parts of large hashes: see `hash-fields.ts`. */
 const PART = ' ';
 /** Begins the names of items that say which key has a hash. */
-export const OWNER = '!';
+export const BACK_REFERENCE = '!';
 
 export function partName(id: string, index: number): string {
   return PART + id + String.fromCharCode(index);
 }
 
-export function ownerName(id: string): string {
-  return OWNER + id;
+export function backReferenceName(id: string): string {
+  return BACK_REFERENCE + id;
 }
 
 export function isKeyName(name: string): boolean {

@@ -9,7 +9,7 @@ import { Prng } from '../../core/base/prng.ts';
 import { type ReadOptions, withExpiry } from '../../index.ts';
 import { MemoryBudget } from '../memory-budget.ts';
 import { Databases, type KeyBounds, type MapSource } from './databases.ts';
-import { noteOwners, StaleParts } from './hash-fields.ts';
+import { StaleParts, updateBackReferences } from './hash-fields.ts';
 import { HashSweep } from './hash-sweep.ts';
 import { MissingItems, Snapshot, type Values } from './items.ts';
 import { keyIn } from './key-names.ts';
@@ -24,7 +24,7 @@ export type { MapSource } from './databases.ts';
 const PARALLEL_COUNT = 128;
 
 /** Items of a step: as many as a transaction of the cluster may have. */
-const STEP_ITEM_COUNT_MAX = 256;
+const TRANSACTION_ITEM_COUNT_MAX = 256;
 
 /** Memory of a listing, which holds pages of all partitions. */
 const LISTING_BYTES = 8 * 1024 * 1024;
@@ -57,17 +57,17 @@ const DIRECT_WRITE: WriteGroup = { writes: [], isDecided: true };
 
 type VersionOf = Snapshot['versionOf'];
 
-export interface ChosenCopy {
+export interface ReplicaChoice {
   readonly copy: ReadOptions['copy'];
   /** Called if the `oldest` copy lacked a write. */
-  onOld(): void;
+  onStale(): void;
 }
 
-export const lastValue: ChosenCopy = { copy: undefined, onOld() {} };
+export const linearizableRead: ReplicaChoice = { copy: undefined, onStale() {} };
 
 interface KeyspaceOptions {
   /** Says for each command that only reads which copy it gets. @default the last value */
-  readonly chooseCopy?: (names: readonly string[]) => ChosenCopy;
+  readonly chooseReplica?: (names: readonly string[]) => ReplicaChoice;
   /** Counts what is read. */
   readonly memory?: MemoryBudget;
   /** Gets what steps publish. */
@@ -83,7 +83,7 @@ export class Keyspace {
   /** Removes what is left of large hashes. */
   readonly sweep: HashSweep;
   private readonly databases: Databases;
-  private readonly chooseCopy: (names: readonly string[]) => ChosenCopy;
+  private readonly chooseReplica: (names: readonly string[]) => ReplicaChoice;
   private readonly memory: MemoryBudget;
   private readonly pubSub: PubSub;
   /** The last writes of each key that is being written. */
@@ -97,7 +97,7 @@ export class Keyspace {
     this.sweep = new HashSweep(this, this.databases);
     this.keyBytesMax = keyBytesMax;
     this.valueBytesMax = valueBytesMax;
-    this.chooseCopy = options.chooseCopy ?? (() => lastValue);
+    this.chooseReplica = options.chooseReplica ?? (() => linearizableRead);
     this.pubSub = options.pubSub ?? new PubSub();
     this.memory = options.memory ?? new MemoryBudget(Number.POSITIVE_INFINITY, valueBytesMax);
   }
@@ -112,7 +112,7 @@ export class Keyspace {
     names: readonly string[],
     decide: (snapshot: Snapshot) => T,
     caller: Caller = internalCaller,
-    { copy, onOld }: ChosenCopy = this.chooseCopy(names),
+    { copy, onStale }: ReplicaChoice = this.chooseReplica(names),
   ): Promise<T> {
     const values = new Map<string, StoredValue | undefined>();
     const options = copy === undefined ? undefined : { copy };
@@ -122,7 +122,7 @@ export class Keyspace {
         values.set(name, await this.readOne(name, caller, options));
       });
     }
-    if (copy === 'oldest' && (await this.areOld(values))) onOld();
+    if (copy === 'oldest' && (await this.areStale(values))) onStale();
     try {
       return decide(this.snapshot(values));
     } catch (error) {
@@ -132,7 +132,7 @@ export class Keyspace {
   }
 
   /** Whether a read found something else than the last values. While too few nodes are up nobody can tell. */
-  private async areOld(values: Values): Promise<boolean> {
+  private async areStale(values: Values): Promise<boolean> {
     for (const [name, value] of values) {
       if (!isDeepStrictEqual(await this.readOne(name).catch(() => value), value)) return true;
     }
@@ -248,9 +248,9 @@ export class Keyspace {
     const ids: string[] = [];
     let needed: readonly string[] = [...new Set(names)];
     for (;;) {
-      if (needed.length > STEP_ITEM_COUNT_MAX) {
+      if (needed.length > TRANSACTION_ITEM_COUNT_MAX) {
         throw new TooManyItems(
-          `ERR the command or transaction accesses more than ${STEP_ITEM_COUNT_MAX} keys and parts of large hashes. Split it into smaller ones`,
+          `ERR the command or transaction accesses more than ${TRANSACTION_ITEM_COUNT_MAX} keys and parts of large hashes. Split it into smaller ones`,
         );
       }
       if (needed.length > 1 && this.memory.mayExceed(needed.length)) await this.checkSizes(needed);
@@ -304,7 +304,7 @@ export class Keyspace {
         }
         snapshot = this.snapshot(values, ids, (name) => entries[names.indexOf(name)]!.version);
         result = decide(snapshot);
-        dropped = noteOwners(snapshot);
+        dropped = updateBackReferences(snapshot);
         onDecided();
         return names.map((name, index) => {
           if (!snapshot.changed.has(name)) return encoded[index];
@@ -322,7 +322,7 @@ export class Keyspace {
   /** How many copies, beside a first one, have the last writes of these keys. */
   async replicaCount(names: readonly string[]): Promise<number> {
     const { config, nodeIds } = this.cluster;
-    const copyCount = Math.min(config.replication.n, nodeIds.length);
+    const replicationFactor = Math.min(config.replication.n, nodeIds.length);
     const hasAll = async (name: string) => {
       const options = [undefined, { copy: 'oldest' }] as const;
       const found = await Promise.all(
@@ -333,7 +333,7 @@ export class Keyspace {
     const isAllUp = nodeIds.every((id) => this.cluster.node(id).isUp);
     const isEverywhere = isAllUp && (await Promise.all(names.map(hasAll))).every(Boolean);
     // A write is acknowledged once more than half of the copies have it.
-    return isEverywhere ? copyCount - 1 : Math.floor(copyCount / 2);
+    return isEverywhere ? replicationFactor - 1 : Math.floor(replicationFactor / 2);
   }
 
   /** Lists the keys of a database, as long as somebody waits for them. */

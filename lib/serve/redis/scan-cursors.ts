@@ -10,7 +10,7 @@ import { ReplyError } from './reply.ts';
 const CURSOR_COUNT_MAX = 4096;
 
 /** Bytes of keys that were read ahead, for all clients together. */
-const AHEAD_BYTES_MAX = 8 * 1024 * 1024;
+const READ_AHEAD_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Which keys a scan looks at. A client may change that between two calls. */
 export interface Range {
@@ -76,7 +76,7 @@ export class Cursors {
   keep(page: Page): void {
     this.pages.push(page);
     this.pagesBytes += page.bytes;
-    while (this.pagesBytes > AHEAD_BYTES_MAX) this.dropOldest();
+    while (this.pagesBytes > READ_AHEAD_BYTES_MAX) this.dropOldest();
   }
 
   /** Forgets what was read ahead, since all of it may be gone. */

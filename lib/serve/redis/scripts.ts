@@ -131,7 +131,7 @@ export class Scripts {
 
   /** @returns a {@link ReplyError} if the script fails; what it has changed until then stays */
   run(script: Script, call: ScriptCall, items: Items): Reply {
-    const undo = items.snapshot.mark();
+    const undo = items.snapshot.savepoint();
     try {
       return this.runOnce(script, call, items);
     } catch (error) {

@@ -11,7 +11,7 @@ import { REDIS_PORT } from '../ports.ts';
 import type { ClientState } from './commands/command.ts';
 import { Connection, type ServerState } from './connection.ts';
 import { keyIn } from './key-names.ts';
-import { type ChosenCopy, Keyspace, lastValue, type MapSource } from './keyspace.ts';
+import { Keyspace, linearizableRead, type MapSource, type ReplicaChoice } from './keyspace.ts';
 import { PubSub } from './pub-sub.ts';
 import { Cursors } from './scan-cursors.ts';
 
@@ -74,7 +74,7 @@ export class RedisServer {
     const memory = new MemoryBudget(memoryBytesMax, cluster.config.limits.valueBytesMax);
     const pubSub = new PubSub();
     const keyspace = new Keyspace(cluster, map, {
-      ...(reads === 'any' && { chooseCopy: (names) => chooseCopy(faults, names) }),
+      ...(reads === 'any' && { chooseReplica: (names) => chooseReplica(faults, names) }),
       memory,
       pubSub,
     });
@@ -127,10 +127,10 @@ export class RedisServer {
   }
 }
 
-function chooseCopy(faults: FaultDraws, names: readonly string[]): ChosenCopy {
+function chooseReplica(faults: FaultDraws, names: readonly string[]): ReplicaChoice {
   const keys = () => names.map((name) => keyIn(name).toString()).join(' ');
   const { draw, meet } = faults.isOn ? faults.begin('read', keys()) : undisturbed;
-  if (draw('staleReads')) return { copy: 'oldest', onOld: () => meet('staleReads') };
+  if (draw('staleReads')) return { copy: 'oldest', onStale: () => meet('staleReads') };
   // Copies are late on command, and only the reads that were drawn may notice.
-  return faults.options.staleReads ? lastValue : { ...lastValue, copy: 'any' };
+  return faults.options.staleReads ? linearizableRead : { ...linearizableRead, copy: 'any' };
 }

@@ -17,7 +17,7 @@ import {
 } from './commands/command.ts';
 import { findCommand } from './commands/command-table.ts';
 import type { Snapshot } from './items.ts';
-import { forEach, type Keyspace, type KeyWrite, lastValue } from './keyspace.ts';
+import { forEach, type Keyspace, type KeyWrite, linearizableRead } from './keyspace.ts';
 import { Multi } from './multi.ts';
 import { isSubscribed } from './pub-sub.ts';
 import { type Reply, ReplyError, replyOfFailure } from './reply.ts';
@@ -149,7 +149,7 @@ export class Session {
     if (!isWrite) {
       // The writes of `EXEC` may rest on the reply, and an old value would not count as a change.
       const run = (caller: Caller) =>
-        keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : lastValue);
+        keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : linearizableRead);
       return { keys, sharedAccess: 'read', isWrite, isPartial: false, run };
     }
     if (command.merge !== undefined) return this.mergedTask(command, request, names);

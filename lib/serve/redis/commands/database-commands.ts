@@ -20,7 +20,7 @@ import { boundsOf, holdKey, matches, runScan } from './scan.ts';
 const RANDOM_KEY_COUNT = 1000;
 
 /** Looks of `WAIT` at the copies. Those that are late after them cannot be reached. */
-const WAIT_LOOK_COUNT = 100;
+const WAIT_POLL_COUNT = 100;
 
 async function runKeys([, argument]: Request, context: DatabaseContext): Promise<Reply> {
   const { keyspace, database, caller } = context;
@@ -53,9 +53,9 @@ async function runWait([, wanted, timeout]: Request, context: DatabaseContext): 
   if (timeoutMs < 0n) throw new ReplyError('ERR timeout is negative');
   const { writtenKeys } = client;
   const endMs = timeoutMs === 0n ? Number.POSITIVE_INFINITY : hostTime.wallMs + Number(timeoutMs);
-  for (let look = 1; ; look++) {
+  for (let poll = 1; ; poll++) {
     const found = await keyspace.replicaCount(writtenKeys);
-    if (found >= count || look === WAIT_LOOK_COUNT || hostTime.wallMs >= endMs) return found;
+    if (found >= count || poll === WAIT_POLL_COUNT || hostTime.wallMs >= endMs) return found;
   }
 }
 

@@ -32,7 +32,7 @@ function reader(
   return reading(arity, ([, key, ...given], items) => {
     const fields = fieldsOf(items, key!);
     const names = given.map(textOf);
-    if (fields instanceof DividedFields) fields.expect(names);
+    if (fields instanceof DividedFields) fields.prefetch(names);
     return run(fields, names);
   });
 }
@@ -65,7 +65,7 @@ function setAll(request: Request): (fields: HashFields) => number {
   if (request.length % 2 !== 0) throw wrongArity(nameOf(request));
   const names = request.filter((_, index) => index > 0 && index % 2 === 0).map(textOf);
   return (fields) => {
-    if (fields instanceof DividedFields) fields.expect(names);
+    if (fields instanceof DividedFields) fields.prefetch(names);
     let addedCount = 0;
     for (const [index, name] of names.entries()) {
       if (!fields.has(name)) addedCount++;
@@ -154,7 +154,7 @@ export const hashCommands: CommandTable<KeyCommand> = {
   hdel: writer(-3, ([, , ...given]) => {
     const names = given.map(textOf);
     return (fields) => {
-      if (fields instanceof DividedFields) fields.expect(names);
+      if (fields instanceof DividedFields) fields.prefetch(names);
       return names.filter((name) => fields.delete(name)).length;
     };
   }),

@@ -28,8 +28,8 @@ import {
 const EMBEDDED_BYTES_MAX = 44;
 
 /** Redis keeps a hash in one piece up to this many fields, and this many bytes in each name and value. */
-const LISTED_COUNT_MAX = 128;
-const LISTED_BYTES_MAX = 64;
+const LISTPACK_COUNT_MAX = 128;
+const LISTPACK_BYTES_MAX = 64;
 
 /** For commands that count their keys. */
 const counting = {
@@ -159,18 +159,18 @@ function runCopy([, from, to, ...options]: Request, items: Items): Reply {
   return 1;
 }
 
-function isListed({ bytes, isDivided }: StoredValue): boolean {
+function fitsListpack({ bytes, isDivided }: StoredValue): boolean {
   if (isDivided) return false;
   const fields = [...decodeFields(bytes)];
   const isShort = ([name, value]: (typeof fields)[0]) =>
-    name.length <= LISTED_BYTES_MAX && value.length <= LISTED_BYTES_MAX;
-  return fields.length <= LISTED_COUNT_MAX && fields.every(isShort);
+    name.length <= LISTPACK_BYTES_MAX && value.length <= LISTPACK_BYTES_MAX;
+  return fields.length <= LISTPACK_COUNT_MAX && fields.every(isShort);
 }
 
 /** The name that Redis has for the way in which it would keep a value. */
 function encodingOf(value: StoredValue): string {
-  if (value.isHash) return isListed(value) ? 'listpack' : 'hashtable';
-  if (value.isSorted) return isListed(value) ? 'listpack' : 'skiplist';
+  if (value.isHash) return fitsListpack(value) ? 'listpack' : 'hashtable';
+  if (value.isSorted) return fitsListpack(value) ? 'listpack' : 'skiplist';
   try {
     readInteger(value.bytes);
     return 'int';

@@ -18,7 +18,7 @@ const SCAN_COUNT_DEFAULT = 10;
 const SCAN_COUNT_MAX = 10_000;
 
 /** Keys that are read at once. */
-const AHEAD_COUNT = 1000;
+const READ_AHEAD_COUNT = 1000;
 
 /** Memory of a key besides its bytes. */
 const KEY_OVERHEAD_BYTES = 128;
@@ -88,7 +88,7 @@ async function readFrom(
       (page.range.hasTypes || !range.hasTypes);
     if (isSame && index < page.keys.length) return { page, index, isNew: false };
   }
-  const page = await readPage(position?.lastKey, range, Math.max(count, AHEAD_COUNT), context);
+  const page = await readPage(position?.lastKey, range, Math.max(count, READ_AHEAD_COUNT), context);
   return { page, index: 0, isNew: true };
 }
 

@@ -43,13 +43,13 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
         const keys = rest.slice(0, Number(keyCount));
         const call = { keys, given: rest.slice(keys.length), isReadonly };
         const run = (_: Request, items: Items) => scripts.run(script, call, items);
-        const places = { keys: [3, 2 + keys.length, 1] } as const;
-        if (isReadonly) return reading(-3, run, places);
+        const keySpec = { keys: [3, 2 + keys.length, 1] } as const;
+        if (isReadonly) return reading(-3, run, keySpec);
         // Without keys it may still publish something.
         return writing(
           -3,
           run,
-          keys.length === 0 ? { ...places, reachesBeyondKeys: true } : places,
+          keys.length === 0 ? { ...keySpec, reachesBeyondKeys: true } : keySpec,
         );
       } catch (error) {
         // Within `MULTI` it is the reply of this command, and the others are carried out.
