@@ -44,7 +44,7 @@ const SCRIPT_BYTES_MAX = 1024 * 1024;
 
 export interface ScriptCall {
   readonly keys: readonly Buffer[];
-  readonly given: readonly Buffer[];
+  readonly args: readonly Buffer[];
   readonly isReadonly: boolean;
 }
 
@@ -61,17 +61,17 @@ export interface Script {
 export class Scripts {
   private readonly runCommand: RunCommand;
   private readonly scripts = new Map<string, Script>();
-  private readonly texts = new Table();
-  private readonly operators = new Operators(this.texts);
+  private readonly stringLibrary = new Table();
+  private readonly operators = new Operators(this.stringLibrary);
   private readonly globals: Table;
   /** The script that runs. */
-  private present: { readonly call: ScriptCall; readonly items: Items } | null = null;
+  private running: { readonly call: ScriptCall; readonly items: Items } | null = null;
   /** The version of the protocol whose forms the values of the script have. */
   private version: ProtocolVersion = 2;
 
   constructor(runCommand: RunCommand) {
     this.runCommand = runCommand;
-    this.globals = globalsOf(this.operators, this.texts);
+    this.globals = globalsOf(this.operators, this.stringLibrary);
     this.globals.set('cjson', jsonFunctions(this.operators));
     this.globals.set('redis', this.redisFunctions());
     const missing: LuaFunction = (_, name) =>
@@ -149,37 +149,37 @@ export class Scripts {
     operators.isDeep = isDeep;
     this.version = 2;
     globals.others.set('KEYS', Table.of({}, call.keys.map(textOf)));
-    globals.others.set('ARGV', Table.of({}, call.given.map(textOf)));
+    globals.others.set('ARGV', Table.of({}, call.args.map(textOf)));
     operators.begin();
-    this.present = { call, items };
+    this.running = { call, items };
     try {
       return replyOf(run()[0], this.version);
     } catch (error) {
-      const place = ` script: ${name}, on @user_script:${operators.line}.`;
-      if (error instanceof LuaError) return errorReplyOf(error.value, place);
-      if (error instanceof LimitError) return new ReplyError(`ERR ${error.message}${place}`);
+      const location = ` script: ${name}, on @user_script:${operators.line}.`;
+      if (error instanceof LuaError) return errorReplyOf(error.value, location);
+      if (error instanceof LimitError) return new ReplyError(`ERR ${error.message}${location}`);
       if (error instanceof RangeError && isDeep) {
-        return new ReplyError(`ERR stack overflow${place}`);
+        return new ReplyError(`ERR stack overflow${location}`);
       }
       throw error;
     } finally {
-      this.present = null;
+      this.running = null;
     }
   }
 
   private redisFunctions(): Table {
     const calling =
       (onError: (problem: Table) => readonly Value[]): LuaFunction =>
-      (...given) => {
+      (...args) => {
         this.operators.step(100);
         try {
-          const request = given.map(argumentOf);
+          const request = args.map(argumentOf);
           if (request.length === 0) {
             throw new ReplyError(
               'ERR Please specify at least one argument for this redis lib call',
             );
           }
-          const { items, call } = this.present!;
+          const { items, call } = this.running!;
           return [toValue(this.runCommand(request, items, call), this.version)];
         } catch (error) {
           if (error instanceof ReplyError) return onError(Table.of({ err: error.message }));
@@ -188,9 +188,9 @@ export class Scripts {
       };
     const tableOf =
       (name: string): LuaFunction =>
-      (...given) => {
-        const [text] = given;
-        if (typeof text !== 'string' || given.length > 1)
+      (...args) => {
+        const [text] = args;
+        if (typeof text !== 'string' || args.length > 1)
           return [Table.of({ err: 'ERR wrong number or type of arguments' })];
         if (name === 'ok') return [Table.of({ ok: text })];
         const own = text.replace(/^-/, '');
@@ -203,15 +203,15 @@ export class Scripts {
       pcall: calling((problem) => [problem]),
       error_reply: tableOf('err'),
       status_reply: tableOf('ok'),
-      sha1hex: (given) => {
-        const text = String(given);
-        this.operators.pass(text);
+      sha1hex: (args) => {
+        const text = String(args);
+        this.operators.countScan(text);
         return [createHash('sha1').update(Buffer.from(text, 'latin1')).digest('hex')];
       },
       log: () => [],
-      setresp: (...given) => {
-        const version = toNumber(given[0]);
-        if (given.length !== 1) throw errorOf('ERR redis.setresp() requires one argument.');
+      setresp: (...args) => {
+        const version = toNumber(args[0]);
+        if (args.length !== 1) throw errorOf('ERR redis.setresp() requires one argument.');
         if (version !== 2 && version !== 3) throw errorOf('ERR RESP version must be 2 or 3.');
         this.version = version;
         return [];
@@ -296,10 +296,10 @@ function replyOf(value: Value, version: ProtocolVersion): Reply {
   return (end < 0 ? value.list : value.list.slice(0, end)).map(convert);
 }
 
-function errorReplyOf(thrown: Value, place: string): ReplyError {
+function errorReplyOf(thrown: Value, location: string): ReplyError {
   const own = thrown instanceof Table ? toText(thrown.get('err')) : undefined;
   const text = own?.replace(/^-/, '') ?? `ERR ${toText(thrown) ?? 'unknown error'}`;
-  return new ReplyError(text + place);
+  return new ReplyError(text + location);
 }
 
 // The first line of a script, which may say what it does: `#!lua flags=no-writes`.

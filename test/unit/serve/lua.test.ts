@@ -77,7 +77,7 @@ function run(source: string, scripts = new Scripts(() => null)): unknown {
   const items = new Items(new Snapshot(settings, new Map()), 0);
   return scripts.run(
     scripts.load(Buffer.from(source)),
-    { keys: [], given: [], isReadonly: false },
+    { keys: [], args: [], isReadonly: false },
     items,
   );
 }
@@ -138,9 +138,9 @@ test('each script has all steps and all memory, whatever earlier ones have used'
   for (let round = 0; round < 3; round++) {
     operators.begin();
     operators.step(10_000_000);
-    operators.make(256 * 1024 * 1024);
+    operators.allocate(256 * 1024 * 1024);
     t.throws(() => operators.step(), { message: /limit on execution steps/ });
-    t.throws(() => operators.make(1), { message: /memory limit/ });
+    t.throws(() => operators.allocate(1), { message: /memory limit/ });
   }
   const scripts = new Scripts(() => null);
   for (let round = 0; round < 3; round++) {

@@ -41,7 +41,7 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
         }
         const isReadonly = mustRead || script.effect === 'reads';
         const keys = rest.slice(0, Number(keyCount));
-        const call = { keys, given: rest.slice(keys.length), isReadonly };
+        const call = { keys, args: rest.slice(keys.length), isReadonly };
         const run = (_: Request, items: Items) => scripts.run(script, call, items);
         const keySpec = { keys: [3, 2 + keys.length, 1] } as const;
         if (isReadonly) return reading(-3, run, keySpec);

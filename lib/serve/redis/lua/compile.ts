@@ -10,7 +10,7 @@ import { LuaError, type Value } from './values.ts';
 /** An expression as code. One that is `many` gives a list of values. */
 interface Expression {
   readonly code: string;
-  readonly isMany?: true;
+  readonly isMultiValue?: true;
   /** Of a call in deep code: what makes it without waiting for it. */
   readonly later?: string;
   /** What an assignment changes: a variable, or a member of an object. */
@@ -45,7 +45,7 @@ const LOCAL_COUNT_MAX = 200;
 interface Frame {
   readonly hasVarargs: boolean;
   /** Variables that its code declares first. */
-  readonly helpers: string[];
+  readonly temporaries: string[];
   localCount: number;
 }
 
@@ -70,7 +70,7 @@ class Compiler {
   private readonly numbers = new Map<string, number>();
   /** The variables of each block that can be seen, by their names. */
   private scopes: Map<string, string>[] = [];
-  private frame: Frame = { hasVarargs: true, helpers: [], localCount: 0 };
+  private frame: Frame = { hasVarargs: true, temporaries: [], localCount: 0 };
   private variableCount = 0;
   private depth = 0;
   private loopDepth = 0;
@@ -91,10 +91,10 @@ class Compiler {
   }
 
   /** @param name Of the operator that calls. */
-  private call(name: 'call' | 'callMethod', given: string): Expression {
-    if (!this.isDeep) return { code: `o.${name}(${given})`, isMany: true };
-    const later = `o.${name === 'call' ? 'later' : 'laterMethod'}(${given})`;
-    return { code: `(yield ${later})`, isMany: true, later };
+  private call(name: 'call' | 'callMethod', args: string): Expression {
+    if (!this.isDeep) return { code: `o.${name}(${args})`, isMultiValue: true };
+    const later = `o.${name === 'call' ? 'later' : 'laterMethod'}(${args})`;
+    return { code: `(yield ${later})`, isMultiValue: true, later };
   }
 
   // ------------------------------------------------------------------------------- tokens
@@ -134,9 +134,9 @@ class Compiler {
     return variable;
   }
 
-  private helper(): string {
+  private temporary(): string {
     const variable = `t${++this.variableCount}`;
-    this.frame.helpers.push(variable);
+    this.frame.temporaries.push(variable);
     return variable;
   }
 
@@ -164,12 +164,12 @@ class Compiler {
     const names = parameters.map((name) => this.define(name));
     const code = this.block();
     this.scopes.pop();
-    const helpers = frame.helpers.length > 0 ? `let ${frame.helpers.join()};` : '';
+    const temporaries = frame.temporaries.length > 0 ? `let ${frame.temporaries.join()};` : '';
     this.frame = outer;
     this.loopDepth = loopDepth;
     const taken = names.length > 0 ? `let [${names.join()}]=w;` : '';
     const rest = frame.hasVarargs && names.length > 0 ? `w=w.slice(${names.length});` : '';
-    return `o.step();${taken}${rest}${helpers}${code}return o.none;`;
+    return `o.step();${taken}${rest}${temporaries}${code}return o.none;`;
   }
 
   /** Statements up to the end of their block. @param last Adds code that sees the variables of the block. */
@@ -251,14 +251,14 @@ class Compiler {
       const bounds = [this.single()];
       while (this.accept(',')) bounds.push(this.single());
       if (bounds.length < 2 || bounds.length > 3) this.tokens.fail("'do' expected");
-      const [at, end, step] = [this.helper(), this.helper(), this.helper()];
+      const [at, end, step] = [this.temporary(), this.temporary(), this.temporary()];
       const start = `[${at},${end},${step}]=o.range(${bounds.join()});`;
       const condition = `${step}>0?${at}<=${end}:${at}>=${end}`;
       return `{${start}for(;${condition};${at}+=${step})${this.loopWith(names, at!, false)}}`;
     }
     while (this.accept(',')) names.push(this.name());
     this.expect('in');
-    const [next, state, control, found] = Array.from({ length: 4 }, () => this.helper());
+    const [next, state, control, found] = Array.from({ length: 4 }, () => this.temporary());
     const start = `[${next},${state},${control}]=${this.list()};`;
     const call = `${found}=${this.call('call', `${next},[${state},${control}]`).code}`;
     const condition = `(${call},${control}=${found}[0])!==undefined`;
@@ -304,7 +304,7 @@ class Compiler {
   private expressionStatement(): string {
     const first = this.suffixed();
     if (!this.is('=') && !this.is(',')) {
-      if (first.isMany && first.code !== 'w') return `${first.code};`;
+      if (first.isMultiValue && first.code !== 'w') return `${first.code};`;
       return this.tokens.fail('syntax error');
     }
     const targets = [first];
@@ -313,16 +313,16 @@ class Compiler {
     this.expect('=');
     const values = this.expressions();
     if (targets.length === 1 && values.length === 1) return assign(first, one(values[0]!));
-    const helper = this.helper();
+    const temporary = this.temporary();
     // Which members these are is decided before anything changes.
-    let places = '';
+    let targetCode = '';
     const assignments = targets.map(({ code, target }, index) => {
-      if (typeof target === 'string') return assign({ code, target }, `${helper}[${index}]`);
-      const parts = [this.helper(), this.helper()] as const;
-      places += `[${parts.join()}]=[${target!.join()}];`;
-      return assign({ code, target: parts }, `${helper}[${index}]`);
+      if (typeof target === 'string') return assign({ code, target }, `${temporary}[${index}]`);
+      const parts = [this.temporary(), this.temporary()] as const;
+      targetCode += `[${parts.join()}]=[${target!.join()}];`;
+      return assign({ code, target: parts }, `${temporary}[${index}]`);
     });
-    return `${places}${helper}=${listOf(values)};${assignments.reverse().join('')}`;
+    return `${targetCode}${temporary}=${listOf(values)};${assignments.reverse().join('')}`;
   }
 
   // ------------------------------------------------------------------------------- expressions
@@ -358,13 +358,13 @@ class Compiler {
       const right = () => one(this.expression(binding));
       if (name !== '') left = { code: `o.${name}(${one(left)},${right()})` };
       else {
-        const helper = this.helper();
-        const condition = `o.isTrue(${helper}=${one(left)})`;
+        const temporary = this.temporary();
+        const condition = `o.isTrue(${temporary}=${one(left)})`;
         left = {
           code:
             text === 'and'
-              ? `(${condition}?${right()}:${helper})`
-              : `(${condition}?${helper}:${right()})`,
+              ? `(${condition}?${right()}:${temporary})`
+              : `(${condition}?${temporary}:${right()})`,
         };
       }
     }
@@ -389,7 +389,7 @@ class Compiler {
     }
     if (this.accept('...')) {
       if (!this.frame.hasVarargs) this.tokens.fail("cannot use '...' outside a vararg function");
-      return { code: 'w', isMany: true };
+      return { code: 'w', isMultiValue: true };
     }
     if (this.accept('function')) return { code: this.functionBody(false) };
     return this.is('{') ? this.table() : this.suffixed();
@@ -412,15 +412,15 @@ class Compiler {
         this.expect(']');
       } else if (this.accept(':')) {
         const name = this.constant(this.name());
-        found = this.call('callMethod', `${one(found)},${name},${this.given()}`);
+        found = this.call('callMethod', `${one(found)},${name},${this.args()}`);
       } else if (this.is('(') || this.is('{') || this.tokens.next.kind === 'text') {
-        found = this.call('call', `${one(found)},${this.given()}`);
+        found = this.call('call', `${one(found)},${this.args()}`);
       } else return found;
     }
   }
 
   /** The arguments of a call. */
-  private given(): string {
+  private args(): string {
     if (this.tokens.next.kind === 'text') return `[${this.constant(this.tokens.take().text)}]`;
     if (this.is('{')) return `[${this.table().code}]`;
     if (!this.accept('(')) this.tokens.fail('function arguments expected');
@@ -464,7 +464,7 @@ class Compiler {
       if (!this.accept(',')) break;
     }
     this.expect(')');
-    const body = this.body({ hasVarargs, helpers: [], localCount: 0 }, parameters);
+    const body = this.body({ hasVarargs, temporaries: [], localCount: 0 }, parameters);
     this.expect('end');
     return this.function(body);
   }
@@ -482,16 +482,16 @@ function numberOf({ text, line }: Token): string {
   return value === Number.POSITIVE_INFINITY ? '1/0' : String(value);
 }
 
-function one({ code, isMany }: Expression): string {
-  return isMany ? `${code}[0]` : code;
+function one({ code, isMultiValue }: Expression): string {
+  return isMultiValue ? `${code}[0]` : code;
 }
 
 /** A list of values, to which the last expression adds all that it gives. */
 function listOf(expressions: readonly Expression[]): string {
   const last = expressions.length - 1;
-  if (last === 0 && expressions[0]!.isMany) return expressions[0]!.code;
+  if (last === 0 && expressions[0]!.isMultiValue) return expressions[0]!.code;
   const codes = expressions.map((each, index) =>
-    each.isMany && index === last ? `...${each.code}` : one(each),
+    each.isMultiValue && index === last ? `...${each.code}` : one(each),
   );
   return `[${codes.join()}]`;
 }

@@ -13,14 +13,14 @@ import {
 
 const DEPTH_MAX = 1000;
 /** A longer list is refused if more than half of it is missing. */
-const HOLED_LENGTH_MAX = 10;
+const SPARSE_LENGTH_MAX = 10;
 
 export function jsonFunctions(operators: Operators): Table {
   const fail = (problem: string): never => operators.fail(problem);
   const only = (name: string, { length, 0: value }: readonly Value[]): Value =>
     length === 1 ? value : fail(`bad argument #1 to '${name}' (expected 1 argument)`);
   const made = (text: string) => {
-    operators.make(text.length);
+    operators.allocate(text.length);
     return text;
   };
   const encode = (value: Value, depth: number): string => {
@@ -37,7 +37,7 @@ export function jsonFunctions(operators: Operators): Table {
       return fail(`Cannot serialise ${typeName(value)}: type not supported`);
     const entries = [...value.entries()];
     const length = lengthOf(entries.map(([key]) => key));
-    if (length > HOLED_LENGTH_MAX && length > 2 * entries.length)
+    if (length > SPARSE_LENGTH_MAX && length > 2 * entries.length)
       fail('Cannot serialise table: excessively sparse array');
     if (length > 0) {
       const items = Array.from({ length }, (_, index) => encode(value.get(index + 1), depth + 1));
@@ -51,12 +51,12 @@ export function jsonFunctions(operators: Operators): Table {
   };
   return Table.of({
     null: NULL,
-    encode: (...given) => [encode(only('encode', given), 0)],
-    decode: (...given) => {
-      const value = only('decode', given);
+    encode: (...args) => [encode(only('encode', args), 0)],
+    decode: (...args) => {
+      const value = only('decode', args);
       const problem = `bad argument #1 to 'decode' (string expected, got ${typeName(value)})`;
       const text = toText(value) ?? fail(problem);
-      operators.make(text.length);
+      operators.allocate(text.length);
       try {
         return [new JsonReader(text).read()];
       } catch (error) {

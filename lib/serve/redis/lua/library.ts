@@ -18,7 +18,7 @@ import {
 type Functions = Readonly<Record<string, LuaFunction>>;
 
 /** Reads the arguments of a function, and names it in errors. */
-class Given {
+class Arguments {
   private readonly name: string;
   /** All arguments. */
   readonly all: readonly Value[];
@@ -39,20 +39,20 @@ class Given {
     return this.fail(index, `${expected} expected, got ${got}`);
   }
 
-  text(index: number, standard?: string): string {
+  text(index: number, defaultValue?: string): string {
     const value = this.all[index];
-    if (value === undefined && standard !== undefined) return standard;
+    if (value === undefined && defaultValue !== undefined) return defaultValue;
     return toText(value) ?? this.wrong(index, 'string');
   }
 
-  number(index: number, standard?: number): number {
+  number(index: number, defaultValue?: number): number {
     const value = this.all[index];
-    if (value === undefined && standard !== undefined) return standard;
+    if (value === undefined && defaultValue !== undefined) return defaultValue;
     return toNumber(value) ?? this.wrong(index, 'number');
   }
 
-  integer(index: number, standard?: number): number {
-    return Math.trunc(this.number(index, standard)) || 0;
+  integer(index: number, defaultValue?: number): number {
+    return Math.trunc(this.number(index, defaultValue)) || 0;
   }
 
   table(index: number): Table {
@@ -68,26 +68,26 @@ class Given {
 /** Values that a call may return. */
 const STACK_COUNT_MAX = 8000;
 
-type Define = (given: Given, ...values: readonly Value[]) => Value | readonly Value[];
+type Define = (args: Arguments, ...values: readonly Value[]) => Value | readonly Value[];
 
-export function globalsOf(operators: Operators, texts: Table): Table {
+export function globalsOf(operators: Operators, stringLibrary: Table): Table {
   const wrap = (defined: Readonly<Record<string, Define>>): Functions =>
     Object.fromEntries(
       Object.entries(defined).map(([name, define]) => [
         name,
         (...values: Value[]) => {
           operators.step();
-          const result = define(new Given(name, values, operators), ...values);
+          const result = define(new Arguments(name, values, operators), ...values);
           return Array.isArray(result) ? result : [result as Value];
         },
       ]),
     );
   const lists = wrap(tableFunctions(operators));
   for (const [name, value] of Object.entries(wrap(stringFunctions(operators))))
-    texts.set(name, value);
+    stringLibrary.set(name, value);
   const globals = Table.of({
     ...wrap(baseFunctions(operators)),
-    string: texts,
+    string: stringLibrary,
     table: Table.of(lists),
     math: Table.of({
       ...wrap(mathFunctions(operators)),
@@ -114,14 +114,14 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
     }
   };
   return {
-    type: (given) => typeName(given.any(0)),
-    tostring: (given) => operators.toText(given.any(0)),
-    tonumber(given, value, base) {
-      given.any(0);
+    type: (args) => typeName(args.any(0)),
+    tostring: (args) => operators.toText(args.any(0)),
+    tonumber(args, value, base) {
+      args.any(0);
       if (base === undefined || base === 10) return toNumber(value);
-      const radix = given.integer(1);
-      if (radix < 2 || radix > 36) return given.fail(1, 'base out of range');
-      const [, sign, digits = ''] = /^([-+]?)(.*)$/s.exec(given.text(0).trim().toLowerCase())!;
+      const radix = args.integer(1);
+      if (radix < 2 || radix > 36) return args.fail(1, 'base out of range');
+      const [, sign, digits = ''] = /^([-+]?)(.*)$/s.exec(args.text(0).trim().toLowerCase())!;
       const own = digits.replace(radix === 16 ? /^0x/ : /^(?!)/, '');
       const isValid = [...own].every((digit) => Number.parseInt(digit, 36) < radix);
       if (!isValid || own === '') return undefined;
@@ -129,16 +129,16 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       // C reads a number without a sign.
       return sign === '-' && size > 0 ? 2 ** 64 - size : size;
     },
-    assert(given) {
-      if (!isTrue(given.any(0))) throw new LuaError(given.text(1, 'assertion failed!'));
-      return given.all;
+    assert(args) {
+      if (!isTrue(args.any(0))) throw new LuaError(args.text(1, 'assertion failed!'));
+      return args.all;
     },
     error(_, value, level = 1) {
-      const isPlaced = typeof value === 'string' && level !== 0;
-      throw new LuaError(isPlaced ? `user_script:${operators.line}: ${value}` : value);
+      const addsPosition = typeof value === 'string' && level !== 0;
+      throw new LuaError(addsPosition ? `user_script:${operators.line}: ${value}` : value);
     },
-    pcall: (given, target, ...values) => {
-      given.any(0);
+    pcall: (args, target, ...values) => {
+      args.any(0);
       return protect(
         () => operators.call(target, values),
         // Redis 7 throws tables, and hands on their texts to the scripts that were written for Redis 6.
@@ -150,47 +150,47 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
         () => operators.call(target, []),
         (value) => operators.call(handler, [value]),
       ),
-    select(given, which, ...values) {
+    select(args, which, ...values) {
       if (which === '#') return values.length;
       // C has 32 bits for it.
-      const index = given.integer(0) | 0;
-      if (index === 0 || index < -values.length) return given.fail(0, 'index out of range');
+      const index = args.integer(0) | 0;
+      if (index === 0 || index < -values.length) return args.fail(0, 'index out of range');
       return values.slice(index < 0 ? index : index - 1);
     },
-    next(given, _, key) {
-      return given.table(0).after(key, () => operators.step());
+    next(args, _, key) {
+      return args.table(0).after(key, () => operators.step());
     },
-    pairs(given) {
-      const entries = given.table(0).entries();
+    pairs(args) {
+      const entries = args.table(0).entries();
       const next: LuaFunction = () => entries.next().value ?? [undefined];
-      return [next, given.table(0), undefined];
+      return [next, args.table(0), undefined];
     },
-    ipairs(given) {
-      const table = given.table(0);
+    ipairs(args) {
+      const table = args.table(0);
       const next: LuaFunction = (_, index) => {
         const value = operators.index(table, (index as number) + 1);
         return value === undefined ? [undefined] : [(index as number) + 1, value];
       };
       return [next, table, 0];
     },
-    rawget: (given, _, key) => given.table(0).get(key),
-    rawset(given, table, key, value) {
-      given.table(0).set(key, value);
+    rawget: (args, _, key) => args.table(0).get(key),
+    rawset(args, table, key, value) {
+      args.table(0).set(key, value);
       return table;
     },
     rawequal: (_, a, b) => a === b,
-    unpack(given) {
-      const table = given.table(0);
-      const [from, to] = [given.integer(1, 1), given.integer(2, table.list.length)];
+    unpack(args) {
+      const table = args.table(0);
+      const [from, to] = [args.integer(1, 1), args.integer(2, table.list.length)];
       if (to - from >= STACK_COUNT_MAX) return operators.fail('too many results to unpack');
       return Array.from({ length: Math.max(0, to - from + 1) }, (_, index) =>
         table.get(from + index),
       );
     },
-    setmetatable(given, _, meta) {
-      const table = given.table(0);
+    setmetatable(args, _, meta) {
+      const table = args.table(0);
       if (table.isReadonly) return operators.fail('Attempt to modify a readonly table');
-      table.meta = meta === undefined ? undefined : given.table(1);
+      table.meta = meta === undefined ? undefined : args.table(1);
       return table;
     },
     getmetatable: (_, value) => (value instanceof Table ? value.meta : undefined),
@@ -204,48 +204,48 @@ function mathFunctions(operators: Operators): Readonly<Record<string, Define>> {
   const functions = Object.fromEntries(
     names.split(' ').map((name): [string, Define] => {
       const compute = Math[name as 'abs'];
-      return [name, (given) => compute(given.number(0))];
+      return [name, (args) => compute(args.number(0))];
     }),
   );
   const among =
     (pick: (a: number, b: number) => number): Define =>
-    (given, ...values) =>
-      values.map((_, index) => given.number(index)).reduce((a, b) => pick(a, b), given.number(0));
-  const remainder: Define = (given) => given.number(0) % given.number(1);
+    (args, ...values) =>
+      values.map((_, index) => args.number(index)).reduce((a, b) => pick(a, b), args.number(0));
+  const remainder: Define = (args) => args.number(0) % args.number(1);
   return {
     ...functions,
-    atan2: (given) => Math.atan2(given.number(0), given.number(1)),
-    deg: (given) => (given.number(0) / Math.PI) * 180,
-    rad: (given) => (given.number(0) * Math.PI) / 180,
+    atan2: (args) => Math.atan2(args.number(0), args.number(1)),
+    deg: (args) => (args.number(0) / Math.PI) * 180,
+    rad: (args) => (args.number(0) * Math.PI) / 180,
     fmod: remainder,
     mod: remainder,
-    frexp(given) {
-      let [share, exponent] = [given.number(0), 0];
-      if (share === 0 || !Number.isFinite(share)) return [share, exponent];
-      for (; Math.abs(share) >= 1; exponent++) share /= 2;
-      for (; Math.abs(share) < 0.5; exponent--) share *= 2;
-      return [share, exponent];
+    frexp(args) {
+      let [fraction, exponent] = [args.number(0), 0];
+      if (fraction === 0 || !Number.isFinite(fraction)) return [fraction, exponent];
+      for (; Math.abs(fraction) >= 1; exponent++) fraction /= 2;
+      for (; Math.abs(fraction) < 0.5; exponent--) fraction *= 2;
+      return [fraction, exponent];
     },
-    modf(given) {
-      const value = given.number(0);
+    modf(args) {
+      const value = args.number(0);
       return [Math.trunc(value), Number.isFinite(value) ? value % 1 : 0];
     },
-    ldexp: (given) => given.number(0) * 2 ** given.integer(1),
-    pow: (given) => given.number(0) ** given.number(1),
+    ldexp: (args) => args.number(0) * 2 ** args.integer(1),
+    pow: (args) => args.number(0) ** args.number(1),
     max: among(Math.max),
     min: among(Math.min),
-    randomseed(given) {
-      operators.randomState = (BigInt.asUintN(32, BigInt(given.integer(0))) << 16n) + 0x330en;
+    randomseed(args) {
+      operators.randomState = (BigInt.asUintN(32, BigInt(args.integer(0))) << 16n) + 0x330en;
       return [];
     },
-    random(given, low, high) {
+    random(args, low, high) {
       operators.randomState = BigInt.asUintN(48, operators.randomState * 0x5deece66dn + 0xbn);
-      const share = (Number(operators.randomState >> 17n) % 0x7fffffff) / 0x7fffffff;
-      if (low === undefined) return share;
+      const fraction = (Number(operators.randomState >> 17n) % 0x7fffffff) / 0x7fffffff;
+      if (low === undefined) return fraction;
       const [from, to] =
-        high === undefined ? [1, given.integer(0)] : [given.integer(0), given.integer(1)];
-      if (from > to) return given.fail(high === undefined ? 0 : 1, 'interval is empty');
-      return Math.floor(share * (to - from + 1)) + from;
+        high === undefined ? [1, args.integer(0)] : [args.integer(0), args.integer(1)];
+      if (from > to) return args.fail(high === undefined ? 0 : 1, 'interval is empty');
+      return Math.floor(fraction * (to - from + 1)) + from;
     },
   };
 }
@@ -260,51 +260,51 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
     return [];
   };
   return {
-    foreach: (given, _, call) => forEach(given.table(0).entries(), call),
-    foreachi(given, _, call) {
-      const { list } = given.table(0);
+    foreach: (args, _, call) => forEach(args.table(0).entries(), call),
+    foreachi(args, _, call) {
+      const { list } = args.table(0);
       return forEach(
         list.map((value, index) => [index + 1, value]),
         call,
       );
     },
     setn: () => operators.fail("'setn' is obsolete"),
-    insert(given, _, position, value) {
-      const { list } = given.table(0);
+    insert(args, _, position, value) {
+      const { list } = args.table(0);
       const isLast = value === undefined;
-      const at = isLast ? list.length + 1 : given.integer(1);
+      const at = isLast ? list.length + 1 : args.integer(1);
       operators.step(Math.max(0, list.length - at) >> 6);
-      operators.make(1);
-      if (isLast || at > list.length || at < 1) given.table(0).set(at, isLast ? position : value);
+      operators.allocate(1);
+      if (isLast || at > list.length || at < 1) args.table(0).set(at, isLast ? position : value);
       else list.splice(at - 1, 0, value);
       return [];
     },
-    remove(given) {
-      const table = given.table(0);
+    remove(args) {
+      const table = args.table(0);
       const { length } = table.list;
-      const at = given.integer(1, length);
+      const at = args.integer(1, length);
       if (length === 0 || at < 1 || at > length) return length === 0 ? [] : [undefined];
       operators.step((length - at) >> 6);
       return table.list.splice(at - 1, 1);
     },
-    concat(given) {
-      const table = given.table(0);
+    concat(args) {
+      const table = args.table(0);
       const parts: string[] = [];
-      const end = given.integer(3, table.list.length);
-      for (let index = given.integer(2, 1); index <= end; index++) {
+      const end = args.integer(3, table.list.length);
+      for (let index = args.integer(2, 1); index <= end; index++) {
         const part = toText(table.get(index));
         if (part === undefined) {
           const type = typeName(table.get(index));
           return operators.fail(`invalid value (${type}) at index ${index} in table for 'concat'`);
         }
         operators.step();
-        operators.make(part.length);
+        operators.allocate(part.length);
         parts.push(part);
       }
-      return parts.join(given.text(1, ''));
+      return parts.join(args.text(1, ''));
     },
-    sort(given, _, order) {
-      const { list } = given.table(0);
+    sort(args, _, order) {
+      const { list } = args.table(0);
       const isLess = (a: Value, b: Value) => {
         operators.step();
         return order === undefined
@@ -314,9 +314,9 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
       list.sort((a, b) => (isLess(a, b) ? -1 : isLess(b, a) ? 1 : 0));
       return [];
     },
-    getn: (given) => given.table(0).list.length,
-    maxn(given) {
-      const numbers = [...given.table(0).entries()].map(([key]) =>
+    getn: (args) => args.table(0).list.length,
+    maxn(args) {
+      const numbers = [...args.table(0).entries()].map(([key]) =>
         typeof key === 'number' ? key : 0,
       );
       return numbers.reduce((a, b) => Math.max(a, b), 0);
@@ -327,15 +327,15 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
 function stringFunctions(operators: Operators): Readonly<Record<string, Define>> {
   const step = () => operators.step();
   /** A position from 1 on; negative ones count from the end. */
-  const placeOf = (position: number, { length }: string) =>
+  const absolutePosition = (position: number, { length }: string) =>
     position < 0 ? Math.max(0, length + position + 1) : position;
   const part = (text: string, from: number, to: number) =>
     text.slice(Math.max(0, from - 1), Math.max(0, to));
   /** Where a search begins, from 0 on. */
-  const startOf = (given: Given, text: string) =>
-    Math.min(text.length, Math.max(0, placeOf(given.integer(2, 1), text) - 1));
+  const startOf = (args: Arguments, text: string) =>
+    Math.min(text.length, Math.max(0, absolutePosition(args.integer(2, 1), text) - 1));
   const made = (text: string) => {
-    operators.make(text.length);
+    operators.allocate(text.length);
     return text;
   };
   const guarded = <T>(work: () => T): T => {
@@ -346,22 +346,22 @@ function stringFunctions(operators: Operators): Readonly<Record<string, Define>>
       throw error;
     }
   };
-  const find = (given: Given, isFind: boolean): Value | readonly Value[] => {
-    const [text, pattern] = [given.text(0), given.text(1)];
-    const from = startOf(given, text);
+  const find = (args: Arguments, isFind: boolean): Value | readonly Value[] => {
+    const [text, pattern] = [args.text(0), args.text(1)];
+    const from = startOf(args, text);
     const isPlain = isFind && !/[\^$*+?.([%-]/.test(pattern);
     const match = isPlain ? null : guarded(() => new Matcher(text, pattern, step).find(from));
     if (isPlain) {
-      operators.pass(text);
+      operators.countScan(text);
       const at = text.indexOf(pattern, from);
       return at < 0 ? undefined : [at + 1, at + pattern.length];
     }
     if (match === null) return undefined;
     return isFind ? [match.start + 1, match.end, ...match.captures] : match.values;
   };
-  const gmatch = (given: Given): LuaFunction => {
-    const text = given.text(0);
-    const matcher = new Matcher(text, given.text(1), step, false);
+  const gmatch = (args: Arguments): LuaFunction => {
+    const text = args.text(0);
+    const matcher = new Matcher(text, args.text(1), step, false);
     let at = 0;
     return () => {
       const match = guarded(() => matcher.find(at));
@@ -371,57 +371,63 @@ function stringFunctions(operators: Operators): Readonly<Record<string, Define>>
     };
   };
   return {
-    len: (given) => given.text(0).length,
-    lower: (given) => made(given.text(0).replace(/[A-Z]+/g, (part) => part.toLowerCase())),
-    upper: (given) => made(given.text(0).replace(/[a-z]+/g, (part) => part.toUpperCase())),
-    reverse: (given) => made([...given.text(0)].reverse().join('')),
-    rep(given) {
-      const count = Math.max(0, given.integer(1));
-      operators.make(given.text(0).length * count);
-      return given.text(0).repeat(count);
+    len: (args) => args.text(0).length,
+    lower: (args) => made(args.text(0).replace(/[A-Z]+/g, (part) => part.toLowerCase())),
+    upper: (args) => made(args.text(0).replace(/[a-z]+/g, (part) => part.toUpperCase())),
+    reverse: (args) => made([...args.text(0)].reverse().join('')),
+    rep(args) {
+      const count = Math.max(0, args.integer(1));
+      operators.allocate(args.text(0).length * count);
+      return args.text(0).repeat(count);
     },
-    sub(given) {
-      const text = given.text(0);
-      return made(part(text, placeOf(given.integer(1), text), placeOf(given.integer(2, -1), text)));
+    sub(args) {
+      const text = args.text(0);
+      return made(
+        part(
+          text,
+          absolutePosition(args.integer(1), text),
+          absolutePosition(args.integer(2, -1), text),
+        ),
+      );
     },
-    byte(given) {
-      const text = given.text(0);
-      const from = placeOf(given.integer(1, 1), text);
-      const found = part(text, from, placeOf(given.integer(2, from), text));
-      if (given.all.length + found.length > STACK_COUNT_MAX) {
+    byte(args) {
+      const text = args.text(0);
+      const from = absolutePosition(args.integer(1, 1), text);
+      const found = part(text, from, absolutePosition(args.integer(2, from), text));
+      if (args.all.length + found.length > STACK_COUNT_MAX) {
         return operators.fail('string slice too long');
       }
       return [...found].map((character) => character.charCodeAt(0));
     },
-    char: (given, ...values) =>
+    char: (args, ...values) =>
       made(
         values
           .map((_, index) => {
-            const code = given.integer(index);
+            const code = args.integer(index);
             return code >= 0 && code < 256
               ? String.fromCharCode(code)
-              : given.fail(index, 'invalid value');
+              : args.fail(index, 'invalid value');
           })
           .join(''),
       ),
-    find(given, _text, _pattern, _from, isPlain) {
-      if (!isTrue(isPlain)) return find(given, true);
-      operators.pass(given.text(0));
-      const at = given.text(0).indexOf(given.text(1), startOf(given, given.text(0)));
-      return at < 0 ? undefined : [at + 1, at + given.text(1).length];
+    find(args, _text, _pattern, _from, isPlain) {
+      if (!isTrue(isPlain)) return find(args, true);
+      operators.countScan(args.text(0));
+      const at = args.text(0).indexOf(args.text(1), startOf(args, args.text(0)));
+      return at < 0 ? undefined : [at + 1, at + args.text(1).length];
     },
-    match: (given) => find(given, false),
+    match: (args) => find(args, false),
     gmatch,
     gfind: gmatch,
     dump: () => operators.fail('unable to dump given function'),
-    gsub(given, _text, _pattern, by) {
-      const text = given.text(0);
-      const matcher = new Matcher(text, given.text(1), step);
-      const countMax = given.number(3, Number.POSITIVE_INFINITY);
-      const isAnchored = given.text(1).startsWith('^');
+    gsub(args, _text, _pattern, by) {
+      const text = args.text(0);
+      const matcher = new Matcher(text, args.text(1), step);
+      const countMax = args.number(3, Number.POSITIVE_INFINITY);
+      const isAnchored = args.text(1).startsWith('^');
       const template = toText(by);
       if (template === undefined && !(by instanceof Table) && typeof by !== 'function') {
-        return given.fail(2, 'string/function/table expected');
+        return args.fail(2, 'string/function/table expected');
       }
       const replace = (whole: string, values: readonly Value[]): string => {
         const found =
@@ -453,15 +459,15 @@ function stringFunctions(operators: Operators): Readonly<Record<string, Define>>
       }
       return [parts.join('') + made(text.slice(at)), count];
     },
-    format: (given) => made(formatAll(given, operators)),
+    format: (args) => made(formatAll(args, operators)),
   };
 }
 
 const DIRECTIVE = /%([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?([\s\S])/g;
 
-function formatAll(given: Given, operators: Operators): string {
+function formatAll(args: Arguments, operators: Operators): string {
   let index = 0;
-  const form = given.text(0);
+  const form = args.text(0);
   if (/(?:^|[^%])(?:%%)*%$/.test(form)) operators.fail("invalid option '%' to 'format'");
   return form.replace(
     DIRECTIVE,
@@ -486,7 +492,7 @@ function formatAll(given: Given, operators: Operators): string {
             /^(-?)(.*)$/,
             (_, sign: string, rest: string) => sign + rest.padStart(precision ?? 1, '0'),
           );
-      const value = () => given.number(index);
+      const value = () => args.number(index);
       switch (kind) {
         case 'd':
         case 'i':
@@ -501,7 +507,7 @@ function formatAll(given: Given, operators: Operators): string {
           return pad(kind === 'X' ? full.toUpperCase() : full, precision === undefined);
         }
         case 'c':
-          return pad(String.fromCharCode(given.integer(index) & 255), false);
+          return pad(String.fromCharCode(args.integer(index) & 255), false);
         case 'e':
         case 'E':
         case 'f':
@@ -524,13 +530,13 @@ function formatAll(given: Given, operators: Operators): string {
           );
         }
         case 'q':
-          return `"${given
+          return `"${args
             .text(index)
             .replace(/["\\\n]/g, '\\$&')
             .replace(/\r/g, '\\r')
             .replace(/\0/g, '\\000')}"`;
         case 's': {
-          const text = given.text(index);
+          const text = args.text(index);
           return pad(precision === undefined ? text : text.slice(0, precision), false);
         }
         default:

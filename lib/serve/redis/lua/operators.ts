@@ -16,7 +16,7 @@ import {
 /** Calls and turns of loops: some tenths of a second. */
 const STEP_COUNT_MAX = 10_000_000;
 /** Characters and items that a script makes, whether it keeps them or not. */
-const MADE_COUNT_MAX = 256 * 1024 * 1024;
+const ALLOCATION_MAX = 256 * 1024 * 1024;
 
 /** Lua's own limit, nearly. */
 const DEPTH_MAX = 16_000;
@@ -26,16 +26,16 @@ type Order = (a: number | string, b: number | string) => boolean;
 /** A call that {@link Operators.deep} carries out for a function. */
 class Call {
   readonly target: Value;
-  readonly given: readonly Value[];
+  readonly args: readonly Value[];
 
-  constructor(target: Value, given: readonly Value[]) {
+  constructor(target: Value, args: readonly Value[]) {
     this.target = target;
-    this.given = given;
+    this.args = args;
   }
 }
 
 /** The body of a function, which yields its calls. One that it returns instead has no need of it any more. */
-type Body = (...given: Value[]) => Generator<Call, Call | readonly Value[], readonly Value[]>;
+type Body = (...args: Value[]) => Generator<Call, Call | readonly Value[], readonly Value[]>;
 
 export class Operators {
   readonly isTrue = isTrue;
@@ -47,37 +47,38 @@ export class Operators {
   /** Functions can call each other as deeply as in Lua: see `compile`. */
   isDeep = false;
   private readonly bodies = new WeakMap<LuaFunction, Body>();
-  private readonly texts: Table;
-  private leftSteps = STEP_COUNT_MAX;
-  private leftCount = MADE_COUNT_MAX;
+  private readonly stringLibrary: Table;
+  private remainingSteps = STEP_COUNT_MAX;
+  private remainingAllocation = ALLOCATION_MAX;
 
-  /** @param texts The functions that texts have as methods. */
-  constructor(texts: Table) {
-    this.texts = texts;
+  /** @param stringLibrary The functions that texts have as methods. */
+  constructor(stringLibrary: Table) {
+    this.stringLibrary = stringLibrary;
   }
 
   /** Another script runs, which knows nothing of those before. */
   begin(): void {
     this.line = 1;
-    this.leftSteps = STEP_COUNT_MAX;
-    this.leftCount = MADE_COUNT_MAX;
+    this.remainingSteps = STEP_COUNT_MAX;
+    this.remainingAllocation = ALLOCATION_MAX;
   }
 
   /** @throws {LimitError} */
   step(count = 1): void {
-    this.leftSteps -= count;
-    if (this.leftSteps < 0)
+    this.remainingSteps -= count;
+    if (this.remainingSteps < 0)
       throw new LimitError("the script exceeded Ringlet's limit on execution steps");
   }
 
   /** @throws {LimitError} */
-  make(count: number): void {
-    this.leftCount -= count;
-    if (!(this.leftCount >= 0)) throw new LimitError("the script exceeded Ringlet's memory limit");
+  allocate(count: number): void {
+    this.remainingAllocation -= count;
+    if (!(this.remainingAllocation >= 0))
+      throw new LimitError("the script exceeded Ringlet's memory limit");
   }
 
   /** Counts the steps of a function that reads a text from one end to the other. @throws {LimitError} */
-  pass({ length }: string): void {
+  countScan({ length }: string): void {
     this.step(length >> 4);
   }
 
@@ -89,14 +90,14 @@ export class Operators {
 
   table(list: readonly Value[], pairs: readonly (readonly [Value, Value])[]): Table {
     this.step(10);
-    this.make(list.length + pairs.length + 100);
+    this.allocate(list.length + pairs.length + 100);
     const table = Table.of({}, list);
     for (const [key, value] of pairs) this.change(table, key, value);
     return table;
   }
 
   index(object: Value, key: Value): Value {
-    if (typeof object === 'string') return this.texts.get(key);
+    if (typeof object === 'string') return this.stringLibrary.get(key);
     if (!(object instanceof Table))
       return this.fail(`attempt to index a ${typeName(object)} value`);
     const value = object.get(key);
@@ -122,7 +123,7 @@ export class Operators {
   }
 
   private change(table: Table, key: Value, value: Value): void {
-    this.make(1);
+    this.allocate(1);
     try {
       table.set(key, value);
     } catch (error) {
@@ -132,24 +133,24 @@ export class Operators {
 
   // ------------------------------------------------------------------------------- calls
 
-  call(target: Value, given: readonly Value[]): readonly Value[] {
-    if (typeof target === 'function') return target(...given);
+  call(target: Value, args: readonly Value[]): readonly Value[] {
+    if (typeof target === 'function') return target(...args);
     const other = this.handler(target, '__call');
     if (other === undefined) this.fail(`attempt to call a ${typeName(target)} value`);
     this.step();
-    return this.call(other, [target, ...given]);
+    return this.call(other, [target, ...args]);
   }
 
-  callMethod(object: Value, name: Value, given: readonly Value[]): readonly Value[] {
-    return this.call(this.index(object, name), [object, ...given]);
+  callMethod(object: Value, name: Value, args: readonly Value[]): readonly Value[] {
+    return this.call(this.index(object, name), [object, ...args]);
   }
 
-  later(target: Value, given: readonly Value[]): Call {
-    return new Call(target, given);
+  later(target: Value, args: readonly Value[]): Call {
+    return new Call(target, args);
   }
 
-  laterMethod(object: Value, name: Value, given: readonly Value[]): Call {
-    return new Call(this.index(object, name), [object, ...given]);
+  laterMethod(object: Value, name: Value, args: readonly Value[]): Call {
+    return new Call(this.index(object, name), [object, ...args]);
   }
 
   /** Makes a function of a body. Those that it calls wait in a list, since the engine's stack is short. */
@@ -165,8 +166,8 @@ export class Operators {
           continue;
         }
         const next = this.bodies.get(value.target as LuaFunction);
-        if (next === undefined) found = this.call(value.target, value.given);
-        else if (stack.length < DEPTH_MAX) stack.push(next(...value.given));
+        if (next === undefined) found = this.call(value.target, value.args);
+        else if (stack.length < DEPTH_MAX) stack.push(next(...value.args));
         else this.fail('stack overflow');
       }
       return found;
@@ -236,7 +237,7 @@ export class Operators {
   concat(a: Value, b: Value): Value {
     const [left, right] = [toText(a), toText(b)];
     if (left !== undefined && right !== undefined) {
-      this.make(left.length + right.length);
+      this.allocate(left.length + right.length);
       return left + right;
     }
     const result = this.overload('__concat', a, b);

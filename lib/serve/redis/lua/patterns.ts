@@ -99,7 +99,7 @@ export class Matcher {
       if (sign === '%' && next === 'f') {
         if (pattern[index + 2] !== '[') throw new LuaError("missing '[' after '%f' in pattern");
         const end = this.endOfClass(index + 2);
-        const isIn = (place: number) => this.isInSet(text[place] ?? '\0', index + 2, end - 1);
+        const isIn = (position: number) => this.isInSet(text[position] ?? '\0', index + 2, end - 1);
         if (isIn(at - 1) || !isIn(at)) return -1;
         index = end;
         continue;
@@ -116,7 +116,8 @@ export class Matcher {
         continue;
       }
       const end = this.endOfClass(index);
-      const fits = (place: number) => place < text.length && this.fits(text[place]!, index, end);
+      const fits = (position: number) =>
+        position < text.length && this.fits(text[position]!, index, end);
       const suffix = pattern[end] ?? '';
       if (suffix === '?') {
         const rest = fits(at) ? this.match(at + 1, end + 1) : -1;

@@ -2,7 +2,7 @@
  * The values of Lua, and what its operators do with them. Text is a binary string, `nil` is `undefined`, and a function
  * takes and returns lists.
  */
-export type LuaFunction = (...given: Value[]) => readonly Value[];
+export type LuaFunction = (...args: Value[]) => readonly Value[];
 export type Value = undefined | boolean | number | string | Table | LuaFunction | typeof NULL;
 
 /** `cjson.null`, which stands for what a table could not hold as `nil`. */
