@@ -1,12 +1,17 @@
 /**
- * Refuses what Alternator lacks, the API of DynamoDB in ScyllaDB, with the errors that it gives. So a program that will
- * move there meets the gaps in its tests.
+ * Emulates the limitations of Alternator, the DynamoDB API of ScyllaDB. Requests that Alternator
+ * does not support are rejected with Alternator's errors, so an application that plans to migrate
+ * finds the gaps in its tests.
  *
- * The lists are those of Alternator's source, `alternator/server.cc` and `alternator/executor.cc`.
+ * The lists come from Alternator's source files `alternator/server.cc` and
+ * `alternator/executor.cc`.
  */
 import { DynamoError, validationError } from './errors.ts';
 
-/** All that it has. So transactions, PartiQL, backups and global tables are missing. */
+/**
+ * The operations that Alternator supports. It has no transactions, PartiQL, backups or global
+ * tables.
+ */
 const operations: ReadonlySet<string> = new Set([
   ...['CreateTable', 'DescribeTable', 'UpdateTable', 'DeleteTable', 'ListTables'],
   ...['GetItem', 'PutItem', 'UpdateItem', 'DeleteItem', 'BatchGetItem', 'BatchWriteItem'],
@@ -32,10 +37,16 @@ interface TableRequest {
 }
 
 const NAME_LENGTH_MAX = 192;
-/** Longest names of a table and an index together, because ScyllaDB makes one folder name of both. */
+/**
+ * The maximum combined length of a table name and an index name. ScyllaDB builds one directory name
+ * from both.
+ */
 const NAMES_LENGTH_MAX = { local: 220, global: 221 };
 
-/** @throws {DynamoError} UnknownOperationException, ValidationException */
+/**
+ * Rejects a request that Alternator does not support.
+ * @throws {DynamoError} UnknownOperationException, ValidationException
+ */
 export function checkAlternatorSupport(name: string, given: unknown): void {
   if (!operations.has(name)) {
     throw new DynamoError('UnknownOperationException', `Unsupported operation ${name}`);
@@ -55,7 +66,10 @@ export function checkAlternatorSupport(name: string, given: unknown): void {
   checkNames(request);
 }
 
-/** Names that are no text are refused later, as the service does it. */
+/**
+ * Checks the lengths of table and index names. Names that are not strings are left to the normal
+ * request validation.
+ */
 function checkNames(request: TableRequest): void {
   const { TableName: table, GlobalSecondaryIndexUpdates: updates } = request;
   if (typeof table !== 'string') return;

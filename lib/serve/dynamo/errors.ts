@@ -1,13 +1,13 @@
 /**
- * Errors as DynamoDB sends them: an HTTP status, and a body with `__type` and a message. SDKs choose
- * by `__type` whether they repeat a request, so every error has exactly one of the service's own.
+ * Errors in DynamoDB's wire format: an HTTP status, and a JSON body with `__type` and a message.
+ * SDKs decide by `__type` whether to retry, so every error uses one of DynamoDB's own types.
  */
 import { isRingletError } from '../../core/errors.ts';
 
 const SERVICE = 'com.amazonaws.dynamodb.v20120810#';
 const CORAL_SERVICE = 'com.amazon.coral.service#';
 
-/** The types of errors, with their prefix on the wire and the name of the member with the message. */
+/** For each error type: its `__type` prefix, the name of its message field, and its HTTP status. */
 const errorTypes = {
   ConditionalCheckFailedException: [SERVICE, 'message', 400],
   DuplicateItemException: [SERVICE, 'message', 400],
@@ -41,10 +41,10 @@ const errorTypes = {
 
 export type DynamoErrorType = keyof typeof errorTypes;
 
-/** An answer that is an error. Its message goes to the client as it is. */
+/** An error response. Its message is sent to the client unchanged. */
 export class DynamoError extends Error {
   readonly type: DynamoErrorType;
-  /** More members of the body, such as the `Item` that a condition was checked against. */
+  /** Additional fields of the response body, such as the `Item` that failed a condition. */
   readonly members: Readonly<Record<string, unknown>>;
 
   constructor(
@@ -62,7 +62,7 @@ export class DynamoError extends Error {
     return errorTypes[this.type][2];
   }
 
-  /** The body of the answer, before it becomes JSON. */
+  /** The response body, before it is serialized as JSON. */
   get body(): Record<string, unknown> {
     const [prefix, member] = errorTypes[this.type];
     const text = this.message === '' ? {} : { [member]: this.message };
@@ -71,8 +71,8 @@ export class DynamoError extends Error {
 }
 
 /**
- * A key or an item that does not fit its table. A single request is refused for it. In a transaction it is the
- * reason that the item is given, and all others are given theirs.
+ * A key or item that does not match its table's schema. A single request fails with this error. In
+ * a transaction, it becomes the item's cancellation reason.
  */
 export class SchemaMismatchError extends DynamoError {
   constructor(message: string) {
@@ -80,35 +80,38 @@ export class SchemaMismatchError extends DynamoError {
   }
 }
 
-/** The code of an error about one part of a request, such as a statement of a batch. */
+/** Returns the error code for one part of a request, such as a statement of a batch. */
 export function codeOf({ type }: DynamoError): string {
   const isError = type === 'ValidationException' || type === 'ThrottlingException';
   return type.replace('Exception', isError ? 'Error' : '');
 }
 
-/** A request that the service understands but refuses. */
+/** Returns a ValidationException, the error for a well-formed but invalid request. */
 export function validationError(message: string): DynamoError {
   return new DynamoError('ValidationException', message);
 }
 
 const INVALID = 'One or more parameter values were invalid: ';
 
-/** The same, with the words that begin most messages about parameters. */
+/** Returns a ValidationException with DynamoDB's usual prefix for invalid parameters. */
 export function invalidParameter(problem: string): DynamoError {
   return validationError(INVALID + problem);
 }
 
-/** The same for an item that does not fit its table. */
+/** Returns a {@link SchemaMismatchError} with DynamoDB's usual prefix for invalid parameters. */
 export function schemaMismatch(problem: string): SchemaMismatchError {
   return new SchemaMismatchError(INVALID + problem);
 }
 
-/** JSON of the wrong type. */
+/** Returns a SerializationException, the error for a JSON value of the wrong type. */
 export function serializationError(message: string): DynamoError {
   return new DynamoError('SerializationException', message);
 }
 
-/** A write that failed may have taken place, which is what a 500 means to programs. */
+/**
+ * Converts any error to a DynamoDB error. Cluster failures become status 500, which tells clients
+ * that a write may have been applied.
+ */
 export function toDynamoError(error: unknown): DynamoError {
   if (error instanceof DynamoError) return error;
   if (isRingletError(error, 'RINGLET_KEY_TOO_LARGE')) return validationError(error.message);

@@ -1,7 +1,9 @@
 /**
- * Answers the requests that SDKs send, for half of what `node:http` takes. Those are small, come in one
- * piece or in few, and one after the other. When anything else arrives, the connection goes to `node:http` for
- * good. So there is one place that decides about unusual and wrong requests.
+ * The HTTP fast path, which serves typical SDK requests in half the time of `node:http`. Such
+ * requests are small, arrive in few chunks, and are not pipelined.
+ *
+ * When anything else arrives, the connection is handed to `node:http` permanently, so that all
+ * unusual and malformed requests are handled by the same code.
  */
 
 import type { Socket } from 'node:net';
@@ -18,8 +20,8 @@ import {
 } from './request-handler.ts';
 
 /**
- * Most languages send the head and the body one after the other, and a large body in pieces of 64 KB. Who sends
- * less at a time is left to `node:http`, which limits the time that a request takes.
+ * The maximum number of chunks in a request. Most SDKs send the head and then the body, in chunks
+ * of up to 64 KB. Slower clients are handed to `node:http`, which enforces a request timeout.
  */
 const CHUNK_COUNT_MAX = 32;
 
@@ -33,13 +35,16 @@ const reasons: Readonly<Record<number, string>> = {
 interface FastPathOptions {
   readonly memory: MemoryBudget;
   /**
-   * The connection ends after this time without a request, or if the client takes nothing of an
-   * answer for this long.
+   * The connection is closed after being idle for this long, or if the client stops reading a
+   * response for this long.
    */
   readonly keepAliveMs: number;
-  /** Never fails. */
+  /** Executes a request. The promise never rejects. */
   readonly handle: (request: ApiRequest, client: RequestClient) => Promise<ApiResponse>;
-  /** Gets the connection, with what has arrived and is not answered. */
+  /**
+   * Receives the socket when the fast path gives up. Unprocessed bytes have been pushed back into
+   * it.
+   */
   readonly takeOver: (socket: Socket) => void;
 }
 
@@ -48,12 +53,12 @@ export class FastPathConnection implements RequestClient {
   private readonly options: FastPathOptions;
   private isBusy = false;
   private isInputClosed = false;
-  /** Head of the next request, until its body is complete. */
+  /** The head of the request whose body is still being received. */
   private head: RequestHead | null = null;
   private chunks: Buffer[] = [];
   private missingBytes = 0;
   private response: ApiResponse | null = null;
-  /** Bytes that the present request and its answer take of `options.memory`. */
+  /** The bytes of `options.memory` that the current request and its response hold. */
   private heldBytes = 0;
 
   constructor(socket: Socket, options: FastPathOptions) {
@@ -72,7 +77,8 @@ export class FastPathConnection implements RequestClient {
         if (!this.isBusy || this.socket.writableLength > 0) this.socket.destroy();
       },
     ],
-    // `close` follows. Without a listener the error would end the process.
+    // Without a listener, a socket error would crash the process. The `close` event follows and
+    // cleans up.
     ['error', () => {}],
     [
       'close',
@@ -98,7 +104,7 @@ export class FastPathConnection implements RequestClient {
   private onEnd(): void {
     this.isInputClosed = true;
     if (this.isBusy) return;
-    // As `node:http` answers a request that is cut off.
+    // A truncated request gets the same response as from `node:http`.
     const isCutOff = this.chunks.length > 0;
     this.socket.end(isCutOff ? 'HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\r\n' : '');
   }
@@ -106,7 +112,8 @@ export class FastPathConnection implements RequestClient {
   private onData(bytes: Buffer): void {
     const { socket, chunks } = this;
     if (this.isBusy) {
-      // The stream keeps what is for later, since `node:http` can take over no stream that has ended.
+      // Pipelined bytes go back into the stream. That keeps it from ending, and `node:http` cannot
+      // take over an ended stream.
       socket.pause();
       socket.unshift(bytes);
       return;
@@ -131,7 +138,7 @@ export class FastPathConnection implements RequestClient {
     void this.respond({ headers: head.headers, body: whole.subarray(head.start) });
   }
 
-  /** Hands the connection over. */
+  /** Hands the connection to `node:http`, together with the bytes received so far. */
   private handOff(): void {
     const { socket, options, chunks } = this;
     for (const [event, listener] of this.listeners) socket.off(event, listener);
@@ -151,7 +158,7 @@ export class FastPathConnection implements RequestClient {
     const { socket, options, response } = this;
     this.response = null;
     socket.write(textOf(response!, options.keepAliveMs));
-    // The next request waits until the client has taken this answer.
+    // For backpressure, the next request is not read until this response has been flushed.
     if (socket.writableLength === 0) this.onResponseSent();
     else socket.write('', () => this.onResponseSent());
   }
@@ -165,12 +172,12 @@ export class FastPathConnection implements RequestClient {
   }
 }
 
-/** Connections with an answer, which leaves in this turn of the event loop. */
+/** The connections whose responses will be sent in this iteration of the event loop. */
 let readyConnections: FastPathConnection[] = [];
 
 /**
- * All answers of a turn leave together. Otherwise each would wake a client that has just gone to sleep,
- * which takes longer than everything else that is done for a request.
+ * Batches the responses of one event loop iteration. Sent separately, each would wake the client
+ * process again, which costs more than the rest of the request.
  */
 function scheduleSend(connection: FastPathConnection): void {
   if (readyConnections.push(connection) === 1) setImmediate(sendResponses);
@@ -194,7 +201,10 @@ function textOf(response: ApiResponse, keepAliveMs: number): string {
 let dateSecond = 0;
 let dateText = '';
 
-/** The header `Date`. It changes once a second, and takes longer to write than all others. */
+/**
+ * Returns the `Date` header. It is cached for a second, because formatting it costs more than all
+ * other headers.
+ */
 function httpDate(): string {
   const second = Math.floor(hostTime.wallMs / 1000);
   if (second !== dateSecond) {
@@ -204,24 +214,25 @@ function httpDate(): string {
   return dateText;
 }
 
-// Reads the heads of requests as SDKs send them. Whatever is unusual about one is left to `node:http`.
+// Parses the HTTP request line and headers for the fast path. It accepts only what SDKs typically
+// send, and leaves anything unusual to `node:http`.
 
-/** A head, whose body may still be on its way. */
+/** The parsed head of a request, whose body may not have arrived yet. */
 interface RequestHead {
   readonly headers: RequestHeaders;
-  /** Where the body begins. */
+  /** The offset at which the body starts. */
   readonly start: number;
-  /** Bytes of the body. */
+  /** The size of the body in bytes. */
   readonly size: number;
 }
 
-/** Larger bodies are left to `node:http`, which limits the time that they take. */
+/** Larger bodies are left to `node:http`, which enforces a request timeout. */
 const BODY_BYTES_MAX = 1024 * 1024;
 
 const FIRST_LINE = 'POST / HTTP/1.1\r\n';
 const HEADERS = /^(?:[\w-]+:[^\r\n\0]*\r\n)+$/;
 
-/** @returns `null` if the request is for `node:http` */
+/** Parses the head of a request. Returns `null` if `node:http` must handle the request. */
 function parseRequestHead(bytes: Buffer): RequestHead | null {
   const headEnd = bytes.indexOf('\r\n\r\n') + 2;
   const head = bytes.toString('latin1', 0, headEnd);

@@ -1,6 +1,7 @@
 /**
- * `ItemCollectionMetrics`: how large the item collections are that a request has written to. A collection
- * is what a table with local indexes has for a partition key: its items, and their entries in these indexes.
+ * Computes `ItemCollectionMetrics`, the sizes of the item collections that a request wrote to. In a
+ * table with local secondary indexes, an item collection consists of the items of one partition key
+ * and their index entries.
  */
 import { isRingletError } from '../../core/errors.ts';
 import type {
@@ -25,7 +26,7 @@ interface CollectionSize {
   readonly SizeEstimateRangeGB: readonly [lower: number, upper: number];
 }
 
-/** Adds the sizes to the answer of a write. */
+/** Adds `ItemCollectionMetrics` to the response of a write. */
 export async function withItemCollections(
   catalog: Catalog,
   request: WriteRequest,
@@ -39,7 +40,8 @@ export async function withItemCollections(
       if (found.length > 0) sizes[name] = found;
     }
   } catch (error) {
-    // The items are written. After an error the program would write them again.
+    // The write has been applied, so a cluster error is ignored. Reporting it would make the client
+    // retry the write.
     if (!isRingletError(error)) throw error;
   }
   const [first] = Object.values(sizes);
@@ -47,7 +49,7 @@ export async function withItemCollections(
   return { ...response, ItemCollectionMetrics: 'TableName' in request ? first[0] : sizes };
 }
 
-/** An item that was written, or its key, as the request has it. */
+/** A table name, and a written item or its key as it appears in the request. */
 type Written = readonly [table: string, given: Readonly<Record<string, unknown>>];
 
 function writtenItems(
@@ -103,7 +105,7 @@ async function measure(
   );
 }
 
-/** The bytes of items, and of their entries in local indexes. */
+/** Returns the total size of the items and their local index entries, in bytes. */
 export async function collectionBytes(
   { indexes, keys }: Pick<TableRecord, 'indexes' | 'keys'>,
   items: AsyncIterable<Item>,
@@ -121,7 +123,7 @@ export async function collectionBytes(
 
 const GB = 2 ** 30;
 
-/** The whole numbers of gigabytes below and above a size. */
+/** Returns the whole numbers of gigabytes below and above a size. */
 export function rangeOf(bytes: number): CollectionSize['SizeEstimateRangeGB'] {
   const lower = Math.floor(bytes / GB);
   return [lower, lower + 1];

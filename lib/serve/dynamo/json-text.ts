@@ -1,6 +1,6 @@
-/** An answer that is JSON already, so that what is stored as JSON need not be read for it. */
+/** A response that is already serialized, so that stored JSON can be sent without parsing it. */
 export class JsonText {
-  /** '' for an answer without a body. */
+  /** The JSON text, or '' for a response without a body. */
   readonly text: string;
 
   constructor(text: string) {

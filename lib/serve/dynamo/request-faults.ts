@@ -1,8 +1,10 @@
 /**
- * The faults that requests about items meet on command.
+ * Fault injection for DynamoDB item requests: throttling, conflicts, stale reads, lost responses
+ * and partial batches.
  *
- * Invariant: only valid requests meet faults, and all draws for a request are made before it begins. So
- * the same requests in the same order always meet the same faults.
+ * Invariant: faults are injected only into valid requests, and all random draws for a request are
+ * made before it executes. The same requests in the same order therefore always get the same
+ * faults.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type DrawnRequest, type FaultDraws, STALE_MS, undisturbed } from '../faults.ts';
@@ -24,7 +26,7 @@ import {
 } from './throughput.ts';
 import { readItem } from './values/attribute-value.ts';
 
-/** The surroundings of a request: its operation, the faults on command, and its client. */
+/** The context of a request: its operation, the fault configuration, and its client. */
 export interface RequestContext {
   readonly operation: string;
   readonly faults: FaultDraws;
@@ -35,18 +37,21 @@ export interface RequestContext {
 export interface RequestFaults
   extends Pick<FaultDraws, 'options'>,
     Pick<DrawnRequest, 'draw' | 'toss' | 'meet' | 'mayMeet' | 'isTried'> {
-  /** Missing if throughput is not limited. */
+  /** The request's charge against the token buckets. It is absent if throughput is not limited. */
   readonly charge?: CapacityCharge;
-  /** A request that reads for long ends when nobody waits for it any more. */
+  /** A long read stops early if this client disconnects. */
   readonly client?: WaitingClient | undefined;
   readonly sender: Sender | null;
-  /** Begins a read that may miss changes up to this age. */
+  /** Creates the lag for a stale read that may miss changes up to this age. */
   readonly openLag: (ms: number) => ReplicationLag;
-  /** Is told whether the program would notice that a write has come twice, if it is being tried. */
+  /**
+   * Reports whether the application could observe a retry of this write. It is set only under
+   * `ringlet try`.
+   */
   readonly reportRetryEffect?: (isObservable: boolean) => void;
 }
 
-/** Those of a request that meets nothing. */
+/** The fault hooks for a request into which nothing is injected. */
 export const faultFree: RequestFaults = {
   ...undisturbed,
   options: {},
@@ -58,22 +63,27 @@ export interface WaitingClient {
   readonly isDisconnected: boolean;
 }
 
-/** Carries out a request that was checked, and has nothing left to do but to read or to write. */
+/** Executes a request that has already been validated. */
 export type PreparedRequest = (faults: RequestFaults) => Promise<object>;
 
 export interface RequestTarget {
   readonly kind: RequestKind;
   readonly tables: readonly string[];
-  /** The index that it reads. */
+  /** The name of the index that the request reads, if any. */
   readonly index?: string | null | undefined;
-  /** A batch spends for each of its single requests: see {@link drawUnprocessed}. */
+  /**
+   * True for a batch, which reserves capacity for each of its items separately (see
+   * {@link drawUnprocessed}).
+   */
   readonly isBatch?: boolean;
   readonly request: NamedRequest;
 }
 
 /**
- * @throws {DynamoError} what {@link throttled} returns, ResourceNotFoundException or TransactionConflictException
- * before the request has begun; InternalServerError although it wrote; what the request throws
+ * Executes a prepared request with fault injection.
+ * @throws {DynamoError} a throttling error, ResourceNotFoundException or
+ * TransactionConflictException before execution; InternalServerError after an applied write, to
+ * simulate a lost response; or the request's own errors
  */
 export async function withFaults(
   catalog: Catalog,
@@ -105,7 +115,8 @@ async function execute(
   await injectRejections(catalog, target, request);
   let isResponseLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
   const charge = CapacityCharge.begin(kind, options);
-  // The decisions are noted, so that a read can be carried out once more to see whether its items were old.
+  // The fault decisions are recorded, so that a read can be replayed without lag to see whether its
+  // result was stale.
   const decisions: boolean[] = [];
   const recordDecision = (decision: boolean) => {
     decisions.push(decision);
@@ -142,7 +153,7 @@ async function execute(
   if (missed.length === 0) return response;
   const next = () => decisions.shift() ?? false;
   const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: faultFree.openLag };
-  // While too few nodes are up nobody can tell.
+  // If the replay fails because too few nodes are up, the first result is assumed to be current.
   const current = await perform(repeated).catch(() => response);
   if (isDeepStrictEqual(current, response)) return response;
   const isLate = target.index != null && Boolean(options.indexLagMs);
@@ -151,7 +162,11 @@ async function execute(
   return isMet ? response : current;
 }
 
-/** @throws {DynamoError} for a request that meets a fault before it has done anything */
+/**
+ * Injects the faults that reject a request before it executes.
+ * @throws {DynamoError} ResourceNotFoundException, TransactionConflictException or a throttling
+ * error
+ */
 async function injectRejections(
   catalog: Catalog,
   { kind, tables, isBatch = false, request: given }: RequestTarget,
@@ -161,7 +176,7 @@ async function injectRejections(
   if (isCreating && request.mayMeet('tableLagMs') && request.meet('tableLagMs')) throw notFound();
   if (request.draw('throttled')) {
     const reasonFor = async (name: string) => {
-      // A table on demand has no provisioned throughput, but each of its partitions has a limit.
+      // An on-demand table has no provisioned throughput, but each of its partitions has a limit.
       const isOnDemand = (await catalog.find(name))?.record.billingMode === 'PAY_PER_REQUEST';
       const limit = isOnDemand ? 'KeyRange' : 'Provisioned';
       return { reason: `Table${kind}${limit}ThroughputExceeded`, resource: arnOf(name) };
@@ -176,7 +191,10 @@ async function injectRejections(
   if (request.draw('conflicts')) throw conflict();
 }
 
-/** Whether a write makes an item. Others that do not know it yet are not in its way. */
+/**
+ * True if a write creates its item. No other client knows that item yet, so a conflict would be
+ * unrealistic.
+ */
 async function isNew({ record, items }: Table, request: NamedRequest): Promise<boolean> {
   const given = 'Key' in request ? request.Key : 'Item' in request ? request.Item : undefined;
   if (given === undefined) return false;
@@ -185,9 +203,8 @@ async function isNew({ record, items }: Table, request: NamedRequest): Promise<b
 }
 
 /**
- * Decides what a read finds.
- *
- * @param isIndex It asks a global index, which is late on command.
+ * Chooses the replica and the simulated lag for a read.
+ * @param isIndex True for a global index, to which `indexLagMs` applies.
  */
 export function chooseConsistency(
   { options, draw, mayMeet, openLag }: RequestFaults,
@@ -199,13 +216,17 @@ export function chooseConsistency(
   const indexMs = isIndex && indexLagMs > 0 && mayMeet('indexLagMs') ? indexLagMs : 0;
   const ms = Math.max(indexMs, draw('staleReads') ? STALE_MS : 0);
   if (ms > 0) return { copy: undefined, lag: openLag(ms) };
-  // Only the reads that were drawn may find something old.
+  // With `staleReads`, only the randomly selected reads may be stale, so all others are strongly
+  // consistent.
   return staleReads ? STRONGLY_CONSISTENT : ANY_REPLICA;
 }
 
 const ANY_REPLICA: ReadConsistency = { copy: 'any', lag: null };
 
-/** Takes from each table what the smallest request costs. @throws {DynamoError} what {@link throttled} returns */
+/**
+ * Reserves the minimum cost of a request from each of its tables.
+ * @throws {DynamoError} a throttling error if a table has no capacity left
+ */
 async function reserveCapacity(
   charge: CapacityCharge,
   catalog: Catalog,
@@ -221,8 +242,9 @@ async function reserveCapacity(
 }
 
 /**
- * The error for these reasons. The fault `throttled` has one type for all tables, since tests of earlier
- * releases expect it. The service answers a busy partition of a table on demand with ThrottlingException.
+ * Returns the throttling error for these reasons. For compatibility with earlier releases, the
+ * `throttled` fault uses one error type for all tables, although DynamoDB reports a hot partition
+ * of an on-demand table with ThrottlingException.
  */
 function throttled(reasons: readonly ThrottlingReason[]): DynamoError {
   if (reasons.every(({ reason }) => reason.endsWith('MaxOnDemandThroughputExceeded'))) {
@@ -240,11 +262,10 @@ function throttled(reasons: readonly ThrottlingReason[]): DynamoError {
 }
 
 /**
- * Decides for each single request of a batch whether it is left unprocessed. One never is, so a program
- * that sends the rest again comes to an end.
- *
- * @param refs The item of each single request.
- * @throws {DynamoError} what {@link throttled} returns, if no table has throughput left
+ * Decides which items of a batch are left unprocessed. At least one is always processed, so a
+ * client that retries the rest makes progress.
+ * @param refs The table and key of each item.
+ * @throws {DynamoError} a throttling error if no table has capacity left
  */
 export function drawUnprocessed(
   faults: RequestFaults,
@@ -268,7 +289,7 @@ export function drawUnprocessed(
   return isUnprocessed;
 }
 
-/** A request about the items of a table, or a part of one. */
+/** A request, or one part of a batch or transaction, that addresses the items of one table. */
 interface ItemPart {
   readonly TableName?: string;
   readonly IndexName?: string | undefined;
@@ -290,8 +311,9 @@ export type NamedRequest =
   | { readonly TransactStatements: readonly object[] };
 
 /**
- * Names what a request is about, such as `carts {"user":{"S":"ann"}}`. Equal names share their draws, and people read them.
- * An item is named by its key, because its other attributes may differ from run to run of a test.
+ * Returns a readable name for what a request accesses, such as `carts {"user":{"S":"ann"}}`.
+ * Requests with equal names share their random draws. An item is identified by its key, because its
+ * other attributes may differ between test runs.
  */
 async function nameOfRequest(catalog: Catalog, request: NamedRequest): Promise<string> {
   if ('Statement' in request) {

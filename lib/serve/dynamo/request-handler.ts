@@ -1,8 +1,10 @@
 /**
- * Answers requests whose bodies have arrived, whoever has read them.
+ * Turns a DynamoDB HTTP request with a complete body into a response. Both the fast path and
+ * `node:http` call this handler.
  *
- * Checks come in the order of the service: the body is JSON, the operation is known, the request is
- * signed; then those of the operation.
+ * The checks run in DynamoDB's order: the body is JSON, the operation exists, and the request is
+ * signed. The operation's own validation follows. The handler also applies backpressure: it
+ * reserves memory for the response before it executes the request.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -31,7 +33,7 @@ export interface ApiRequest {
 }
 
 export interface RequestClient extends WaitingClient {
-  /** Gives bytes back to the memory budget once the client has taken its answer. */
+  /** Releases these bytes to the memory budget once the response has been sent to the client. */
   releaseWhenSent(bytes: number): void;
 }
 
@@ -45,14 +47,20 @@ export const CONTENT_TYPE = 'application/x-amz-json-1.0';
 const contentTypes = [CONTENT_TYPE, 'application/json'];
 const TARGET = /^DynamoDB(?:Streams)?_20120810\.(\w+)$/;
 
-/** The type of a body, without parameters such as `charset`. `null`: the service takes no such bodies. */
+/**
+ * Returns the content type without parameters such as `charset`, or `null` if DynamoDB does not
+ * accept that type.
+ */
 export function acceptedType({ 'content-type': given = '' }: RequestHeaders): string | null {
   if (contentTypes.includes(given)) return given;
   const type = given.replace(/;.*/, '').trim().toLowerCase();
   return contentTypes.includes(type) ? type : null;
 }
 
-/** Never fails. */
+/**
+ * Executes a request and returns its response. Errors become error responses, so the promise never
+ * rejects.
+ */
 export async function handleRequest(
   namespaces: TableNamespaces,
   memory: MemoryBudget,
@@ -68,14 +76,14 @@ export async function handleRequest(
     if (!isOperation(name)) throw unsupported(name);
     checkSignature(headers);
     const reservation = memory.reserve(1, readBytesMaxOf(name, given));
-    // Nearly all requests have room at once, and need not wait for it.
+    // The reservation usually succeeds synchronously, which saves an `await`.
     const reservedBytes = typeof reservation === 'number' ? reservation : await reservation;
     let text = '';
     try {
-      // The answers of writes may have taken more than there is. Further ones wait until clients have
-      // read them.
+      // Responses to writes can exceed the budget. New requests are rejected until clients have
+      // read those responses.
       if (memory.isExceeded) throw memoryLimitError();
-      // If nobody waits for the answer any more, nothing has happened yet, and nothing needs to.
+      // If the client disconnected while the request waited for memory, the request is skipped.
       if (!client.isDisconnected) {
         const source = { address: headers.host, client, sender: readSender(headers) };
         text = textOf(await service.handle(name, given, source));
@@ -85,8 +93,8 @@ export async function handleRequest(
     }
     if (!memory.hold(text.length)) {
       if (isRead(name, given)) throw memoryLimitError();
-      // The write has taken place. If its answer was refused, SDKs would send it again, and an `ADD` would
-      // count twice.
+      // The write was applied, so its response may exceed the budget. After an error the SDK would
+      // retry, and an `ADD` would be applied twice.
       memory.change(text.length);
     }
     client.releaseWhenSent(text.length);
@@ -121,7 +129,10 @@ const processDigits = BigInt(`0x${randomBytes(25).toString('hex')}`)
   .toUpperCase();
 let requestCount = 0;
 
-/** 52 digits and capitals: 40 are the same for all requests of a process, because to draw each anew takes time. */
+/**
+ * Returns a request ID of 52 digits and capital letters. The first 40 are fixed for the process,
+ * because random bytes for each request would be slow.
+ */
 function createRequestId(): string {
   const counter = (++requestCount).toString(32).padStart(COUNTER_LENGTH, '0');
   return processDigits + counter.toUpperCase();
@@ -130,8 +141,8 @@ function createRequestId(): string {
 const parts = ['Credential', 'Signature', 'SignedHeaders'] as const;
 
 /**
- * Checks that a request is signed, as all SDKs sign theirs. Any credentials will do: the signature itself is not verified.
- *
+ * Checks that a request carries a signature, as all SDK requests do. The signature is not verified,
+ * so any credentials are accepted.
  * @throws {DynamoError} MissingAuthenticationTokenException, IncompleteSignatureException
  */
 function checkSignature(headers: RequestHeaders): void {
@@ -151,7 +162,7 @@ function checkSignature(headers: RequestHeaders): void {
   if (missing.length > 0) throw new DynamoError('IncompleteSignatureException', missing.join(' '));
 }
 
-// Refuses operations that are not there, and names another way if there is one.
+// The alternatives that error messages suggest for unsupported operations.
 
 const alternatives: ReadonlyMap<string, string> = new Map([
   ['ExportTableToPointInTime', 'use `ringlet export --dynamodb`, which writes the same files'],
@@ -162,7 +173,10 @@ const alternatives: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
-/** @param name '' if the request names none. */
+/**
+ * Returns the error for an unsupported operation.
+ * @param name The operation's name, or '' if the request has none.
+ */
 export function unsupported(name: string): DynamoError {
   const alternative = alternatives.get(name);
   const problem = `${name} is not supported by Ringlet${alternative === undefined ? '' : `: ${alternative}`}`;

@@ -1,6 +1,7 @@
 /**
- * The memory of requests: that of their bodies, and that of what they may read. Each body has a limit, and all connections
- * together have one: see `MemoryBudget`. So slow clients, however many, cannot fill the memory.
+ * Memory accounting for DynamoDB requests, covering their bodies and the items that they may read.
+ * Each body has a size limit, and all connections share one `MemoryBudget`, so no number of slow
+ * clients can exhaust memory.
  */
 
 import type { Readable, Writable } from 'node:stream';
@@ -16,22 +17,28 @@ import { ITEM_BYTES_MAX } from './values/item-size.ts';
 
 const MB = 1024 * 1024;
 
-/** The service refuses larger requests too. */
+/** The maximum size of a request, which is the same as in DynamoDB. */
 const REQUEST_BYTES_MAX = 16 * MB;
-/** Bytes that Node.js keeps for each request besides its body. Many small ones may come in one packet. */
+/**
+ * The memory that Node.js needs for a request in addition to its body. One packet can contain many
+ * small requests.
+ */
 const HEAD_BYTES = 4096;
-/** Levels of JSON. An item in a batch whose lists are as deep as they may be needs 72. */
+/** The maximum nesting depth of JSON. A batch with a maximally nested item needs 72 levels. */
 const JSON_DEPTH_MAX = 100;
 const [QUOTE, BACKSLASH] = Buffer.from('"\\');
 const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = Buffer.from('[]{}');
 
-/** The most that the service returns of a batch. */
+/** The maximum size of a BatchGetItem response in DynamoDB. */
 const BATCH_BYTES_MAX = 16 * MB;
-/** A page, and the item that fills it. */
+/** The maximum size of a page: 1 MB, plus the item that crosses that limit. */
 const PAGE_BYTES_MAX = MB + ITEM_BYTES_MAX;
 const ITEM_COUNT_MAX = 100;
 
-/** `cut off`: the client has gone before the end. */
+/**
+ * The reasons why a body was not read: it is too large, the memory budget is exhausted, or the
+ * client disconnected.
+ */
 type BodyProblem = 'too large' | 'too many' | 'cut off';
 
 export class RequestBodies {
@@ -42,8 +49,9 @@ export class RequestBodies {
   }
 
   /**
-   * @param response The body counts until this is closed, since it is needed until then.
-   * @param announcedSize What the client says that it sends.
+   * Reads a request body within the size limit and the memory budget.
+   * @param response The body counts against the budget until this response closes.
+   * @param announcedSize The value of the `Content-Length` header.
    */
   read(request: Readable, response: Writable, announcedSize = 0): Promise<Buffer | BodyProblem> {
     return new Promise((resolve) => {
@@ -67,7 +75,8 @@ export class RequestBodies {
         resolve(problem);
       };
       request.on('data', (chunk: Buffer) => {
-        // Bytes that still arrive are dropped, so that the client gets to reading the answer.
+        // The rest of a rejected body is discarded, so that the client can finish sending and read
+        // the response.
         if (isRejected) return;
         if (size + chunk.length > REQUEST_BYTES_MAX) return reject('too large');
         if (!hold(chunk.length)) return reject('too many');
@@ -78,14 +87,18 @@ export class RequestBodies {
       else if (!hold(HEAD_BYTES)) reject('too many');
       request.on('end', () => resolve(Buffer.concat(chunks)));
       request.on('close', () => resolve('cut off'));
-      // `close` follows. Without a listener the error would end the process.
+      // Without a listener, an error would crash the process. The `close` event follows and cleans
+      // up.
       request.on('error', () => {});
       response.on('close', release);
     });
   }
 }
 
-/** @throws {DynamoError} SerializationException; ValidationException if it is nested too deeply */
+/**
+ * Parses a request body as JSON.
+ * @throws {DynamoError} SerializationException, or ValidationException if it is nested too deeply
+ */
 export function parseBody(body: Buffer): unknown {
   if (body.length > 2 * JSON_DEPTH_MAX && isDeep(body)) throw tooDeep();
   try {
@@ -95,7 +108,10 @@ export function parseBody(body: Buffer): unknown {
   }
 }
 
-/** `JSON.parse` takes seconds for some megabytes of brackets. This takes milliseconds. */
+/**
+ * True if JSON is nested too deeply. This check takes milliseconds, whereas `JSON.parse` takes
+ * seconds for megabytes of brackets.
+ */
 function isDeep(json: Buffer): boolean {
   let depth = 0;
   let isInText = false;
@@ -118,7 +134,10 @@ export function memoryLimitError(): DynamoError {
   );
 }
 
-/** The most that a request may read. @param given Nothing of it was checked. */
+/**
+ * Returns an upper bound for the bytes that a request reads.
+ * @param given The request, which has not been validated yet.
+ */
 export function readBytesMaxOf(operation: string, given: unknown): number {
   const request = Object(given) as Readonly<Record<string, unknown>>;
   switch (operation) {
@@ -142,7 +161,10 @@ export function readBytesMaxOf(operation: string, given: unknown): number {
   }
 }
 
-/** Tells whether a request has only read. @param given It was carried out, so it is valid. */
+/**
+ * True if a request is read-only.
+ * @param given The request, which has been executed and is therefore valid.
+ */
 export function isRead(operation: string, given: unknown): boolean {
   switch (operation) {
     case 'GetItem':
@@ -171,7 +193,7 @@ function itemsSize(count: number): number {
   return Math.min(count, ITEM_COUNT_MAX) * ITEM_BYTES_MAX;
 }
 
-/** The requests of a batch: for each table a list of writes, or `Keys`. */
+/** Counts the items of a batch, which has either a list of writes or `Keys` for each table. */
 function countIn(tables: unknown): number {
   const parts = Object.values(Object(tables)) as unknown[];
   return parts.reduce<number>(

@@ -1,14 +1,15 @@
 /**
- * DynamoDB's HTTP API over a cluster.
+ * The HTTP server that implements DynamoDB's API on a cluster. A request passes through these
+ * files:
  *
- * | | the way of a request |
+ * | File | Role |
  * | --- | --- |
- * | `fast-path-connection.ts` | reads it, if it is as SDKs send them; nearly all are |
- * | this file | answers all others, which `node:http` has read, and the rest of their connection |
- * | `request-handler.ts` | gets it from either: it reads the JSON, and turns what comes back into an answer |
- * | `service.ts` | finds the operation, and checks the request |
- * | `operations/` | carries it out |
- * | `tables/table-items.ts` | reads and writes the items, in maps of the cluster |
+ * | `fast-path-connection.ts` | Parses typical SDK requests, which are nearly all requests |
+ * | this file | Receives all other requests, and the rest of their connections, from `node:http` |
+ * | `request-handler.ts` | Parses the JSON body, and turns the result into a response |
+ * | `service.ts` | Selects the operation and validates the request |
+ * | `operations/` | Executes the request |
+ * | `tables/table-items.ts` | Reads and writes the items in the cluster's maps |
  */
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -32,45 +33,57 @@ import { DynamoService, type RequestCheck } from './service.ts';
 import { TableNamespaces } from './table-namespaces.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 
-/** Reasons are read by people, who need no more of a header than this. */
+/** URLs and headers are truncated to this length in error messages. */
 const SHOWN_LENGTH_MAX = 100;
 
-/** An `import` would also load what `node:http` has for clients, which takes longer than all else here. */
+/**
+ * An `import` would also load the client side of `node:http`, which takes longer than the rest of
+ * this module.
+ */
 const { createServer } = process.getBuiltinModule('node:http');
 
-/** SDKs keep connections open. If the server closed an idle one first, their next request could fail. */
+/**
+ * The idle timeout is longer than that of SDKs. If the server closed an idle connection first, the
+ * client's next request could fail.
+ */
 const KEEP_ALIVE_MS = 65_000;
 
 export interface DynamoServerOptions {
-  /** 0 takes a free one. @default 8000 */
+  /** The port to listen on, or 0 for any free port. @default 8000 */
   readonly port?: number;
   /** The address to listen on. @default the loopback interface */
   readonly host?: string | undefined;
   /**
-   * Bytes of all requests that are under way, and of their answers. What exceeds it is refused, and requests
-   * that may read more than there is room for wait for others.
-   *
+   * The memory limit for all in-flight requests and their responses, in bytes. A request that
+   * exceeds it is rejected, and a request whose result might exceed it waits for others to finish.
    * @default 268435456
    */
   readonly memoryBytesMax?: number | undefined;
   /**
-   * An idle connection ends after this time, and one whose client takes nothing of an answer.
-   *
+   * The time after which an idle connection, or one whose client has stopped reading, is closed.
    * @default 65000
    */
   readonly keepAliveMs?: number;
-  /** The faults that requests meet. Without them none fails on command. */
+  /** The faults to inject into requests. By default there are none. */
   readonly faults?: FaultDraws;
-  /** Without it all is allowed that the service has. */
+  /**
+   * An additional check for each request. By default, everything that DynamoDB supports is allowed.
+   */
   readonly check?: RequestCheck | undefined;
-  /** Names the tables of a request by the address that it would have gone to: see {@link TableNamespaces}. */
+  /**
+   * Maps the address that a request was originally sent to onto a table namespace (see
+   * {@link TableNamespaces}).
+   */
   readonly spaceOf?: ((address: string) => string) | undefined;
-  /** Answers requests whose path begins with `/ringlet/`. Without it they are unknown. */
+  /**
+   * Handles requests whose path starts with `/ringlet/`. Without it, those paths get no special
+   * treatment.
+   */
   readonly control?: RequestListener;
 }
 
 /**
- * Serves a cluster as DynamoDB. Any credentials and any region will do.
+ * Serves a cluster through the DynamoDB API. Any credentials and any region are accepted.
  *
  * @example
  * const server = await DynamoServer.open(cluster, { port: 0 });
@@ -82,7 +95,10 @@ export class DynamoServer {
   private readonly sockets: ReadonlySet<Socket>;
   private readonly namespaces: TableNamespaces;
 
-  /** @throws what `listen` of Node.js reports, such as EADDRINUSE */
+  /**
+   * Starts a server.
+   * @throws the errors of `listen` in Node.js, such as EADDRINUSE
+   */
   static async open(
     cluster: DynamoCluster,
     {
@@ -108,8 +124,8 @@ export class DynamoServer {
         else void respond(request, response);
       });
       server.timeout = keepAliveMs;
-      // A client may end its side before it has the answer. Without this it gets none, although a write
-      // takes place.
+      // A client may half-close the connection before the response. Without this flag, its write
+      // would be applied but get no response.
       Object.assign(server, { httpAllowHalfOpen: true });
       const [takeOver] = server.listeners('connection');
       server.removeAllListeners('connection').on('connection', (socket: Socket) => {
@@ -148,7 +164,7 @@ export class DynamoServer {
     return this.namespaces.clear();
   }
 
-  /** Ends all connections at once, idle or not. The cluster stays open. */
+  /** Closes all connections immediately, including busy ones. The cluster stays open. */
   async close(): Promise<void> {
     const closed = this.servers.map(closeServer);
     for (const socket of this.sockets) socket.destroy();
@@ -158,26 +174,28 @@ export class DynamoServer {
 }
 
 /**
- * Returns what answers the requests that `node:http` has read.
+ * Creates the listener for requests that `node:http` has parsed.
  *
- * Invariant: the requests of a connection take place one after the other, also if they came in one packet.
- * So the second write to an item is the one that stays.
+ * Invariant: the requests of a connection execute in order, even if they are pipelined, so the
+ * later of two writes to an item wins.
  */
 function createResponder(namespaces: TableNamespaces, memory: MemoryBudget) {
   const bodies = new RequestBodies(memory);
-  /** For each connection the end of its last request. */
+  /** For each connection, a promise that resolves when its latest response closes. */
   const lastResponseClosed = new WeakMap<Socket, Promise<unknown>>();
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { headers, socket } = request;
     const other = nonApiResponse(request);
     if (other !== null) {
       request.resume();
-      // Some do not read the answer, and their process would go on as long as the connection.
+      // Some health checks never read the response, and an open connection would keep their process
+      // alive.
       if (isHealthCheck(request)) response.setHeader('connection', 'close');
       send(response, other);
       return;
     }
-    // Without a listener Node.js would also end connections whose request takes long.
+    // Without a listener, Node.js would also close connections whose request is merely slow to
+    // execute.
     response.on('timeout', () => {
       if (socket.writableLength > 0) socket.destroy();
     });
@@ -202,23 +220,25 @@ function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget
       return socket.destroyed;
     },
     releaseWhenSent(bytes) {
-      // The response of a client that has gone tells nobody any more that it is closed.
+      // If the client has disconnected, the response will not emit another `close` event.
       if (socket.destroyed) memory.change(-bytes);
       else response.once('close', () => memory.change(-bytes));
     },
   };
 }
 
-/** With a text Node.js writes head and body at once, which costs a third less than one after the other. */
+/**
+ * Sends a response. With a string body, Node.js writes the head and body together, which is a third
+ * cheaper.
+ */
 function send(response: ServerResponse, apiResponse: ApiResponse): void {
   response.writeHead(apiResponse.status, headersOf(apiResponse));
   response.end(apiResponse.text);
 }
 
 /**
- * Answers a request that asks whether the server is there, or that is refused.
- *
- * @returns `null` if the request calls an operation
+ * Returns the response to a health check or to an unacceptable HTTP request, or `null` if the
+ * request calls an operation.
  */
 function nonApiResponse(request: IncomingMessage): ApiResponse | null {
   if (isHealthCheck(request)) return healthCheckResponse(request);
@@ -232,8 +252,9 @@ function isHealthCheck({ method, url }: IncomingMessage): boolean {
 }
 
 /**
- * The service answers 200, which health checks of containers and load balancers expect. DynamoDB Local answers
- * 400, and @shelf/jest-dynamodb waits until it does. Unlike health checks, it does not say who it is.
+ * Responds to `GET /`. DynamoDB returns 200, which the health checks of containers and load
+ * balancers expect. DynamoDB Local returns 400, and @shelf/jest-dynamodb waits for that status.
+ * That client is recognized by its missing `User-Agent` header.
  */
 function healthCheckResponse({ headers }: IncomingMessage): ApiResponse {
   if (headers['user-agent'] !== undefined) return textResponse(200, 'healthy: Ringlet\n');
@@ -246,8 +267,8 @@ function rejectionReason({ method, url, headers }: IncomingMessage): string | nu
   if (method !== 'POST') {
     return `DynamoDB operations require a POST request, but this request is ${method} ${url!.slice(0, SHOWN_LENGTH_MAX)}.`;
   }
-  // Web pages must not reach the tables of whoever looks at them. Browsers always send an `Origin`
-  // with such requests, also if the page's own name leads to this server.
+  // Web pages must not be able to access a visitor's tables. Browsers always send `Origin` with a
+  // POST, even after DNS rebinding.
   if (headers.origin !== undefined) {
     return 'Requests from web pages (with an Origin header) are rejected. Send the request from server-side code.';
   }

@@ -1,4 +1,7 @@
-/** DynamoDB's operations by their names, without HTTP around them. */
+/**
+ * Dispatches DynamoDB operations by name, independently of HTTP. The service also removes the items
+ * of deleted tables in the background.
+ */
 
 import { setTimeout } from '../../../workers/system/host-time.ts';
 import { attempt } from '../background.ts';
@@ -44,7 +47,7 @@ import {
   withRequestedCapacity,
 } from './throughput.ts';
 
-/** @param address The address at which the program reached the server. */
+/** @param address The address through which the client reached the server. */
 type Operation = (
   catalog: Catalog,
   given: unknown,
@@ -66,9 +69,8 @@ type ItemRequest = CapacityRequest & { readonly ReturnItemCollectionMetrics?: st
   );
 
 /**
- * All that happens to a request about items, in its order. Most requests need nothing of steps 2 and 5.
- *
- * @param prepare Checks the request, and returns what then reads or writes.
+ * Builds the pipeline of an item operation. Steps 2 and 5 do nothing for most requests.
+ * @param prepare Validates the request, and returns the function that executes it.
  */
 function onItems<T extends ItemRequest>(
   kind: RequestKind,
@@ -76,17 +78,17 @@ function onItems<T extends ItemRequest>(
   prepare: (catalog: Catalog, request: T) => Promise<PreparedRequest>,
 ): Operation {
   return async (catalog, given, context) => {
-    // 1. The request is read, and its older parameters become expressions.
+    // 1. Parse the request, and translate its legacy parameters into expressions.
     const original = toExpressions(readRequest(shape, given));
-    // 2. While throughput is limited, each request has to say what it consumes.
+    // 2. If throughput is limited, make the request report its consumed capacity.
     const isLimited = context.faults.options.burstSeconds != null;
     const request = isLimited ? withCapacityReport(original) : original;
-    // 3. It is checked against its tables.
+    // 3. Validate the request against its tables.
     const perform = await prepare(catalog, request);
-    // 4. It reads or writes, and may meet faults.
+    // 4. Execute the request, with fault injection.
     const target = targetOf(kind, request);
     let response = await withFaults(catalog, perform, target, context);
-    // 5. The answer gets what the program has asked for, and no more.
+    // 5. Return exactly the metrics that the client requested.
     if (original.ReturnItemCollectionMetrics === 'SIZE') {
       response = await withItemCollections(catalog, original as WriteRequest, response);
     }
@@ -108,7 +110,10 @@ function tablesOf(request: ItemRequest): readonly string[] {
   return [...new Set(parts.map(({ TableName }) => TableName as string))];
 }
 
-/** Statements say themselves whether they read or write, and which table. */
+/**
+ * Builds a PartiQL operation. Its statements determine the tables and whether it writes, so it
+ * injects faults itself.
+ */
 function onStatements<T extends CapacityRequest>(
   shape: Shape<T>,
   execute: (catalog: Catalog, request: T, context: RequestContext) => Promise<object>,
@@ -213,23 +218,23 @@ export function isOperation(name: string): boolean {
 }
 
 /**
- * Items of deleted tables are removed together, after a minute or when there are many. Tests delete tables all
- * the time: the next one does not wait meanwhile, and most have ended by then.
+ * The items of deleted tables are removed in batches, after this delay or after `CLEAR_WRITE_COUNT`
+ * writes. Tests delete tables constantly, and the delay keeps the removal from slowing them down.
  */
 const CLEAR_DELAY_MS = 60_000;
 const CLEAR_WRITE_COUNT = 10_000;
 
 /**
- * Items that an earlier process has left are removed at once, or short processes would leave more and more. Only the
- * first requests come before.
+ * Items that an earlier process left behind are removed soon after startup, because they would pile
+ * up with short-lived processes. The delay lets the first requests go first.
  */
 const START_DELAY_MS = 100;
 
-/** Refuses requests before anything else looks at them. */
+/** A check that can reject a request before any other validation. */
 export type RequestCheck = (operation: string, request: unknown) => void;
 
 interface RequestSource {
-  /** The address at which the program reached the server; '' if there is none. */
+  /** The address through which the client reached the server, or '' if there is none. */
   readonly address?: string | undefined;
   readonly client?: WaitingClient;
   readonly sender?: Sender | null;
@@ -242,7 +247,7 @@ export class DynamoService {
   private readonly faults: FaultDraws;
   private readonly unregisterLags: () => void;
   private readonly closing = new AbortController();
-  /** Removes the items of deleted tables, one table after another. */
+  /** The chain of background jobs that remove the items of deleted tables, one job at a time. */
   private clearing: Promise<unknown> = Promise.resolve();
   private isClearingDue = false;
 
@@ -251,22 +256,23 @@ export class DynamoService {
     this.faults = faults;
     this.catalog = Catalog.of(cluster);
     this.unregisterLags = this.catalog.registerLags(() => lagsOf(faults.options));
-    // An earlier process may have left some.
+    // An earlier process may have left items of deleted tables behind.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
-    // What goes wrong here shows again when somebody uses the table.
+    // Errors are ignored here, because they recur when a request uses the table.
     void attempt(() => this.catalog.open());
   }
 
   /**
-   * @param given The request as JSON.
-   * @throws {DynamoError} whatever goes wrong
+   * Executes an operation and returns its response as an object.
+   * @param given The parsed JSON request.
+   * @throws {DynamoError} for every failure
    */
   async request(name: string, given: unknown): Promise<object> {
     const handle = await this.handle(name, given);
     return handle instanceof JsonText ? (JSON.parse(handle.text || '{}') as object) : handle;
   }
 
-  /** As {@link request}, for those who send the answer as JSON. It may be a {@link JsonText}. */
+  /** Like {@link request}, but may return an already serialized {@link JsonText}. */
   async handle(
     name: string,
     given: unknown,
@@ -277,7 +283,7 @@ export class DynamoService {
     try {
       const context = { operation: name, faults, client, sender };
       const handle = await operations[name]!(this.catalog, given, context, address);
-      // Either may leave items that nobody can reach.
+      // Both operations can leave unreachable items or index entries behind.
       if (name === 'DeleteTable' || name === 'UpdateTable') this.clearLater();
       return handle;
     } catch (error) {
@@ -285,7 +291,10 @@ export class DynamoService {
     }
   }
 
-  /** Empties all tables at once, and deletes backups. Items of tables are removed in the background. */
+  /**
+   * Empties all tables immediately and deletes all backups. The old items are removed in the
+   * background.
+   */
   async clear(): Promise<void> {
     await Promise.all([this.catalog.clear(), backups.clearBackups(this.catalog)]);
     refill(this.faults.options);
@@ -293,8 +302,8 @@ export class DynamoService {
   }
 
   /**
-   * Stops what goes on in the background, without waiting for it: nodes may be slow to answer. Another
-   * server of the cluster continues it.
+   * Stops background work without waiting for it, because nodes may be slow to respond. Another
+   * server on the cluster resumes that work.
    */
   close(): void {
     this.closing.abort();
@@ -316,7 +325,10 @@ export class DynamoService {
     this.clearing = this.clearing.then(() => this.clearDropped());
   }
 
-  /** After a failure the rest is removed with the next deletion or start. */
+  /**
+   * Removes the items of deleted tables. After a failure, the next deletion or startup removes the
+   * rest.
+   */
   private clearDropped(): Promise<unknown> {
     return attempt(() => this.catalog.clearDropped(this.closing.signal));
   }

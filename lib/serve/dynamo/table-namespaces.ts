@@ -1,18 +1,19 @@
 /**
- * Keeps the tables of different servers apart, for a program that is being tried: each of its tests may have an emulator of
- * its own, with tables of the same names.
+ * Separate table namespaces for `ringlet try`. Each of an application's tests may use its own
+ * emulator with the same table names, so requests that were redirected from different endpoints
+ * must not share tables.
  */
 import { ADDRESS_HEADER, type SenderHeaders } from '../sender.ts';
 import type { DynamoService } from './service.ts';
 import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 
-/** Further servers share the tables of the first one. */
+/** The maximum number of namespaces. Further endpoints share the default namespace. */
 const NAMESPACE_COUNT_MAX = 100;
 
 export class TableNamespaces {
   private readonly cluster: DynamoCluster;
   private readonly open: (cluster: DynamoCluster) => DynamoService;
-  /** Names the server that a program would have asked; '' for the usual one. */
+  /** Maps a request's original address to its namespace, which is '' for the default one. */
   private readonly nameOf: (address: string) => string;
   private readonly services = new Map<string, DynamoService>();
 
@@ -27,7 +28,7 @@ export class TableNamespaces {
     this.services.set('', open(cluster));
   }
 
-  /** The service that answers a request. */
+  /** Returns the service for a request's namespace, and creates it on first use. */
   of({ [ADDRESS_HEADER]: address }: SenderHeaders): DynamoService {
     const name = address === undefined ? '' : this.nameOf(String(address));
     const known = this.services.get(name);

@@ -1,11 +1,12 @@
 /**
- * The throughput of tables and of their global indexes while the fault `burstSeconds` is set: what is
- * provisioned, or the maximums of `OnDemandThroughput`. Each has a bucket of tokens for reads and one for writes.
- * Each second its units flow in.
+ * Throttling with token buckets, which is active while the fault `burstSeconds` is set. Each table
+ * and global index has one bucket for reads and one for writes. A bucket refills at the provisioned
+ * throughput, or at the maximum in `OnDemandThroughput`.
  *
- * A request goes through while there is as much as the smallest request costs. That much it takes at once, so
- * requests side by side do not slip through together, and the rest when it is known. So a bucket may owe
- * tokens, as with the service, and then refuses until it has filled again.
+ * A request is admitted if the bucket holds the minimum cost of a request. That amount is reserved
+ * immediately, so concurrent requests cannot all pass, and the rest is deducted once the cost is
+ * known. As in DynamoDB, a bucket can therefore go negative, and then rejects requests until it has
+ * refilled.
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -18,7 +19,7 @@ import type { TableRecord } from './tables/table-record.ts';
 
 export type RequestKind = 'Read' | 'Write';
 
-/** The table or index that had no capacity left, in the words of the service. */
+/** The table or index that had no capacity left, in DynamoDB's format. */
 export interface ThrottlingReason {
   readonly reason: string;
   readonly resource: string;
@@ -33,34 +34,36 @@ export interface ConsumedCapacity {
 
 interface TokenBucket {
   tokens: number;
-  /** When it was last filled. */
+  /** The time of the last refill. */
   timeMs: number;
 }
 
-/** The buckets of each table, under keys made of their kind and index. */
+/** The token buckets of each table, keyed by request kind and index ID. */
 type Buckets = WeakMap<Table, Map<string, TokenBucket>>;
 
-/** Whenever faults are set all buckets are full. */
+/**
+ * The token buckets for each fault configuration, so setting new faults starts with full buckets.
+ */
 const bucketsOf = new WeakMap<FaultOptions, Buckets>();
 
-/** Fills all buckets, as those of a new server are full. */
+/** Resets all token buckets to full, as on a new server. */
 export function refill(options: FaultOptions): void {
   bucketsOf.delete(options);
 }
 
 const leastUnits: Readonly<Record<RequestKind, number>> = { Read: 0.5, Write: 1 };
 
-/** The tokens that a request takes from the buckets. */
+/** The tokens that one request reserves and then pays from the token buckets. */
 export class CapacityCharge {
   private readonly kind: RequestKind;
   private readonly burstSeconds: number;
   private readonly buckets: Buckets;
   private readonly now: () => number;
   private readonly tables = new Map<string, Table>();
-  /** The buckets that gave tokens before it was known how many the request needs. */
+  /** The buckets from which the minimum cost was reserved before the actual cost was known. */
   private readonly reserved: TokenBucket[] = [];
 
-  /** `null` if nothing is limited. */
+  /** Starts the charge for a request. Returns `null` if throughput is not limited. */
   static begin(
     kind: RequestKind,
     options: FaultOptions,
@@ -86,16 +89,15 @@ export class CapacityCharge {
   }
 
   /**
-   * Takes what the smallest request costs.
-   *
-   * @param indexName The index that is read.
-   * @returns what has too little left; `null` if the request may go through
+   * Reserves the minimum cost of a request.
+   * @param indexName The index that the request reads.
+   * @returns the reason if the request is throttled, or `null` if it is admitted
    */
   reserve(table: Table, indexName?: string | null): ThrottlingReason | null {
     const { record } = table;
     const global = globalIndexesOf(record);
     const source = global.find(({ name }) => name === indexName) ?? null;
-    // Nobody knows yet which indexes a write will change.
+    // It is not yet known which indexes a write will change, so all of them must have capacity.
     const needed = this.kind === 'Write' ? [null, ...global] : [source];
     const least = leastUnits[this.kind];
     for (const index of needed) {
@@ -110,7 +112,7 @@ export class CapacityCharge {
     return null;
   }
 
-  /** Takes what the request has really cost. */
+  /** Refunds the reservations, and deducts the capacity that the request actually consumed. */
   settle(consumed: ConsumedCapacity | readonly ConsumedCapacity[] | undefined): void {
     if (consumed === undefined) return;
     for (const bucket of this.reserved) bucket.tokens += leastUnits[this.kind];
@@ -134,7 +136,10 @@ export class CapacityCharge {
     if (bucket !== null) bucket.tokens -= units;
   }
 
-  /** `null` if there is no limit: maximums may be left out, and an index may have been added without units. */
+  /**
+   * Refills and returns a token bucket. Returns `null` if the table or index has no throughput
+   * limit.
+   */
   private bucketOf(table: Table, index: SecondaryIndex | null): TokenBucket | null {
     const units = this.unitsOf(table.record, index);
     if (units <= 0) return null;
@@ -176,15 +181,17 @@ export interface CapacityRequest {
   readonly ReturnConsumedCapacity?: CapacityMode;
 }
 
-/** Lets a request say what it consumes, in each index. */
+/**
+ * Returns a copy of a request that asks for its consumed capacity, including that of each index.
+ */
 export function withCapacityReport<T extends CapacityRequest>(request: T): T {
   return { ...request, ReturnConsumedCapacity: 'INDEXES' };
 }
 
 /**
- * Leaves in an answer as much of its capacity as the program has asked for.
- *
- * @param names The tables as the request has called them. One that it has named by its ARN has that in the answer too.
+ * Reduces a response's `ConsumedCapacity` to the detail that the client requested.
+ * @param names The table names or ARNs in the request. A table that was addressed by ARN is
+ * reported by ARN.
  */
 export function withRequestedCapacity(
   response: object,

@@ -1,9 +1,10 @@
 /**
- * The changes of a table, in the order in which each item went through them. Streams show them to
- * programs, and global indexes are made from them. A change is written in one step with its item.
+ * The change log of a table (change data capture), from which its streams are read. Each change is
+ * written in the same transaction as its item, and has a sequence number that orders the changes of
+ * that item.
  *
- * Invariant: a reader that has got to some change has missed none before it. A change that is under way, or of
- * which nobody knows whether it took place, holds readers up.
+ * Invariant: a reader never skips a change. Readers therefore stop before the first change that is
+ * still in flight or in doubt.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type ClusterMap, type ItemKey, isRingletError } from '../../../index.ts';
@@ -11,12 +12,12 @@ import type { DynamoCluster } from '../tables/dynamo-cluster.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
 
-/** An item before and after a change. `null`: it did not exist. */
+/** An item before and after a change. An image is `null` if the item did not exist. */
 export interface Change {
   readonly before: Item | null;
   readonly after: Item | null;
   readonly timeMs: number;
-  /** The item had expired. */
+  /** True if the item was deleted because its TTL expired. */
   readonly isExpiry?: true;
 }
 
@@ -24,16 +25,16 @@ export interface NumberedChange extends Change {
   readonly number: number;
 }
 
-/** The service keeps changes for a day too. */
+/** The retention period of changes, which is 24 hours as in DynamoDB Streams. */
 export const CHANGE_TTL_MS = 24 * 3_600_000;
 
-/** All changes of a table are together, in the order of their numbers. */
+/** The map group that holds all changes of a table, ordered by sequence number. */
 const GROUP = 'changes';
 
-/** Numbers of a process. With more of them it begins a further range. */
+/** The size of the range of sequence numbers that a process allocates at a time. */
 const RANGE = 2 ** 30;
 
-/** A change that is being written. */
+/** A change log entry whose write is in flight. */
 export interface PendingChange {
   readonly map: ClusterMap<Change>;
   readonly key: ItemKey;
@@ -44,16 +45,19 @@ export class ChangeLog {
   private readonly map: ClusterMap<Change>;
   private readonly sequence: Sequence;
   private readonly pending = new Set<number>();
-  /** The changes in {@link pending} of which nobody knows whether they took place. */
+  /** The changes in {@link pending} whose write failed in a way that may still have applied it. */
   private readonly inDoubt = new Set<number>();
 
-  /** @param map Its items must expire after {@link CHANGE_TTL_MS}. */
+  /** @param map The map that stores the changes. Its TTL must be {@link CHANGE_TTL_MS}. */
   constructor(map: ClusterMap<Change>, sequence: Sequence) {
     this.map = map;
     this.sequence = sequence;
   }
 
-  /** Begins a change. {@link end} must follow. Changes of the same item must not overlap. */
+  /**
+   * Allocates the log entry for a change. The caller must call {@link end}, and must serialize
+   * changes of the same item.
+   */
   async begin(): Promise<PendingChange> {
     await this.sequence.ready();
     const number = this.sequence.next();
@@ -61,16 +65,19 @@ export class ChangeLog {
     return { map: this.map, key: keyOf(number), number };
   }
 
-  /** @param error What the write has failed with; `null` if it succeeded. */
+  /**
+   * Records the outcome of a change.
+   * @param error The error of the write, or `null` if it succeeded.
+   */
   end({ number }: PendingChange, error: unknown): void {
     if (isRingletError(error) && !error.definite) this.inDoubt.add(number);
     else this.pending.delete(number);
   }
 
-  /** Returns a number up to which all changes are over. */
+  /** Returns the highest sequence number up to which no change is in flight or in doubt. */
   async settled(): Promise<number> {
     for (const number of this.inDoubt) {
-      // A read waits until the cluster has finished the change.
+      // Reading the entry makes the cluster resolve the in-doubt write.
       await this.map.get(keyOf(number));
       this.inDoubt.delete(number);
       this.pending.delete(number);
@@ -79,16 +86,16 @@ export class ChangeLog {
     return Math.min(this.sequence.limit, ...this.pending) - 1;
   }
 
-  /** The number of the last change that has begun. */
+  /** Returns the sequence number of the last change that has started. */
   async last(): Promise<number> {
     await this.sequence.ready();
     return this.sequence.limit - 1;
   }
 
   /**
-   * The changes after a number, in order, up to the first that may still come.
-   *
-   * @param upTo The last number that is wanted.
+   * Yields the changes after a sequence number, in order. Stops before the first change that is
+   * still in flight.
+   * @param upTo The highest sequence number to return.
    */
   async *read(
     after: number,
@@ -104,7 +111,10 @@ export class ChangeLog {
   }
 }
 
-/** `null` if the item stays as it is, which is no change. The order of its attributes means nothing. */
+/**
+ * Returns the change between two versions of an item, or `null` if they are equal. Attribute order
+ * is ignored.
+ */
 export function changeOf(
   before: Item | undefined,
   after: Item | undefined,
@@ -116,7 +126,7 @@ export function changeOf(
   return isExpiry ? { ...change, isExpiry } : change;
 }
 
-/** Digits of a fixed number, so that keys have the order of numbers. */
+/** Sequence numbers are zero-padded to this width, so that their keys sort numerically. */
 const DIGIT_COUNT = 16;
 
 function keyOf(number: number): readonly [string, string] {
@@ -128,8 +138,8 @@ function numberOf(key: string | Uint8Array): number {
 }
 
 /**
- * Numbers for changes. Each is greater than those before it, also after a restart, whatever the clocks
- * say: each process begins with a number that it takes from the cluster.
+ * Generates the sequence numbers of changes. They increase even across restarts and do not depend
+ * on a clock, because each process allocates a new range from a counter in the cluster.
  */
 export class Sequence {
   private readonly starts: ClusterMap<number>;
@@ -141,7 +151,10 @@ export class Sequence {
     this.starts = cluster.map('dynamodb sequence');
   }
 
-  /** Must have ended before {@link next}, without anything else in between. */
+  /**
+   * Allocates a new range if necessary. The caller must call {@link next} directly afterward,
+   * without another `await`.
+   */
   async ready(): Promise<void> {
     while (this.last >= this.end) {
       this.beginning ??= this.begin().finally(() => {
@@ -151,12 +164,12 @@ export class Sequence {
     }
   }
 
-  /** The next number, which then is taken. */
+  /** Allocates and returns the next sequence number. */
   next(): number {
     return ++this.last;
   }
 
-  /** Greater than all numbers that were taken. */
+  /** A number greater than all sequence numbers allocated so far. */
   get limit(): number {
     return this.last + 1;
   }

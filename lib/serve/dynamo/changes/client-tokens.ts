@@ -1,9 +1,9 @@
 /**
- * Remembers for ten minutes which transactions took place. An SDK repeats a request with the same token
- * if its answer is lost, and it must not take place twice.
+ * Makes transactions idempotent through `ClientRequestToken`. An SDK retries with the same token
+ * after a lost response, so each token is stored for ten minutes, atomically with its transaction.
  *
- * Invariant: a token is forgotten with the tables that its transaction was about. Otherwise a test that
- * finds them empty could not write what the test before it has written.
+ * Invariant: a token becomes invalid when one of its transaction's tables is cleared or deleted.
+ * Otherwise a test that starts with empty tables could not repeat a write of the previous test.
  */
 import type { ClusterMap, ItemOf } from '../../../index.ts';
 import { DynamoError } from '../errors.ts';
@@ -11,21 +11,21 @@ import type { DynamoCluster } from '../tables/dynamo-cluster.ts';
 
 const TTL_MS = 10 * 60_000;
 
-/** An item that is written in the same step as a transaction. */
+/** An additional map item that is written atomically with a transaction. */
 export interface ExtraWrite {
   readonly item: ItemOf;
   readonly value: unknown;
 }
 
-/** A table as it was at some time. Emptied or created again it has another id. */
+/** One incarnation of a table. A table gets a new ID when it is cleared or re-created. */
 interface TableVersion {
   readonly name: string;
   readonly id: string;
 }
 
-/** A transaction that took place. */
+/** The stored record of a committed transaction. */
 interface CommittedTransaction {
-  /** Digest of the request that came with the token. */
+  /** The digest of the request that used the token. */
   readonly digest: string;
   readonly tables: readonly TableVersion[];
 }
@@ -35,7 +35,7 @@ interface Transaction extends CommittedTransaction {
 }
 
 export class ClientTokens {
-  /** Release 0.2 has written the digest alone. */
+  /** The committed transactions by token. Release 0.2 stored only the digest, as a string. */
   private readonly committed: ClusterMap<CommittedTransaction | string>;
   private readonly tableExists: (table: TableVersion) => Promise<boolean>;
   private inFlight = new Set<string>();
@@ -46,8 +46,7 @@ export class ClientTokens {
   }
 
   /**
-   * Runs a transaction, unless it took place already.
-   *
+   * Runs a transaction, unless one with the same token has already been committed.
    * @throws {DynamoError} TransactionInProgressException, IdempotentParameterMismatchException
    */
   async run(
@@ -74,7 +73,10 @@ export class ClientTokens {
     }
   }
 
-  /** Lets nobody wait for transactions whose tables were emptied meanwhile. */
+  /**
+   * Forgets the tokens of in-flight transactions, so that they can be reused after the tables were
+   * cleared.
+   */
   clearInFlight(): void {
     this.inFlight = new Set();
   }

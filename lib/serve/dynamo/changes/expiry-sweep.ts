@@ -1,6 +1,7 @@
 /**
- * Deletes the items of a table that have expired. As with the service they stay visible until then, and
- * the table's stream tells such a deletion from others.
+ * DynamoDB's time to live (TTL): a background sweep that deletes the expired items of a table. As
+ * in DynamoDB, an expired item stays visible until it is deleted, and its stream record is marked
+ * as a TTL deletion.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { pause, repeat } from '../../background.ts';
@@ -10,10 +11,12 @@ import type { TableRecord } from '../tables/table-record.ts';
 import { attributeOf, type Item } from '../values/attribute-value.ts';
 
 const PAUSE_MS = 1000;
-/** A sweep reads the whole table, so after a long one the pause is this many times as long. */
+/**
+ * A sweep scans the whole table, so the pause after a slow sweep is this multiple of its duration.
+ */
 const PAUSE_FACTOR = 20;
 
-/** The service takes what expired before that for a mistake, and leaves it. */
+/** DynamoDB does not delete items whose expiry time is more than five years in the past. */
 const AGE_SECONDS_MAX = 5 * 365 * 24 * 3600;
 
 interface SweptTable {
@@ -22,9 +25,8 @@ interface SweptTable {
 }
 
 /**
- * Looks through a table again and again, until the signal aborts.
- *
- * @param lagMs Items stay for this long after they have expired. It may change at any time.
+ * Scans a table repeatedly and deletes its expired items, until the signal aborts.
+ * @param lagMs Returns how long items remain after they expire. The value can change at any time.
  */
 export async function sweepExpired(
   table: SweptTable,
@@ -38,7 +40,8 @@ export async function sweepExpired(
     const ageSeconds = hostTime.wallMs / 1000 - Number(value.N);
     return ageSeconds > lagMs() / 1000 && ageSeconds < AGE_SECONDS_MAX;
   };
-  // Somebody may have given an item more time since it was read.
+  // The expiry is checked again in the transaction, because a client may have extended it since the
+  // scan.
   const decide = (old: Item | undefined) => (old && hasExpired(old) ? undefined : old);
   const sweep = async () => {
     const { items, record } = table;

@@ -1,6 +1,7 @@
 /**
- * Makes reads old on command. The cluster has the last writes, so this remembers what changed items were before, and
- * reads that are to be old show that for a while.
+ * Simulates replication lag for the faults `staleReads` and `indexLagMs`. The cluster always has
+ * the latest writes, so this module keeps the previous versions of recently changed items, and a
+ * stale read returns those instead.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { Sender } from '../../sender.ts';
@@ -12,11 +13,11 @@ export interface RecentChange {
   readonly before: Item | undefined;
   readonly timeMs: number;
   readonly writer: Sender | null;
-  /** The indexes whose reads know of it from now on; '' is the table. */
+  /** The indexes whose reads must see this change from now on. '' stands for the table. */
   readonly visibleTo: Set<string>;
 }
 
-/** What a read does not know yet. */
+/** The simulated lag of one read, which decides which recent changes the read misses. */
 export class ReplicationLag {
   private readonly ms: number;
   private readonly mayMiss: (change: RecentChange) => boolean;
@@ -24,7 +25,10 @@ export class ReplicationLag {
   /** The changes that the read has missed. */
   readonly missed = new Set<RecentChange>();
 
-  /** @param ms The age of the oldest change that it may miss. @param source The index that it reads; '' for the table. */
+  /**
+   * @param ms The age of the oldest change that the read may miss.
+   * @param source The name of the index that is read, or '' for the table.
+   */
   constructor(ms: number, mayMiss: (change: RecentChange) => boolean = () => true, source = '') {
     this.ms = ms;
     this.mayMiss = mayMiss;
@@ -36,32 +40,40 @@ export class ReplicationLag {
     return !isKnown && change.timeMs > hostTime.wallMs - this.ms && this.mayMiss(change);
   }
 
-  /** Later reads of the same index know what this one has missed. */
+  /** Makes the changes that this read missed visible to later reads of the same index. */
   catchUp(): void {
     for (const { visibleTo } of this.missed) visibleTo.add(this.source);
   }
 }
 
-/** Old changes go whenever there are so many more. */
+/** Outdated changes are pruned whenever the list's length reaches a multiple of this number. */
 const PRUNE_INTERVAL_COUNT = 1000;
 
 export class RecentChanges {
   private readonly lagMs: () => number;
   private changes: RecentChange[] = [];
 
-  /** @param lagMs The longest {@link ReplicationLag} that a read may have. It may change at any time. */
+  /**
+   * @param lagMs Returns the longest lag that a read may have. The value can change at any time.
+   */
   constructor(lagMs: () => number) {
     this.lagMs = lagMs;
   }
 
-  /** Asked before each write. While no read is old, earlier changes are forgotten. */
+  /**
+   * True if stale reads are enabled, so that writes must be recorded. Otherwise the getter also
+   * drops the recorded changes.
+   */
   get isOn(): boolean {
     if (this.lagMs() > 0) return true;
     if (this.changes.length > 0) this.changes = [];
     return false;
   }
 
-  /** @param before What the item is just before it changes. */
+  /**
+   * Records a change of an item.
+   * @param before The item immediately before the change.
+   */
   record(key: PrimaryKey, before: Item | undefined, writer: Sender | null): void {
     const name = nameOfKey(key);
     this.changes.push({ name, before, timeMs: hostTime.wallMs, writer, visibleTo: new Set() });
@@ -69,8 +81,8 @@ export class RecentChanges {
   }
 
   /**
-   * Finds the items that a read shows as they were: for each the oldest change that it misses, by the name of the
-   * item's key. Whoever knows a change also knows the earlier ones of that item.
+   * Returns the oldest change of each item that a read misses, by key name. A read that sees a
+   * change also sees all earlier changes of that item.
    */
   read(lag: ReplicationLag): ReadonlyMap<string, RecentChange> {
     this.prune();

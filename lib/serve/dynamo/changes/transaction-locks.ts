@@ -1,6 +1,7 @@
 /**
- * The items of transactions that write and are under way. Any other request that wants to write one is refused, as
- * the service does it, so that programs meet conflicts in their tests. So are transactions that read.
+ * Item locks of in-flight write transactions. As in DynamoDB, any other write or transactional read
+ * of a locked item fails immediately with a conflict, so applications see such conflicts in their
+ * tests.
  */
 import { DynamoError } from '../errors.ts';
 import type { PrimaryKey } from '../tables/key-schema.ts';
@@ -16,21 +17,23 @@ export class TransactionLocks {
   private readonly names = new Set<string>();
   private readonly written = new WeakSet<TableItems>();
 
-  /** @throws {DynamoError} TransactionConflictException */
+  /**
+   * Rejects a write to an item that a transaction has locked.
+   * @throws {DynamoError} TransactionConflictException
+   */
   checkUnlocked(items: TableItems, key: PrimaryKey): void {
     if (this.names.size === 0 || !this.names.has(nameOfItem(items, key))) return;
     throw conflict();
   }
 
-  /** Whether a transaction has written to a table. */
+  /** True if any transaction has written to this table. */
   hasWritten(items: TableItems): boolean {
     return this.written.has(items);
   }
 
   /**
-   * Checks the items of a transaction.
-   *
-   * @param onConflict Gets for each item whether another transaction has it, if one has any.
+   * Checks that no other transaction has locked any of these items.
+   * @param onConflict Creates the error to throw, given for each item whether it is locked.
    * @returns the names of the items
    */
   checkAllUnlocked(refs: readonly ItemRef[], onConflict: OnConflict): readonly string[] {
@@ -40,7 +43,7 @@ export class TransactionLocks {
     return names;
   }
 
-  /** Runs a transaction that writes, while nobody else may have its items. */
+  /** Runs a write transaction while holding the locks on its items. */
   async run<T>(
     refs: readonly ItemRef[],
     onConflict: OnConflict,

@@ -1,9 +1,9 @@
 /**
- * Changes an item as an `UpdateExpression` says.
+ * Applies the actions of an `UpdateExpression` to an item.
  *
  * Invariants:
- * 1. All values are computed from the item as it was, so the order of the actions means nothing.
- * 2. The item that was passed stays as it is.
+ * 1. All values are computed from the original item, so the order of the actions does not matter.
+ * 2. The original item is not modified.
  */
 import { validationError } from '../errors.ts';
 import {
@@ -19,7 +19,7 @@ import { addDecimals, formatDecimal, negateDecimal, parseDecimal } from '../valu
 import { type Path, valueAt } from './paths.ts';
 import type { Action, NewValue } from './update.ts';
 
-/** Returns the value that an action leaves at its path; `undefined` removes it. */
+/** The value that an action writes to a path. `undefined` removes the attribute. */
 interface Change {
   readonly path: Path;
   readonly value: AttributeValue | undefined;
@@ -29,7 +29,11 @@ const WRONG_OPERAND = 'An operand in the update expression has an incorrect data
 
 type Container = { [step: string | number]: AttributeValue } | AttributeValue[];
 
-/** @throws {DynamoError} ValidationException if the item has no place for a value, or the wrong type */
+/**
+ * Returns the updated item.
+ * @throws {DynamoError} ValidationException if a path is invalid for the item, or an operand has
+ * the wrong type
+ */
 export function applyUpdate(item: Item, actions: readonly Action[]): Item {
   const changes = actions.map((action) => ({
     path: action.path,
@@ -39,8 +43,8 @@ export function applyUpdate(item: Item, actions: readonly Action[]): Item {
   for (const name of new Set(changes.map(({ path }) => path[0]))) {
     if (next[name] !== undefined) next[name] = copyOf(next[name]);
   }
-  // Elements are appended in the order of their indexes. Removals come last and from the end, since
-  // each moves the elements after it.
+  // List elements are appended in index order. Removals come last and in reverse order, because
+  // each one shifts the elements after it.
   const isRemoval = ({ value }: Change) => value === undefined;
   const byPath = changes.toSorted((a, b) => comparePaths(a.path, b.path));
   for (const change of byPath) if (!isRemoval(change)) apply(next, change);
@@ -79,7 +83,9 @@ function stepInto(container: Container, step: string | number): AttributeValue |
   return Array.isArray(container) ? container[step as number] : container[step];
 }
 
-/** The list or map in a value, as the next step of the path needs it. */
+/**
+ * Returns the list or map inside a value, and throws if its type does not match the next path step.
+ */
 function insideOf(value: AttributeValue | undefined, next: string | number): Container {
   if (value !== undefined) {
     if (typeof next === 'number' && 'L' in value) return value.L as AttributeValue[];
@@ -90,7 +96,7 @@ function insideOf(value: AttributeValue | undefined, next: string | number): Con
   );
 }
 
-/** A copy whose lists and maps may be changed. */
+/** Returns a deep copy of a value's lists and maps, which may then be mutated. */
 function copyOf(value: AttributeValue): AttributeValue {
   if ('L' in value) return { L: value.L.map(copyOf) };
   if (!('M' in value)) return value;
@@ -122,7 +128,10 @@ function added(old: AttributeValue, value: AttributeValue): AttributeValue {
   return setOf(sameSetType(old, value), [...new Set([...membersOf(old)!, ...membersOf(value)!])]);
 }
 
-/** There is no empty set: the attribute goes with its last member. */
+/**
+ * Removes members from a set. DynamoDB has no empty sets, so removing the last member removes the
+ * attribute.
+ */
 function without(old: AttributeValue, value: AttributeValue): AttributeValue | undefined {
   const type = sameSetType(old, value);
   const removed = new Set(membersOf(value));

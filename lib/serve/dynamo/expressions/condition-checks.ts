@@ -1,4 +1,4 @@
-/** Checks the operands of conditions, with the service's messages. */
+/** Validates the operands of conditions, and produces DynamoDB's error messages. */
 import {
   type AttributeValue,
   contentOf,
@@ -10,10 +10,13 @@ import type { Node, Operand, PredicateName } from './condition-nodes.ts';
 import { describePath } from './paths.ts';
 
 const IN_COUNT_MAX = 100;
-/** Only text, numbers and bytes have an order. */
+/** The types that can be ordered: strings, numbers and binary values. */
 const orderedTypes: readonly ValueType[] = ['S', 'N', 'B'];
 
-/** Looks at the node itself. Those within it have been checked before. */
+/**
+ * Returns the error message for an invalid node, or `null`. Child nodes have already been
+ * validated.
+ */
 export function problemOf(node: Node): string | null {
   switch (node.kind) {
     case 'compare': {
@@ -83,14 +86,17 @@ function wrongTypeName(operand: Operand): string | null {
   return `Invalid attribute type name found; type: ${operand.value.S}, valid types: ${types}`;
 }
 
-/** Names the first constant or size whose type does not belong there. */
+/**
+ * Returns the error message for the first constant or `size()` operand of a disallowed type, or
+ * `null`.
+ */
 function wrongType(
   operator: string,
   operands: readonly Operand[],
   types: readonly ValueType[],
 ): string | null {
   for (const operand of operands) {
-    // Nobody knows what the item will have.
+    // The type of an attribute is unknown until the item is read.
     if (operand.kind === 'path') continue;
     const type = operand.kind === 'size' ? 'N' : typeOf(operand.value);
     if (!types.includes(type)) return describeType(operator, type);

@@ -1,5 +1,6 @@
 /**
- * The grammar of conditions. Expressions and PartiQL share it, and each adds operands, tests and messages of its own.
+ * The recursive descent parser for conditions. Expressions and PartiQL share it, and each adds its
+ * own operands, tests and error messages.
  *
  * ```
  * or      = and { OR and }
@@ -8,14 +9,14 @@
  * test    = term [ comparator term | BETWEEN term AND term | IN list ]
  * ```
  *
- * Parentheses may hold a condition or an operand, and nobody knows which until they are read. So
- * both are nodes, and each place then checks that it got what belongs there.
+ * Parentheses can contain a condition or an operand, which is unknown until they are parsed. Both
+ * are therefore nodes, and each rule checks that it received the kind that it expects.
  */
 import { describeCount, describeMisuse, problemOf } from './condition-checks.ts';
 import { type Condition, isPredicateName, type Node, type Operand } from './condition-nodes.ts';
 import type { TokenReader } from './token-reader.ts';
 
-/** Stands for an operand that is none; its mistake has been noted. */
+/** A placeholder for an invalid operand, whose error has been deferred. */
 const NO_OPERAND: Operand = { kind: 'value', value: { NULL: true } };
 
 export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
@@ -25,11 +26,15 @@ export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
     this.reader = reader;
   }
 
-  /** Reads an operand, or what is in parentheses. */
+  /** Parses an operand or a parenthesized expression. */
   protected abstract readTerm(): Node;
-  /** Reads what follows `IN`. */
+  /** Parses the list after `IN`. */
   protected abstract readOptions(): readonly Operand[];
-  /** @param kind `operand`: a wrong one. `misuse`: of a function, where it cannot be. */
+  /**
+   * Records an error that is thrown after parsing.
+   * @param kind `operand` for an invalid operand, or `misuse` for a function in a position that
+   * does not allow it.
+   */
   protected abstract deferError(problem: string, kind: 'operand' | 'misuse'): void;
 
   /** @throws {DynamoError} ValidationException */
@@ -57,7 +62,9 @@ export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
     return { kind: 'not', condition: this.asCondition(this.readNot()) };
   }
 
-  /** Reads what follows the first operand of a test, if anything does. */
+  /**
+   * Parses the rest of a test after its first operand. Returns that operand if no operator follows.
+   */
   protected readTest(first: Node): Node {
     const { reader } = this;
     const comparator = reader.takeComparator();
@@ -82,7 +89,10 @@ export abstract class ConditionGrammar<Reader extends TokenReader<string>> {
 
   protected readonly readOperand = (): Operand => this.asOperand(this.readTerm());
 
-  /** @param onUnknown Called if no function of a condition has this name. */
+  /**
+   * Returns the node for a function call.
+   * @param onUnknown Called if conditions have no function with this name.
+   */
   protected functionOf(name: string, operands: readonly Operand[], onUnknown: () => void): Node {
     if (name === 'size') {
       if (operands.length !== 1) this.deferError(describeCount(name, operands.length), 'operand');

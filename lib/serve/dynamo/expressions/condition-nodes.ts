@@ -1,4 +1,4 @@
-/** The parts of a condition, whichever language it was written in. */
+/** The syntax tree of a condition, which expressions and PartiQL share. */
 import type { PathOperand, ValueOperand } from './expression-reader.ts';
 import type { Comparator } from './token-reader.ts';
 

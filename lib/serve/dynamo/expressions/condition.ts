@@ -1,5 +1,6 @@
 /**
- * Reads conditions: `ConditionExpression`, `FilterExpression` and `KeyConditionExpression`.
+ * Parses `ConditionExpression`, `FilterExpression` and `KeyConditionExpression`. It adds these
+ * rules to `condition-grammar.ts`:
  *
  * ```
  * term = ( or ) | function | :value | path
@@ -14,7 +15,8 @@ import type { Placeholders } from './placeholders.ts';
 const keywords = ['AND', 'OR', 'NOT', 'BETWEEN', 'IN'];
 
 /**
- * @param text What it says, if that was read already.
+ * Parses a condition.
+ * @param text The expression, or an already parsed condition, which is returned unchanged.
  * @throws {DynamoError} ValidationException
  */
 export function readCondition(
@@ -30,7 +32,7 @@ export function readCondition(
 }
 
 class ExpressionConditions extends ConditionGrammar<ExpressionReader> {
-  /** The condition in the last parentheses. A second pair around the same condition is refused. */
+  /** The content of the last parentheses. DynamoDB rejects a second pair around the same node. */
   private lastEnclosed: Node | null = null;
 
   protected readTerm(): Node {

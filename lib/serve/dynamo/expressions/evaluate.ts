@@ -1,4 +1,6 @@
-/** Decides whether an item meets a condition. An item that does not exist is one without attributes. */
+/**
+ * Evaluates a condition against an item. A missing item is treated as an item without attributes.
+ */
 import { type AttributeValue, type Item, membersOf, typeOf } from '../values/attribute-value.ts';
 import { compareValues, equalValues } from '../values/compare.ts';
 import { lengthOf } from '../values/item-size.ts';
@@ -43,7 +45,10 @@ function operandValue(operand: Operand, item: Item): Value {
   return length === undefined ? undefined : { N: String(length) };
 }
 
-/** An attribute that is missing differs from everything, and is neither before nor after it. */
+/**
+ * Compares two values. A missing attribute is unequal to everything, and fails all ordering
+ * comparisons.
+ */
 function compare(comparator: Comparator, left: Value, right: Value): boolean {
   if (left === undefined || right === undefined) return comparator === '<>';
   if (comparator === '=') return equalValues(left, right);
@@ -76,7 +81,7 @@ const predicates: Readonly<Record<PredicateName, (first: Value, second: Value) =
   },
 };
 
-/** A character for each byte. */
+/** Decodes Base64 into a string with one character per byte. */
 function binaryOf(base64: string): string {
   return Buffer.from(base64, 'base64').toString('latin1');
 }

@@ -1,9 +1,9 @@
 /**
- * The common parts of all expressions: paths, values and the messages of the service. Projections need no more. Each
- * other kind of expression has a reader of its own, by recursive descent.
+ * Parses the parts that all DynamoDB expressions share: document paths, values and projections.
+ * Conditions and updates have their own recursive descent parsers on top of this reader.
  *
- * A mistake in the grammar ends the reading. Other mistakes wait until the end, because the service
- * names the one of the lowest {@link ErrorRank}, wherever in the text it is.
+ * A syntax error stops parsing immediately. Other errors are deferred until the end, because
+ * DynamoDB reports the one with the lowest {@link ErrorRank}, wherever it is in the text.
  */
 import { type DynamoError, validationError } from '../errors.ts';
 import type { AttributeValue, Item } from '../values/attribute-value.ts';
@@ -13,10 +13,10 @@ import { isReservedWord } from './reserved-words.ts';
 import { splitTokens, type Token, TokenReader } from './token-reader.ts';
 
 const EXPRESSION_BYTES_MAX = 4096;
-/** Names and indexes of a document path. */
+/** The maximum number of names and list indexes in a document path. */
 const PATH_LENGTH_MAX = 32;
 
-/** Kinds of mistakes. The first is named first. */
+/** The precedence of deferred errors. The error with the lowest rank is reported. */
 export const ErrorRank = {
   parentheses: 0,
   functionName: 1,
@@ -39,14 +39,17 @@ export interface ValueOperand {
   readonly value: AttributeValue;
 }
 
-/** Stands for a value that is missing; its mistake has been noted. */
+/** A placeholder for an undefined value, whose error has been deferred. */
 const NO_VALUE: AttributeValue = { NULL: true };
 
 export class ExpressionReader extends TokenReader<Placeholder> {
-  /** The name of the request's parameter, for messages. */
+  /** The name of the request parameter, for error messages. */
   private readonly parameter: string;
   private readonly placeholders: Placeholders;
-  /** Without operators between them, parentheses in parentheses would be redundant anyway. */
+  /**
+   * The error for too much nesting. Within the operator limit, only redundant parentheses can nest
+   * that deeply.
+   */
   protected readonly tooDeep = 'The expression has redundant parentheses;';
   private problem: { readonly rank: ErrorRank; readonly message: string } | null = null;
 
@@ -57,12 +60,16 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     this.placeholders = placeholders;
   }
 
-  /** Notes a mistake that is no mistake of grammar. */
+  /** Records a semantic error, which {@link finish} throws unless another error outranks it. */
   deferError(rank: ErrorRank, message: string): void {
     if (this.problem === null || rank < this.problem.rank) this.problem = { rank, message };
   }
 
-  /** @throws {DynamoError} the first mistake, or one of grammar if there is more text */
+  /**
+   * Ends parsing.
+   * @throws {DynamoError} a syntax error if text remains, or else the deferred error with the
+   * lowest rank
+   */
   finish(): void {
     if (!this.isAtEnd) throw this.unexpected();
     if (this.problem !== null) throw this.error(this.problem.message);
@@ -93,7 +100,7 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     return token.text;
   }
 
-  /** Reads what is in parentheses, if one opens here. */
+  /** Parses a parenthesized part. Returns `undefined` if the next token is not `(`. */
   readEnclosed<T>(readContent: () => T): T | undefined {
     if (!this.takeSymbol('(')) return undefined;
     const content = this.nested(readContent);
@@ -101,14 +108,14 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     return content;
   }
 
-  /** Reads what follows the name of a function: operands in parentheses. */
+  /** Parses the parenthesized arguments of a function. */
   readArguments<T>(readOperand: () => T): T[] {
     const operands = this.readEnclosed(() => this.readList(readOperand));
     if (operands === undefined) throw this.unexpected();
     return operands;
   }
 
-  /** Reads one or more parts with commas between them. */
+  /** Parses a comma-separated list of one or more parts. */
   readList<T>(readPart: () => T): T[] {
     const parts = [readPart()];
     while (this.takeSymbol(',')) parts.push(readPart());
@@ -161,14 +168,17 @@ export class ExpressionReader extends TokenReader<Placeholder> {
     return name ?? placeholder;
   }
 
-  /** Notes if two of the paths overlap. */
+  /** Defers an error if two of the paths overlap. */
   checkPaths(paths: readonly Path[]): void {
     const problem = overlapOf(paths);
     if (problem !== null) this.deferError(ErrorRank.overlap, problem);
   }
 }
 
-/** @throws {DynamoError} ValidationException if the text is empty or too long */
+/**
+ * Tokenizes an expression.
+ * @throws {DynamoError} ValidationException if the text is empty or too long
+ */
 function checkedTokens(parameter: string, text: string): readonly Token<Placeholder>[] {
   if (text.trim() === '') throw invalid(parameter, 'The expression can not be empty;');
   const size = Buffer.byteLength(text);
@@ -182,9 +192,8 @@ function invalid(parameter: string, message: string): DynamoError {
 }
 
 /**
- * Reads a `ProjectionExpression`: paths with commas between them.
- *
- * @param text What it says, if that was read already.
+ * Parses a `ProjectionExpression`, which is a comma-separated list of paths.
+ * @param text The expression, or already parsed paths, which are returned unchanged.
  */
 export function readProjection(
   text: string | readonly Path[],
@@ -203,9 +212,8 @@ interface Projecting extends PlaceholderParameters {
 }
 
 /**
- * Reads a `ProjectionExpression` that is the only expression of its request.
- *
- * @returns what it shows of an item: all of it if there is none
+ * Parses the `ProjectionExpression` of a request that has no other expressions.
+ * @returns a function that projects an item, or {@link wholeItem} if the request has no projection
  * @throws {DynamoError} ValidationException
  */
 export function readOwnProjection(request: Projecting): (item: Item) => Item {
@@ -217,12 +225,15 @@ export function readOwnProjection(request: Projecting): (item: Item) => Item {
   return paths === null ? wholeItem : (item) => project(item, paths);
 }
 
-/** The projection of a request that asks for all of an item. {@link readOwnProjection} returns it. */
+/**
+ * The identity projection, which {@link readOwnProjection} returns for a request without a
+ * projection.
+ */
 export function wholeItem(item: Item): Item {
   return item;
 }
 
-/** `#`: a placeholder for a name. `:`: one for a value. */
+/** The token kinds of placeholders: `#` for an attribute name, and `:` for a value. */
 type Placeholder = '#' | ':';
 
 const TOKEN =
@@ -230,16 +241,19 @@ const TOKEN =
 const kinds = ['word', '#', ':', 'number', 'symbol', 'unknown'] as const;
 
 const CACHED_COUNT_MAX = 250;
-/** Longer texts are rare, and their tokens take much memory. */
+/** Longer expressions are not cached, because they are rare and their tokens take much memory. */
 const CACHED_LENGTH_MAX = 1000;
 const tokenCache = new Map<string, readonly Token<Placeholder>[]>();
 
-/** Splits the text of an expression into tokens. Programs use few texts, so their tokens are kept. */
+/**
+ * Tokenizes an expression. The result is cached, because applications use few distinct expressions.
+ */
 function tokensOf(text: string): readonly Token<Placeholder>[] {
   const known = tokenCache.get(text);
   if (known !== undefined) return known;
   const tokens = splitTokens<Placeholder>(text, TOKEN, kinds, '<EOF>');
-  // Programs that write values into their expressions would fill the memory.
+  // The cache is bounded, because some applications generate a different expression for each
+  // request.
   if (tokenCache.size >= CACHED_COUNT_MAX) tokenCache.clear();
   if (text.length <= CACHED_LENGTH_MAX) tokenCache.set(text, tokens);
   return tokens;

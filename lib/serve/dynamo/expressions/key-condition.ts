@@ -1,9 +1,10 @@
 /**
- * Reads a `KeyConditionExpression`: one partition key, and perhaps a range of sort keys. It has
- * the grammar of other conditions, but only a few forms of them.
+ * Interprets a `KeyConditionExpression` as one partition key and an optional range of sort keys.
+ * The grammar is that of other conditions, but only a few forms are allowed.
  *
- * A key may have several attributes of either kind. Then all partition attributes are named, and sort
- * attributes from the left, each but the last with `=`.
+ * A global index can have a multi-attribute key. A query must then specify all partition attributes
+ * and a prefix of the sort attributes, and only the last sort attribute may use an operator other
+ * than `=`.
  */
 import { invalidParameter, validationError } from '../errors.ts';
 import {
@@ -20,9 +21,9 @@ import type { Comparator } from './token-reader.ts';
 export type SortOperator = Exclude<Comparator, '<>'> | 'BETWEEN' | 'begins_with';
 
 export interface KeyCondition {
-  /** A value for each partition attribute. */
+  /** One value for each partition key attribute. */
   readonly partition: readonly AttributeValue[];
-  /** For the sort attributes from the left, as many as the expression names. */
+  /** The conditions on a prefix of the sort key attributes, in key order. */
   readonly sort: readonly AttributeCondition[];
 }
 
@@ -30,19 +31,22 @@ interface AttributeCondition {
   readonly name: string;
   readonly operator: SortOperator;
   readonly values: readonly AttributeValue[];
-  /** The same as a condition, to check other keys with it. */
+  /** The original condition node, which is used to validate `ExclusiveStartKey`. */
   readonly condition: Condition;
 }
 
 const PARAMETER = 'KeyConditionExpression';
 
-/** The comparator that means the same when its operands change places. */
+/** For each comparator, the equivalent comparator when its operands are swapped. */
 const mirrored = { '=': '=', '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const;
 
-/** Conditions by the attributes that they are for. */
+/** The parts of a key condition, by attribute name. */
 type KeyParts = ReadonlyMap<string, AttributeCondition>;
 
-/** Finds what can be wrong whatever the table is. @throws {DynamoError} ValidationException */
+/**
+ * Splits a key condition by attribute, and performs the checks that do not need the table's schema.
+ * @throws {DynamoError} ValidationException
+ */
 export function readKeyParts(condition: Condition): KeyParts {
   const found = new Map<string, AttributeCondition>();
   for (const part of partsOf(condition).map(readPart)) {
@@ -54,7 +58,10 @@ export function readKeyParts(condition: Condition): KeyParts {
   return found;
 }
 
-/** @throws {DynamoError} ValidationException */
+/**
+ * Matches the parts of a key condition to a key schema.
+ * @throws {DynamoError} ValidationException
+ */
 export function toKeyCondition(parts: KeyParts, keys: KeySchema): KeyCondition {
   const found = new Map(parts);
   if (keys.further !== undefined) return toMultiAttributeCondition(found, keys);
@@ -73,7 +80,10 @@ export function toKeyCondition(parts: KeyParts, keys: KeySchema): KeyCondition {
   return { partition: [ofPartition.values[0]!], sort: ofSort === undefined ? [] : [ofSort] };
 }
 
-/** The same for a key with several attributes of a kind. The service checks it in another order. */
+/**
+ * Matches conditions to a multi-attribute key, which DynamoDB validates in a different order than a
+ * simple key.
+ */
 function toMultiAttributeCondition(
   found: Map<string, AttributeCondition>,
   keys: KeySchema,
@@ -114,7 +124,7 @@ function listed(attributes: readonly KeyAttribute[]): string {
   return attributes.map(({ name }) => name).join(', ');
 }
 
-/** The conditions that must all hold. */
+/** Flattens nested `AND` nodes into a list of conditions that must all hold. */
 export function partsOf(condition: Condition | null): readonly Condition[] {
   if (condition === null) return [];
   return condition.kind === 'and' ? condition.conditions.flatMap(partsOf) : [condition];

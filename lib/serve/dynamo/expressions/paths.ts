@@ -1,4 +1,7 @@
-/** Document paths such as `orders[0].price`: an attribute's name, then names and indexes in it. */
+/**
+ * Document paths such as `orders[0].price`, which consist of an attribute name followed by map keys
+ * and list indexes. This file resolves, compares and projects them.
+ */
 import {
   type AttributeValue,
   attributeOf,
@@ -21,15 +24,15 @@ function partOf(value: AttributeValue, step: string | number): AttributeValue | 
   return 'M' in value ? attributeOf(value.M, step) : undefined;
 }
 
-/** As messages show it: `[orders, [0], price]`. */
+/** Formats a path as DynamoDB's error messages do, for example `[orders, [0], price]`. */
 export function describePath(path: Path): string {
   const steps = path.map((step) => (typeof step === 'number' ? `[${step}]` : step));
   return `[${steps.join(', ')}]`;
 }
 
 /**
- * How two paths of one expression get in each other's way. `overlap`: one contains the other.
- * `conflict`: one takes for a list what the other takes for a map.
+ * Classifies two paths of one expression. They `overlap` if one contains the other, and `conflict`
+ * if one uses a value as a list and the other as a map.
  */
 function clashOf(a: Path, b: Path): 'overlap' | 'conflict' | null {
   const length = Math.min(a.length, b.length);
@@ -40,7 +43,7 @@ function clashOf(a: Path, b: Path): 'overlap' | 'conflict' | null {
   return 'overlap';
 }
 
-/** The service's words about the first two paths of an expression that overlap. */
+/** Returns DynamoDB's error message for the first two paths that overlap or conflict, or `null`. */
 export function overlapOf(paths: readonly Path[]): string | null {
   for (const [index, path] of paths.entries()) {
     for (const earlier of paths.slice(0, index)) {
@@ -54,10 +57,13 @@ export function overlapOf(paths: readonly Path[]): string | null {
   return null;
 }
 
-/** Steps with what follows them. `null` ends a path. */
+/** A trie of path steps. `null` marks the end of a path. */
 type Steps = Map<string | number, Steps | null>;
 
-/** The parts of an item that the paths name. Lists keep their order, without what was left out. */
+/**
+ * Returns the parts of an item that the paths select. Selected list elements keep their order,
+ * without gaps.
+ */
 export function project(item: Item, paths: readonly Path[]): Item {
   const steps: Steps = new Map();
   for (const path of paths) addPath(steps, path);

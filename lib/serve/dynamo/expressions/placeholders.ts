@@ -1,4 +1,7 @@
-/** `ExpressionAttributeNames` and `ExpressionAttributeValues`: what `#name` and `:value` stand for. */
+/**
+ * Validates `ExpressionAttributeNames` and `ExpressionAttributeValues`, and resolves the
+ * placeholders `#name` and `:value`.
+ */
 import { DynamoError, validationError } from '../errors.ts';
 import {
   type AttributeValue,
@@ -20,7 +23,7 @@ export class Placeholders {
   private readonly unused: Set<string>;
 
   /**
-   * @param expressions The request's expressions by the names of their parameters.
+   * @param expressions The request's expressions, by parameter name.
    * @throws {DynamoError} ValidationException
    */
   constructor(
@@ -35,7 +38,7 @@ export class Placeholders {
         'ExpressionAttributeNames can only be specified when using expressions',
       );
     }
-    // A projection has no values.
+    // A projection cannot use value placeholders.
     const missing = all.filter((name) => name !== 'ProjectionExpression');
     if (values !== undefined && isWithout(missing)) {
       const problem = `${missing.join(' and ')} ${missing.length > 1 ? 'are' : 'is'} null`;
@@ -65,8 +68,7 @@ export class Placeholders {
   }
 
   /**
-   * Called when all expressions were read.
-   *
+   * Rejects placeholders that no expression used. Call this after parsing all expressions.
    * @throws {DynamoError} ValidationException
    */
   checkUnused(): void {

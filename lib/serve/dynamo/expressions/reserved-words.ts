@@ -1,6 +1,6 @@
 /**
- * Words that DynamoDB reserves: an expression must not use them as names of attributes, in capitals or
- * not. A placeholder such as `#name` stands in for one. The misspelt ones are the service's own.
+ * DynamoDB's reserved words, which are case-insensitive. An expression must use a placeholder such
+ * as `#name` for an attribute with such a name. The misspellings are DynamoDB's own.
  */
 const words = `
 ABORT ABSOLUTE ACTION ADD AFTER AGENT AGGREGATE ALL ALLOCATE ALTER ANALYZE AND ANY ARCHIVE ARE

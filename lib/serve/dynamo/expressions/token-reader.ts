@@ -1,6 +1,7 @@
 /**
- * The common part of the readers of expressions and of PartiQL statements: they take tokens one after another, and
- * refuse what has too many operators or levels. Each language has tokens and messages of its own.
+ * The tokenizer and base class for the parsers of expressions and PartiQL statements. It consumes
+ * tokens, and enforces the limits on operator count and nesting depth. Each language defines its
+ * own tokens and error messages.
  */
 import { type DynamoError, validationError } from '../errors.ts';
 
@@ -9,25 +10,30 @@ export type Comparator = '=' | '<>' | '<' | '<=' | '>' | '>=';
 export const comparators: readonly string[] = ['=', '<>', '!=', '<', '<=', '>', '>='];
 
 const OPERATOR_COUNT_MAX = 300;
-/** Values, parentheses and functions in each other. Each level takes space on the stack. */
+/**
+ * The maximum nesting depth of values, parentheses and functions, which prevents a stack overflow.
+ */
 const DEPTH_MAX = 300;
 
-/** Both languages have these kinds. `word`: a name, a function or a keyword. `end` follows the last token. */
+/**
+ * The token kinds that both languages share. A `word` is a name, function or keyword, and `end`
+ * marks the end of the input.
+ */
 type CommonKind = 'word' | 'symbol' | 'number' | 'unknown' | 'end';
 
 export interface Token<Kind extends string> {
   readonly kind: Kind | CommonKind;
   readonly text: string;
-  /** Positions in the whole text. */
+  /** The token's offset in the source text. */
   readonly start: number;
   readonly end: number;
 }
 
 /**
  * Splits a text into tokens.
- *
- * @param pattern It has a group for each of `kinds`. What matches without a group, such as a comment, is left out.
- * @param endText The text of the last token, for messages.
+ * @param pattern Has one capture group for each of `kinds`. A match without a group, such as a
+ * comment, is skipped.
+ * @param endText The text of the `end` token in error messages.
  */
 export function splitTokens<Kind extends string>(
   text: string,
@@ -51,7 +57,7 @@ export abstract class TokenReader<Kind extends string> {
   protected readonly text: string;
   protected readonly tokens: readonly Token<Kind>[];
   protected position = 0;
-  /** The error message for a text with too many levels. */
+  /** The error message for input that is nested too deeply. */
   protected abstract readonly tooDeep: string;
   private operatorCount = 0;
   private depth = 0;
@@ -74,12 +80,12 @@ export abstract class TokenReader<Kind extends string> {
     return this.token.kind === 'word' && this.tokens[this.position + 1]?.text === '(';
   }
 
-  /** Takes the next token if it is this symbol. */
+  /** Consumes the next token and returns true if it is this symbol. */
   takeSymbol(text: string): boolean {
     return this.takeIf(this.token.kind === 'symbol' && this.token.text === text);
   }
 
-  /** Takes the next token if it is this keyword, in capitals or not. */
+  /** Consumes the next token and returns true if it is this keyword, ignoring case. */
   takeKeyword(word: string): boolean {
     return this.takeIf(this.token.kind === 'word' && this.token.text.toUpperCase() === word);
   }
@@ -95,7 +101,10 @@ export abstract class TokenReader<Kind extends string> {
     return isIt;
   }
 
-  /** Counts operators and functions. @throws {DynamoError} ValidationException */
+  /**
+   * Counts an operator or function toward the limit.
+   * @throws {DynamoError} ValidationException
+   */
   countOperator(): void {
     if (++this.operatorCount <= OPERATOR_COUNT_MAX) return;
     throw this.error(
@@ -103,16 +112,19 @@ export abstract class TokenReader<Kind extends string> {
     );
   }
 
-  /** Reads what an operator needs on its right. */
+  /** Counts an operator and parses its right-hand side. */
   afterOperator<T>(read: () => T): T {
     this.countOperator();
     return read();
   }
 
-  /** Nothing can go on with the next token. */
+  /** Returns the syntax error for an unexpected next token. */
   abstract unexpected(): DynamoError;
 
-  /** Reads one level deeper. @throws {DynamoError} ValidationException */
+  /**
+   * Parses one nesting level deeper.
+   * @throws {DynamoError} ValidationException
+   */
   nested<T>(read: () => T): T {
     if (++this.depth > DEPTH_MAX) throw this.error(this.tooDeep);
     const content = read();

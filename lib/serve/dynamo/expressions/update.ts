@@ -1,4 +1,4 @@
-/** Reads an `UpdateExpression`: what it sets, removes, adds and deletes. */
+/** Parses an `UpdateExpression` into a list of SET, REMOVE, ADD and DELETE actions. */
 import { typeOf, type ValueType } from '../values/attribute-value.ts';
 import { describeCount, describeMisuse, describeNoPath, describeType } from './condition-checks.ts';
 import { isPredicateName } from './condition-nodes.ts';
@@ -23,13 +23,16 @@ export type Action = (
   | { readonly kind: 'REMOVE'; readonly path: Path }
   | { readonly kind: 'ADD' | 'DELETE'; readonly path: Path; readonly value: ValueOperand }
 ) & {
-  /** From `AttributeUpdates`, about which the service has words of its own. */
+  /**
+   * True if the action comes from the legacy parameter `AttributeUpdates`, which has different
+   * error messages.
+   */
   readonly isLegacy?: boolean;
 };
 
 const sections = ['SET', 'REMOVE', 'ADD', 'DELETE'] as const;
 
-/** As the service calls types in messages about ADD and DELETE. */
+/** DynamoDB's names for types in error messages about ADD and DELETE. */
 const typeNames: Partial<Record<ValueType, string>> = {
   S: 'STRING',
   N: 'NUMBER',
@@ -41,7 +44,8 @@ const typeNames: Partial<Record<ValueType, string>> = {
 };
 
 /**
- * @param text What it says, if that was read already.
+ * Parses an update expression.
+ * @param text The expression, or already parsed actions, which are returned unchanged.
  * @throws {DynamoError} ValidationException
  */
 export function readUpdate(
@@ -122,7 +126,7 @@ function readFunction(reader: ExpressionReader): NewValue {
   return operands[0]!;
 }
 
-/** @returns a text if the operands are wrong */
+/** Returns the node for a function call, or an error message if its operands are invalid. */
 export function valueOfFunction(
   name: 'if_not_exists' | 'list_append',
   operands: readonly NewValue[],
@@ -143,7 +147,7 @@ function checked(reader: ExpressionReader, value: NewValue): NewValue {
   return value;
 }
 
-/** Names the first constant of the wrong type among the operands of a value. */
+/** Returns the error message for the first constant operand of the wrong type, or `null`. */
 export function problemOfValue(value: NewValue): string | null {
   if (!('operands' in value)) return null;
   const expected = value.kind === 'list_append' ? 'L' : 'N';

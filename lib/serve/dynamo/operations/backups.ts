@@ -1,13 +1,13 @@
 /**
- * Backups of tables, and new tables that are made of them or of a table as it is now. Each backup has a map of the
- * cluster with copies of the items, and a record.
+ * DynamoDB's on-demand backups, and restores from a backup or from a table's current state. A
+ * backup consists of a record and a map with copies of the items.
  *
  * Invariants:
- * 1. A backup is available only once it has all items. One that was begun when the process ended stays in the
- *    state CREATING, until somebody deletes it.
- * 2. It outlives its table.
- * 3. When a request to restore is answered, its table has all items. If it fails, there is no table, or none once the
- *    nodes are back.
+ * 1. A backup becomes AVAILABLE only when it has all items. If the process exits earlier, the
+ *    backup stays CREATING until it is deleted.
+ * 2. A backup outlives its table.
+ * 3. When a restore succeeds, the new table has all items. When it fails, the table is deleted, at
+ *    the latest once the nodes are back up.
  */
 
 import { randomBytes, randomUUID } from 'node:crypto';
@@ -39,7 +39,7 @@ import { findTable } from './tables.ts';
 const RETRY_MS = 200;
 
 interface Backup {
-  /** Begins with its time, so that lists are in order. */
+  /** The backup's ID. It starts with the creation time, so backups are listed chronologically. */
   readonly id: string;
   readonly name: string;
   readonly status: 'CREATING' | 'AVAILABLE' | 'DELETED';
@@ -49,12 +49,12 @@ interface Backup {
   readonly bytes: number;
 }
 
-/** As in the catalog of tables. */
+/** The map group that holds all backup records, so that listing them involves few nodes. */
 const ALL = 'all';
-/** The length of the service's ids before their dash. */
+/** The number of digits before the dash in DynamoDB's backup IDs. */
 const TIME_DIGITS = 14;
 const LIST_COUNT_MAX = 100;
-/** Items that are copied at the same time. */
+/** The number of items that are copied concurrently. */
 const COPY_CONCURRENCY = 64;
 
 function recordsOf({ cluster }: Catalog): ClusterMap<Backup> {
@@ -69,7 +69,7 @@ function backupArnOf({ table, id }: Backup): string {
   return `${arnOf(table.name)}/backup/${id}`;
 }
 
-/** Writes many items at the same time. When it ends or fails, no write is under way. */
+/** Writes items in concurrent batches. No write is in flight when the promise settles. */
 export async function copyItems(
   items: AsyncIterable<Item>,
   write: (item: Item) => Promise<unknown>,
@@ -87,7 +87,11 @@ export async function copyItems(
   await flush();
 }
 
-/** Operations about backups have an error of their own for a missing table. @throws {DynamoError} TableNotFoundException */
+/**
+ * Looks up a table for a backup operation. These operations have their own error type for a missing
+ * table.
+ * @throws {DynamoError} TableNotFoundException
+ */
 export async function findBackedUp(catalog: Catalog, name: string): Promise<Table> {
   const table = await catalog.find(name);
   if (table !== undefined) return table;
@@ -119,7 +123,7 @@ export async function createBackup(
       await copies.set(itemKeyOf(keyOfItem(table.keys, item)), item);
     });
     await records.update([ALL, id], (present) => {
-      // It was deleted meanwhile, and lacks items.
+      // The backup was deleted concurrently, so it may be incomplete.
       if (present?.status !== 'CREATING') throw notFound(backupArnOf(begun));
       return { ...begun, status: 'AVAILABLE', itemCount, bytes };
     });
@@ -127,7 +131,7 @@ export async function createBackup(
     await attempt(() => remove(catalog, begun));
     throw error;
   }
-  // Programs must wait until it is available, as they must with the service.
+  // The response says CREATING, so applications must wait for the backup as they do with DynamoDB.
   return { BackupDetails: describeDetails({ ...begun, bytes }) };
 }
 
@@ -161,13 +165,13 @@ export async function deleteBackup(
 
 async function remove(catalog: Catalog, backup: Backup): Promise<void> {
   const records = recordsOf(catalog);
-  // Nobody may restore a part of it.
+  // The backup is marked as deleted first, so that a partly removed backup cannot be restored.
   await records.set([ALL, backup.id], { ...backup, status: 'DELETED' });
   await itemsOf(catalog, backup).clear();
   await records.delete([ALL, backup.id]);
 }
 
-/** Deletes all backups, also those whose deletion was not finished. */
+/** Deletes all backups, including those whose deletion was interrupted. */
 export async function clearBackups(catalog: Catalog): Promise<void> {
   if (!catalog.mayHaveBackups) return;
   catalog.mayHaveBackups = false;
@@ -194,7 +198,7 @@ export async function listBackups(
 ): Promise<object> {
   const table = TableName === undefined ? null : tableNameOf(TableName);
   const found: Backup[] = [];
-  // There are none of the other types.
+  // Ringlet has only backups of type USER.
   const isListed = type === 'USER' || type === 'ALL';
   const gt = after?.split('/backup/')[1];
   if (isListed) {
@@ -273,7 +277,10 @@ export async function restoreFromBackup(
   return restore(catalog, backup.table, items, request, { SourceBackupArn: arn });
 }
 
-/** Earlier states are not kept, so the only time is the latest. */
+/**
+ * Restores a table's current state. Earlier states are not kept, so only `UseLatestRestorableTime`
+ * is supported.
+ */
 export async function restoreToPointInTime(
   catalog: Catalog,
   request: RestoreTableToPointInTime,
@@ -314,7 +321,7 @@ async function restore(
     const target = await findTable(catalog, name);
     await copyItems(items, (item) => target.items.put(keyOfItem(record.keys, item), item));
   } catch (error) {
-    // A client sends the request again, and finds no half of a table.
+    // The incomplete table is deleted, so that the client can retry the restore.
     await abandon(catalog, { id, name });
     throw error;
   }
@@ -331,7 +338,10 @@ async function restore(
   };
 }
 
-/** Deletes a table if it is there. The nodes are often still away, and then it tries again in the background. */
+/**
+ * Deletes a table if it exists. If that fails because nodes are still down, it retries in the
+ * background.
+ */
 async function abandon(catalog: Catalog, table: Pick<TableRecord, 'id' | 'name'>): Promise<void> {
   const dropped = new AbortController();
   const drop = async () => {
@@ -342,7 +352,10 @@ async function abandon(catalog: Catalog, table: Pick<TableRecord, 'id' | 'name'>
   void repeat(drop, RETRY_MS, 0, dropped.signal);
 }
 
-/** The settings of a restored table. Like the service, this leaves out stream, time to live, tags, policies and protection. */
+/**
+ * Returns the settings of a restored table. As in DynamoDB, the stream, TTL, tags, policies and
+ * deletion protection are not restored.
+ */
 function settingsOf(table: TableRecord, request: RestoreRequest): TableSettings {
   const { BillingModeOverride: billingMode = table.billingMode } = request;
   const isSame = billingMode === table.billingMode;

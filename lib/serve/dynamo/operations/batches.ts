@@ -1,6 +1,6 @@
 /**
- * BatchGetItem and BatchWriteItem: single requests side by side. What the cluster could not do comes
- * back as unprocessed, and the program sends it again.
+ * BatchGetItem and BatchWriteItem, which run independent single-item requests concurrently.
+ * Requests that fail in the cluster are returned as unprocessed, for the client to retry.
  */
 import { isRingletError } from '../../../core/errors.ts';
 import { validationError } from '../errors.ts';
@@ -29,7 +29,10 @@ import {
 
 const GET_COUNT_MAX = 100;
 const WRITE_COUNT_MAX = 25;
-/** The first item beyond this and all that follow are left unprocessed. */
+/**
+ * The maximum response size. The first item that exceeds it and all later items are left
+ * unprocessed.
+ */
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 
 export async function prepareBatchGet(
@@ -87,15 +90,18 @@ export async function prepareBatchGet(
   };
 }
 
-/** An item that was read; `null` if the batch leaves it unprocessed. */
+/** The result of one read, or `null` if the key is left unprocessed. */
 type Result = { readonly value: Item | undefined } | null;
 
-/** Reads items until the answer is full. They never take more memory than that, however large they are. */
+/**
+ * Reads items until the response is full. It limits concurrency so that the items in flight always
+ * fit into the response.
+ */
 class BatchReader {
   private size = 0;
   private isFull = false;
 
-  /** @param reads `null` leaves an item unprocessed. */
+  /** @param reads One function for each key, or `null` to leave that key unprocessed. */
   async read(reads: readonly ((() => Promise<Item | undefined>) | null)[]): Promise<Result[]> {
     const results: Result[] = [];
     while (results.length < reads.length && !this.isFull) {
@@ -117,7 +123,7 @@ class BatchReader {
   }
 }
 
-/** A write of a batch: an item, or `undefined` to delete. */
+/** One write of a batch. An `item` of `undefined` deletes the key. */
 interface Write {
   readonly key: PrimaryKey;
   readonly item: Item | undefined;
@@ -172,7 +178,10 @@ export async function prepareBatchWrite(
   };
 }
 
-/** @returns what the write consumed, if that is counted: it takes a look at the old item */
+/**
+ * Applies one write of a batch. Returns the consumed capacity only if it was requested, because
+ * that requires reading the old item.
+ */
 async function writeOne(
   { items, record }: Table,
   { key, item }: Write,
@@ -188,10 +197,13 @@ async function writeOne(
 
 type WriteRequest = BatchWriteItem['RequestItems'][string][number];
 
-/** One write of a batch. */
+/** One write of a batch, before it is validated against the table's schema. */
 type Content = { readonly put: Item } | { readonly deleted: Item };
 
-/** Finds what can be wrong whatever the table is. @throws {DynamoError} ValidationException */
+/**
+ * Parses one write, and performs the checks that do not need the table's schema.
+ * @throws {DynamoError} ValidationException
+ */
 function readContent({ PutRequest, DeleteRequest }: WriteRequest): Content {
   if ((PutRequest === undefined) === (DeleteRequest === undefined)) {
     throw validationError(
@@ -208,7 +220,8 @@ function readContent({ PutRequest, DeleteRequest }: WriteRequest): Content {
 function readWrite({ record }: Table, content: Content): Write {
   if ('deleted' in content) return { key: readKey(record.keys, content.deleted), item: undefined };
   const { put: item } = content;
-  // A batch says the same of a wrong key in an item as of one by itself.
+  // In a batch, DynamoDB reports an invalid key in an item with the same message as an invalid
+  // `Key`.
   const key = readKey(record.keys, keyOf(record.keys, item));
   checkIndexKeys(record.indexes, item);
   return { key, item };
@@ -219,7 +232,7 @@ function checkDistinct(keys: readonly PrimaryKey[]): void {
   throw validationError('Provided list of item keys contains duplicates');
 }
 
-/** `null` if the cluster failed. */
+/** Runs a request and returns its result, or `null` if it failed in the cluster. */
 async function attempt<T>(request: () => Promise<T>): Promise<{ readonly value: T } | null> {
   try {
     return { value: await request() };

@@ -1,4 +1,4 @@
-/** `ConsumedCapacity`: what a request would have cost. */
+/** Computes `ConsumedCapacity`, the capacity units that DynamoDB would charge for a request. */
 
 import { nameOfKey } from '../tables/key-schema.ts';
 import { entryKeyOf, projected, type SecondaryIndex } from '../tables/secondary-index.ts';
@@ -13,12 +13,18 @@ const WRITE_BYTES = 1024;
 
 export type CapacityMode = 'INDEXES' | 'TOTAL' | 'NONE';
 
-/** Reads that may be stale cost half. An item that is not there costs as much as a small one. */
+/**
+ * Returns the read capacity units for a size. An eventually consistent read costs half, and a
+ * missing item costs as much as a small one.
+ */
 export function readUnits(size: number, isConsistent: boolean | undefined): number {
   return Math.max(1, Math.ceil(size / READ_BYTES)) * (isConsistent ? 1 : 0.5);
 }
 
-/** @param sizes The item before and after the write: the larger one counts. */
+/**
+ * Returns the write capacity units for an item.
+ * @param sizes The item's size before and after the write. The larger one is charged.
+ */
 export function writeUnits(...sizes: readonly number[]): number {
   return Math.max(1, ...sizes.map((size) => Math.ceil(size / WRITE_BYTES)));
 }
@@ -27,15 +33,15 @@ export function returnsCapacity(mode: CapacityMode | undefined): boolean {
   return mode !== undefined && mode !== 'NONE';
 }
 
-/** The units of an index that a request consumed. */
+/** The capacity units that a request consumed in one index. */
 export interface IndexUnits {
   readonly index: Pick<SecondaryIndex, 'name' | 'kind'>;
   readonly units: number;
 }
 
 /**
- * The cost of a write in each index: an entry that stays where it is counts once, one that moves twice,
- * and one that does not change not at all.
+ * Returns the cost of a write in each index. An entry that is updated under the same key is charged
+ * once, an entry whose key changes is charged twice, and an unchanged entry is free.
  */
 export function indexWriteUnits(
   { indexes, keys }: Pick<TableRecord, 'indexes' | 'keys'>,
@@ -57,7 +63,10 @@ export function indexWriteUnits(
   });
 }
 
-/** @param units The units of the table itself. */
+/**
+ * Builds a `ConsumedCapacity` object.
+ * @param units The units consumed by the table, excluding its indexes.
+ */
 export function capacityOf(
   mode: CapacityMode | undefined,
   table: string,
@@ -80,7 +89,9 @@ export function capacityOf(
   };
 }
 
-/** The member `ConsumedCapacity` of an answer, if the request asks for it. */
+/**
+ * Returns the `ConsumedCapacity` field of a response, or an empty object if it was not requested.
+ */
 export function consumed(
   mode: CapacityMode | undefined,
   table: string,
@@ -90,7 +101,10 @@ export function consumed(
   return returnsCapacity(mode) ? { ConsumedCapacity: capacityOf(mode, table, units, indexes) } : {};
 }
 
-/** The same for a single write. */
+/**
+ * Returns the `ConsumedCapacity` field for a single-item write, or an empty object if it was not
+ * requested.
+ */
 export function consumedByWrite(
   mode: CapacityMode | undefined,
   table: TableRecord,
@@ -101,7 +115,10 @@ export function consumedByWrite(
   return consumed(mode, table.name, units, indexWriteUnits(table, before, after));
 }
 
-/** Adds up what several requests about one table consumed. `undefined` if they do not say. */
+/**
+ * Sums the consumed capacity of several responses for one table. Returns `undefined` if none
+ * reports it.
+ */
 export function addCapacities(
   responses: readonly { readonly ConsumedCapacity?: object }[],
 ): object | undefined {

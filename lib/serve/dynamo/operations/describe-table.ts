@@ -1,4 +1,4 @@
-/** A table as `DescribeTable` shows it. */
+/** Builds the `TableDescription` that `DescribeTable` and other table operations return. */
 
 import { arnOf, keyArnOf, streamArnOf } from '../tables/arns.ts';
 import type { Counts } from '../tables/item-counts.ts';
@@ -98,7 +98,7 @@ function describeThroughput(throughput: Throughput, isOnDemand: boolean): object
       ReadCapacityUnits: readUnits,
       WriteCapacityUnits: writeUnits,
     },
-    // Terraform waits for this status.
+    // Terraform waits until the warm throughput is ACTIVE.
     WarmThroughput: { ...warmUnitsOf(throughput, isOnDemand), Status: 'ACTIVE' },
     ...(isOnDemand && limits.length > 0 && { OnDemandThroughput: Object.fromEntries(limits) }),
   };

@@ -1,14 +1,20 @@
-/** Tells whether two requests ask for the same, whatever the order in which a program writes its attributes. */
+/**
+ * Canonical JSON and digests of requests, which identify equal requests regardless of the order of
+ * attributes and set members.
+ */
 import { createHash } from 'node:crypto';
 
 const setTypes: ReadonlySet<string> = new Set(['SS', 'NS', 'BS']);
 
-/** Equal for equal contents: programs in Go and Rust write maps and sets in another order each time. */
+/**
+ * Returns an order-independent digest. Go and Rust clients serialize maps and sets in a different
+ * order each time.
+ */
 export function digestOf(content: unknown): Buffer {
   return createHash('sha256').update(canonicalText(content)).digest();
 }
 
-/** JSON, the same for equal contents. */
+/** Returns canonical JSON, in which object keys and set members are sorted. */
 export function canonicalText(content: unknown): string {
   return JSON.stringify(content, inOrder);
 }

@@ -1,4 +1,6 @@
-/** Reads what `CreateTable` and `UpdateTable` say about keys and indexes. */
+/**
+ * Parses and validates the key schemas and secondary indexes of `CreateTable` and `UpdateTable`.
+ */
 
 import { randomUUID } from 'node:crypto';
 import { invalidParameter, validationError } from '../errors.ts';
@@ -9,14 +11,16 @@ import { unitsOf } from '../tables/throughput-settings.ts';
 
 const LOCAL_COUNT_MAX = 5;
 export const GLOBAL_COUNT_MAX = 20;
-/** Attributes that all indexes of a table include together. */
+/** The maximum number of `NonKeyAttributes`, summed over all indexes of a table. */
 const INCLUDED_COUNT_MAX = 100;
-/** Attributes of a kind in the key of a global index. */
+/**
+ * The maximum number of attributes in the partition key, and in the sort key, of a global index.
+ */
 const KIND_COUNT_MAX = 4;
 
 type GivenKeys = CreateTable['KeySchema'];
 
-/** The types of attributes that keys may use. */
+/** The `AttributeDefinitions` of a request: the type of each attribute that keys may use. */
 export type Definitions = ReadonlyMap<string, KeyAttribute['type']>;
 
 /** @throws {DynamoError} ValidationException */
@@ -65,7 +69,10 @@ export function readIndex(
   };
 }
 
-/** The key of a table or a local index. @throws {DynamoError} ValidationException */
+/**
+ * Parses the key schema of a table or a local index.
+ * @throws {DynamoError} ValidationException
+ */
 export function readKeys(schema: GivenKeys, definitions: Definitions): KeySchema {
   const [first, second] = schema;
   const [partition, sort = null] = attributesOf(schema, definitions);
@@ -81,7 +88,10 @@ export function readKeys(schema: GivenKeys, definitions: Definitions): KeySchema
   return { partition: partition!, sort };
 }
 
-/** The key of a global index, which may have several attributes of each kind. */
+/**
+ * Parses the key schema of a global index, whose partition key and sort key can each have several
+ * attributes.
+ */
 function readGlobalIndexKeys(schema: GivenKeys, definitions: Definitions): KeySchema {
   const partitionCount = schema.filter(({ KeyType }) => KeyType === 'HASH').length;
   const sortCount = schema.length - partitionCount;
@@ -167,9 +177,8 @@ export function checkIndexes(keys: KeySchema, indexes: readonly SecondaryIndex[]
 }
 
 /**
- * Attributes that no key uses are refused, because a program that defines them means something else.
- *
- * @param keyed The table, and its indexes.
+ * Rejects attribute definitions that no key uses, as DynamoDB does.
+ * @param keyed The table and its indexes.
  * @throws {DynamoError} ValidationException
  */
 export function checkAllUsed(
@@ -188,10 +197,10 @@ export function checkAllUsed(
 }
 
 /**
- * The types that a new index of a table may use: those of the table's keys, and those that come with the index.
- *
- * @throws {DynamoError} ValidationException if the index needs an attribute with another type than an earlier
- * key has. Then no item could be written any more.
+ * Returns the attribute types that a new index may use: those of the existing keys, and those in
+ * the request.
+ * @throws {DynamoError} ValidationException if the index redefines the type of an existing key
+ * attribute, which would make it impossible to write that attribute
  */
 export function definitionsFor(
   request: IndexRequest,

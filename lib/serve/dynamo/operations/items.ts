@@ -1,4 +1,4 @@
-/** GetItem, PutItem, DeleteItem and UpdateItem. */
+/** The single-item operations GetItem, PutItem, DeleteItem and UpdateItem. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { validationError } from '../errors.ts';
@@ -60,7 +60,7 @@ export async function prepareUpdate(
   return prepareWrite(catalog, request, await planUpdate(catalog, request), true);
 }
 
-/** @param needsOld The new item or the answer depends on the old item. */
+/** @param needsOld True if the new item or the response depends on the old item. */
 function prepareWrite(
   catalog: Catalog,
   request: Conditional,
@@ -85,7 +85,10 @@ function prepareWrite(
   };
 }
 
-/** Whether a program can tell that the same write has come twice. */
+/**
+ * True if retrying this write would change the item or the response, that is, if the write is not
+ * idempotent.
+ */
 function isRetryObservable(
   request: Conditional,
   { decide, paths }: PlannedWrite,
@@ -96,14 +99,15 @@ function isRetryObservable(
     const second = { before: first.after, after: decide(first.after) };
     return !isDeepStrictEqual(outcomeOf(first), outcomeOf(second));
   } catch {
-    // Its condition does not hold any more.
+    // The retry would fail, usually because its condition no longer holds.
     return true;
   }
 }
 
 /**
- * If not, a PutItem saves the step that reads the old item, unless its table has a log. A DeleteItem always
- * reads it.
+ * True if the request has a condition, or returns something that depends on the old item. Otherwise
+ * a PutItem can skip the read, unless its table has a change log. A DeleteItem always reads the
+ * item.
  */
 function needsOldItem(request: Conditional): boolean {
   const { ConditionExpression, ReturnValues = 'NONE', ReturnConsumedCapacity } = request;

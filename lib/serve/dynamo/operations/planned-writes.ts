@@ -1,7 +1,9 @@
 /**
- * Plans the writes of PutItem, DeleteItem and UpdateItem, alone or in a transaction.
+ * Validates PutItem, DeleteItem and UpdateItem, alone or in a transaction, and turns each into a
+ * function from the old item to the new one.
  *
- * Of several mistakes the service names that of a value first, then that of an expression, then that which needs the table.
+ * The checks run in DynamoDB's order: attribute values first, then expressions, and then everything
+ * that needs the table.
  */
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import { applyUpdate } from '../expressions/apply-update.ts';
@@ -26,11 +28,14 @@ import type { DecideItem } from '../tables/table-items.ts';
 import { contentOf, emptyItem, type Item, readItem } from '../values/attribute-value.ts';
 import { checkItemSize } from '../values/item-size.ts';
 
-/** A write that was checked. */
+/** A validated write that is ready to be executed. */
 export interface PlannedWrite {
   readonly table: Table;
   readonly key: PrimaryKey;
-  /** @throws {DynamoError} ConditionalCheckFailedException, ValidationException */
+  /**
+   * Computes the new item from the old one.
+   * @throws {DynamoError} ConditionalCheckFailedException, ValidationException
+   */
   readonly decide: DecideItem;
   /** The paths that the write changes, for `ReturnValues`. Empty if it replaces the whole item. */
   readonly paths: readonly Path[];
@@ -75,7 +80,7 @@ export async function planDelete(catalog: Catalog, request: KeyRequest): Promise
   return { ...planned, decide };
 }
 
-/** A write that leaves the item as it is, and only has a condition. */
+/** Plans a `ConditionCheck`, which evaluates a condition and leaves the item unchanged. */
 export async function planCheck(catalog: Catalog, request: KeyRequest): Promise<PlannedWrite> {
   const given = readItem(request.Key);
   const check = readOwnCondition(request);
@@ -100,7 +105,7 @@ export async function planUpdate(
   const { keys, indexes } = table.record;
   checkKeyStays(keys, actions);
   checkIndexValues(indexes, actions);
-  // Where there is no item, an update that only removes creates none.
+  // An update that only removes attributes or set members does not create a missing item.
   const isRemoval =
     actions.length > 0 && actions.every(({ kind }) => kind === 'REMOVE' || kind === 'DELETE');
   const decide = (old: Item | undefined) => {
@@ -124,9 +129,9 @@ async function findKey(
 }
 
 /**
- * Reads the `ConditionExpression`, the last expression of its requests.
- *
- * @returns a check that throws ConditionalCheckFailedException
+ * Parses the `ConditionExpression`. It must be parsed last, because this also rejects unused
+ * placeholders.
+ * @returns a function that throws ConditionalCheckFailedException if the condition does not hold
  */
 function readOwnCondition(
   request: Conditional,
@@ -148,7 +153,10 @@ function readOwnCondition(
   };
 }
 
-/** Finds texts that cannot be keys of an index. What an expression computes is checked when it is written. */
+/**
+ * Rejects empty constants that are assigned to index key attributes. Computed values are checked
+ * when the item is written.
+ */
 function checkIndexValues(indexes: readonly SecondaryIndex[], actions: readonly Action[]): void {
   if (indexes.length === 0) return;
   for (const action of actions) {

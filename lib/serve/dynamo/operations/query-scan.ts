@@ -1,4 +1,6 @@
-/** Query and Scan: pages of items, filtered after they were read. */
+/**
+ * Query and Scan, with pagination. As in DynamoDB, filters are applied after a page has been read.
+ */
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import { readCondition } from '../expressions/condition.ts';
 import type { Condition } from '../expressions/condition-nodes.ts';
@@ -27,13 +29,15 @@ import { itemSize, PageSize } from '../values/item-size.ts';
 import { type CapacityMode, consumed, readUnits } from './capacity.ts';
 import { type StartKey, shownBy, type View, viewOf } from './views.ts';
 
-/** Chooses the items and the attributes to return. */
+/**
+ * The filter that selects the items to return, and the projection that selects their attributes.
+ */
 interface Output {
   readonly filter: Condition | null;
   readonly paths: readonly Path[] | null;
 }
 
-/** @param mayFilterKeys A filter may name keys too, as those of statements do. */
+/** @param mayFilterKeys Allows the filter to refer to key attributes, as PartiQL statements can. */
 export async function prepareQuery(
   catalog: Catalog,
   request: Query,
@@ -101,7 +105,7 @@ function rangeOf(keys: KeySchema, { sort }: KeyCondition): KeyRange {
   }
 }
 
-/** Finds what is wrong with the values of a starting key, whatever the table is. */
+/** Parses `ExclusiveStartKey`, and performs the checks that do not need the table's schema. */
 function readStartKey({ ExclusiveStartKey: given }: Query | Scan): Item | null {
   if (given === undefined) return null;
   try {
@@ -112,7 +116,10 @@ function readStartKey({ ExclusiveStartKey: given }: Query | Scan): Item | null {
   }
 }
 
-/** Where a further page begins. */
+/**
+ * Validates `ExclusiveStartKey` against the key condition, and returns the position at which the
+ * page starts.
+ */
 function readStart(item: Item, view: View, condition: KeyCondition): StartKey {
   const start = view.readStart(item);
   const isWithin = partitionAttributes(view.keys).every(({ name }, index) =>
@@ -169,7 +176,11 @@ export async function prepareScan(catalog: Catalog, request: Scan): Promise<Prep
   };
 }
 
-/** @throws {DynamoError} ValidationException if the view cannot show what the request asks for */
+/**
+ * Returns the table or index that a request reads.
+ * @throws {DynamoError} ValidationException if a global index cannot provide the requested
+ * attributes or consistency
+ */
 function readView(request: Query | Scan, table: Table, { paths }: Output): View {
   const view = viewOf(table, request.IndexName);
   const { index } = view;
@@ -189,7 +200,7 @@ function readView(request: Query | Scan, table: Table, { paths }: Output): View 
   throw invalidParameter(problem);
 }
 
-/** Attributes that a request asks for, and the index of the view lacks. */
+/** Returns the requested attributes that the view's index does not project. */
 function unprojectedAttributes(
   { index, keyNames }: View,
   paths: readonly Path[] | null,
@@ -223,7 +234,7 @@ function readOutput(request: Query | Scan, placeholders: Placeholders): Output {
   };
 }
 
-/** Conditions for keys belong to the key condition, which reads less. */
+/** Rejects a filter on key attributes, which belong in the key condition. */
 function checkFilter(filter: Condition | null, keys: KeySchema): void {
   if (filter === null) return;
   const names = namesOf(keys);
@@ -252,7 +263,8 @@ async function readPage(
   const isSmall = mayBeSmall(request, faults) && faults.draw('smallPages');
   const found: Item[] = [];
   let scannedCount = 0;
-  // A local index fetches whole items from its table if it lacks something of them.
+  // A local index fetches the full items from the table if it does not project all requested
+  // attributes.
   const isPartial = view.index?.kind === 'local' && view.index.projection !== 'ALL';
   const isFetching =
     isPartial &&
@@ -276,7 +288,7 @@ async function readPage(
       found.push(paths === null ? shown : project(shown, paths));
     }
     if (scannedCount < limit && !size.isFull) continue;
-    // There may be no more items. The service does not look either.
+    // Like DynamoDB, this returns a `LastEvaluatedKey` without checking whether more items follow.
     last = item;
     break;
   }
@@ -292,7 +304,10 @@ async function readPage(
   };
 }
 
-/** A program that asks for further pages comes to an end if only the first ones are small. */
+/**
+ * True if the `smallPages` fault may shorten this page. With `retriesSucceed`, only the first page
+ * is shortened.
+ */
 function mayBeSmall(
   { Limit: limit, ExclusiveStartKey: start }: Query | Scan,
   { options }: RequestFaults,

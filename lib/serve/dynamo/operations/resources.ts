@@ -1,6 +1,6 @@
 /**
- * Tags and policies, which requests attach to a table or a stream by its ARN. Policies are kept for tools that compare them,
- * and bar nobody.
+ * The operations on tags and resource-based policies, which address a table or stream by its ARN.
+ * Policies are stored for deployment tools that compare them, but are not enforced.
  */
 
 import { createHash } from 'node:crypto';
@@ -25,7 +25,11 @@ import type { Catalog } from '../tables/catalog.ts';
 import type { ResourcePolicy, TableRecord } from '../tables/table-record.ts';
 import { withoutTags, withTags } from '../tables/tags.ts';
 
-/** The same text has the same revision, as at the service. @throws {DynamoError} ValidationException */
+/**
+ * Validates a policy and assigns its revision. As in DynamoDB, equal documents have equal
+ * revisions.
+ * @throws {DynamoError} ValidationException
+ */
 export function newPolicy(text: string): ResourcePolicy {
   checkDocument(text);
   return { text, revision: createHash('sha256').update(text).digest('hex').slice(0, 32) };
@@ -33,7 +37,7 @@ export function newPolicy(text: string): ResourcePolicy {
 
 interface Resource {
   readonly record: TableRecord;
-  /** Without the region that the request has named. */
+  /** The resource's canonical ARN, regardless of the region in the request. */
   readonly arn: string;
 }
 
@@ -61,7 +65,7 @@ function checkRevision(
   arn: string,
   expected: string | undefined,
 ): void {
-  // With this one there must be no policy yet.
+  // The expected revision `NO_POLICY` requires that no policy exists yet.
   const none = expected === 'NO_POLICY';
   if (expected === undefined || (none ? policy === undefined : policy?.revision === expected)) {
     return;
@@ -74,13 +78,16 @@ function notFound(arn: string): DynamoError {
   return new DynamoError('PolicyNotFoundException', problem);
 }
 
-/** What it says is up to the service. @throws {DynamoError} ValidationException if it is no JSON object */
+/**
+ * Checks that a policy is a JSON object. Its content is not validated.
+ * @throws {DynamoError} ValidationException
+ */
 function checkDocument(text: string): void {
   try {
     const document: unknown = JSON.parse(text);
     if (typeof document === 'object' && document !== null && !Array.isArray(document)) return;
   } catch {
-    // It is no JSON at all.
+    // Invalid JSON gets the same error as other invalid documents.
   }
   throw validationError('Invalid policy document');
 }
@@ -127,7 +134,7 @@ async function findTagged(catalog: Catalog, arn: string): Promise<TableRecord> {
   if (!isArn(arn)) throw invalidParameter(`ARNs must start with 'arn:': ${arn}`);
   const found = readTableArn(arn);
   if (found === null) {
-    // Indexes have ARNs of their own, but no tags.
+    // Indexes have their own ARNs, but cannot be tagged.
     throw invalidParameter(
       arn.includes(':table/')
         ? `Invalid resource arn provided, only table or stream is accepted. Provided resource arn: ${arn}`

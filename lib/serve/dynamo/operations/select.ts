@@ -1,6 +1,6 @@
 /**
- * SELECT statements: a Scan, or a Query for each partition key that the condition names. Their pages
- * become pages of the statement.
+ * Executes a PartiQL SELECT as a Scan, or as one Query for each partition key in its condition.
+ * Their pages are combined into the pages of the statement.
  */
 import { validationError } from '../errors.ts';
 import { type Path, valueAt } from '../expressions/paths.ts';
@@ -17,14 +17,14 @@ import { addCapacities } from './capacity.ts';
 import { digestOf } from './digests.ts';
 import { prepareQuery, prepareScan } from './query-scan.ts';
 
-/** A page ends when it has this much. */
+/** A page ends once its items reach this size. */
 const PAGE_BYTES_MAX = 1024 * 1024;
-/** Partition keys that a page is made from. */
+/** The maximum number of partition keys that one page queries. */
 const PAGE_QUERY_COUNT_MAX = 10;
 
 const DIGEST_BYTES = 16;
 
-/** Where a page begins: the number of the Query, and the key after which it goes on. */
+/** The start of a page: the index of the Query, and the key after which that Query resumes. */
 interface Position {
   readonly index: number;
   readonly after: Item | null;
@@ -96,7 +96,7 @@ function sourceOf(
   if (index.kind === 'global' && isConsistent) {
     throw validationError('Strongly consistent read is not supported on Global Secondary Indexes');
   }
-  // A local index finds the attributes that it lacks in the table, if the statement names them.
+  // A local index fetches unprojected attributes from the table if the statement lists its columns.
   const isWhole = index.kind === 'local' && paths !== null;
   const choice = isWhole ? ({ Select: 'ALL_ATTRIBUTES' } as const) : {};
   return { keys: index.keys, request: { TableName, IndexName, ...choice } };
@@ -124,7 +124,10 @@ function checkPage(
   return prepareQuery(catalog, { ...request, ...range }, true);
 }
 
-/** All reads of a statement share a draw, which is made before the first one begins. */
+/**
+ * Decides once whether a statement is a stale read, so that all of its queries use the same
+ * decision.
+ */
 function shareDraw(faults: RequestFaults, isConsistent: boolean | undefined): RequestFaults {
   const isStale = !isConsistent && faults.draw('staleReads');
   return { ...faults, draw: (kind) => kind === 'staleReads' && isStale };
@@ -156,8 +159,8 @@ function columnsOf(item: Item, paths: readonly Path[]): Item {
 }
 
 /**
- * A token is a digest and the position as JSON. It holds all that it stands for, so it outlives the
- * server.
+ * Encodes a `NextToken` as a checksum followed by the position in JSON. The token is stateless, so
+ * it stays valid across server restarts.
  */
 function writeToken(request: ExecuteStatement, { index, after }: Position): string {
   const position = JSON.stringify([index, after]);
@@ -172,12 +175,12 @@ function readToken(request: ExecuteStatement, count: number): Position {
   const [index, after] = checksumOf(request, position).equals(token.subarray(0, DIGEST_BYTES))
     ? (JSON.parse(position) as [number, Item | null])
     : [count, null];
-  // The table may have been created anew, with another key.
+  // The index can be out of range if the table was re-created with a different key schema.
   if (index < count) return { index, after };
   throw validationError('NextToken does not match request');
 }
 
-/** Belongs to one statement with its parameters, and to one position. */
+/** Returns the checksum that binds a token's position to one statement and its parameters. */
 function checksumOf({ Statement, Parameters }: ExecuteStatement, position: string): Buffer {
   return digestOf([Statement, Parameters, position]).subarray(0, DIGEST_BYTES);
 }

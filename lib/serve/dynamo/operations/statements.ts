@@ -1,6 +1,7 @@
 /**
- * ExecuteStatement, BatchExecuteStatement and ExecuteTransaction: PartiQL, turned into the requests that do the same. The
- * statements of a transaction all read, or all write together or not at all.
+ * The PartiQL operations ExecuteStatement, BatchExecuteStatement and ExecuteTransaction. Each
+ * statement is translated into the equivalent item request. The statements of a batch or
+ * transaction must be all reads or all writes.
  */
 import { codeOf, DynamoError, toDynamoError, validationError } from '../errors.ts';
 import { findItem } from '../partiql/find-keys.ts';
@@ -27,15 +28,20 @@ import { type PlannedWrite, planCheck, planDelete, planPut, planUpdate } from '.
 import { prepareSelect } from './select.ts';
 import { checkAll, prepareTransactGet, prepareTransaction } from './transactions.ts';
 
-/** The operation that a statement stands for. */
+/** The item operation that a statement translates to. */
 interface Plan {
   readonly kind: 'Read' | 'Write';
   readonly table: string;
-  /** The name of the index that the statement reads; `null` for the table. */
+  /** The name of the index that the statement reads, or `null` for the table. */
   readonly index: string | null;
-  /** The item that it is about, if it names the whole key. */
+  /**
+   * The key of the statement's item, or `null` if the statement does not specify a complete key.
+   */
   readonly key: Item | null;
-  /** @throws {DynamoError} what the requests throw that the statement stands for */
+  /**
+   * Validates and prepares the equivalent request.
+   * @throws {DynamoError} the validation errors of that request
+   */
   check(): Promise<PreparedRequest>;
 }
 
@@ -79,7 +85,7 @@ async function plan(catalog: Catalog, request: ExecuteStatement): Promise<Plan> 
   }
   const { record } = await catalog.table(statement.table);
   if (statement.kind === 'SELECT') {
-    // An index may have several items for a key.
+    // Index keys are not unique, so a SELECT on an index never identifies a single item.
     const found = statement.index === null ? findItem(statement.where, record.keys) : null;
     const key = found?.key ?? null;
     const check = () => prepareSelect(catalog, record, statement, request);
@@ -125,14 +131,14 @@ function duplicateItem(): DynamoError {
   return new DynamoError('DuplicateItemException', 'Duplicate primary key exists in table');
 }
 
-/** A statement of a batch, as far as it got. */
+/** One statement of a batch, which is either prepared or has failed validation. */
 interface Member {
   readonly plan?: Plan;
   readonly perform?: PreparedRequest;
   readonly error?: DynamoError;
 }
 
-/** Each statement succeeds or fails by itself. */
+/** Executes a batch, in which each statement succeeds or fails independently. */
 export async function batchExecuteStatement(
   catalog: Catalog,
   { Statements: statements, ReturnConsumedCapacity: mode = 'NONE' }: BatchExecuteStatement,
@@ -190,7 +196,7 @@ async function checkMember(catalog: Catalog, request: ExecuteStatement): Promise
 function describeError(error: DynamoError, plan: Plan | undefined): object {
   const { Item: item } = error.members;
   const described = { Code: codeOf(error), Message: error.message };
-  // Errors name the table if the statement got as far as an item.
+  // The error includes the table name only if the statement's key could be determined.
   const table = plan === undefined || plan.key === null ? {} : { TableName: plan.table };
   return { Error: { ...described, ...(item ? { Item: item } : {}) }, ...table };
 }
@@ -228,7 +234,7 @@ export async function executeTransaction(
   return withFaults(catalog, perform, target, context);
 }
 
-/** Mistakes that can be seen without a table are told with the number of their statement. */
+/** Runs a validation step, and prefixes its error with the statement's index in the transaction. */
 function inStatement<T>(index: number, read: () => T): T {
   try {
     return read();
@@ -255,9 +261,8 @@ function checkForm(statement: Statement): void {
 }
 
 /**
- * Does something for each statement.
- *
- * @throws {DynamoError} TransactionCanceledException with all that went wrong
+ * Runs a function for each statement concurrently.
+ * @throws {DynamoError} TransactionCanceledException with the errors of all statements
  */
 async function forEach<T, R>(
   parts: readonly T[],
@@ -315,7 +320,10 @@ async function checkWrites(
   return async (faults) => ({ Responses: [], ...(await perform(faults)) });
 }
 
-/** Keys that do not fit are told in the words of requests, not in those of single statements. */
+/**
+ * Translates a write in a transaction. An invalid key gets the error message of the item API
+ * instead of PartiQL's.
+ */
 function writeOf(
   statement: Exclude<Changing, { kind: 'EXISTS' }>,
   { record }: Table,

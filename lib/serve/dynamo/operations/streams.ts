@@ -1,6 +1,7 @@
 /**
- * ListStreams, DescribeStream, GetShardIterator and GetRecords. A stream has one shard, which ends when the
- * stream is switched off.
+ * The DynamoDB Streams operations ListStreams, DescribeStream, GetShardIterator and GetRecords,
+ * which read a table's change log. A stream has a single shard, which closes when the stream is
+ * disabled.
  */
 import type { NumberedChange } from '../changes/change-log.ts';
 import { DynamoError, validationError } from '../errors.ts';
@@ -27,7 +28,7 @@ import { describeKeys } from './describe-table.ts';
 
 const LIST_COUNT_MAX = 100;
 const RECORD_COUNT_MAX = 1000;
-/** The service ends a page at this size. */
+/** DynamoDB ends a page of stream records at this size. */
 const RECORD_BYTES_MAX = 1024 * 1024;
 
 const SHARD_ID = 'shardId-00000000000000000001-00000000';
@@ -36,7 +37,7 @@ interface Stream {
   readonly table: Table;
   readonly view: StreamView;
   readonly startMs: number;
-  /** The number of its last change. Infinite while the stream is on. */
+  /** The sequence number of the stream's last change, or `Infinity` while the stream is enabled. */
   readonly lastNumber: number;
 }
 
@@ -78,7 +79,7 @@ export async function listStreams(catalog: Catalog, request: ListStreams): Promi
   let last = '';
   for (const name of names) {
     const table = await catalog.find(name);
-    // Programs often take the first stream of a table, so that is the present one.
+    // The current stream is listed first, because applications often use a table's first stream.
     for (const { label } of table ? streamsOf(table.record) : []) {
       if (name === after?.table && label >= after.label) continue;
       if (streams.length === limit) return { Streams: streams, LastEvaluatedStreamArn: last };
@@ -148,19 +149,20 @@ export async function getRecords(catalog: Catalog, request: GetRecords): Promise
   const [arn, after] = readIterator(iterator);
   const stream = await findStream(catalog, arn);
   const { lastNumber, table } = stream;
-  // Of the last changes of a stream some may still be under way.
+  // The last changes of a disabled stream may still be in flight.
   const isComplete = (await table.log.settled()) >= lastNumber;
   const records: object[] = [];
   let last = after;
   let bytes = 0;
   let hasMore = true;
-  // Programs take an empty page for the present end.
+  // Clients treat an empty page as the current end of the stream, so skipped changes must not
+  // produce one.
   while (records.length === 0 && hasMore) {
     hasMore = false;
     for await (const change of table.log.read(last, limit, lastNumber)) {
       hasMore = true;
       last = change.number;
-      // The log may be older than the stream, because indexes need it too.
+      // The log can contain changes from an earlier stream of the table.
       if (change.timeMs < stream.startMs) continue;
       const size = itemSize(change.before ?? {}) + itemSize(change.after ?? {});
       records.push(describeChange(stream, change, size));
@@ -196,14 +198,14 @@ function describeChange(
       SizeBytes: size,
       StreamViewType: view,
     },
-    // Programs tell by this that nobody has deleted the item.
+    // Applications recognize TTL deletions by this identity.
     ...(isExpiry
       ? { userIdentity: { Type: 'Service', PrincipalId: 'dynamodb.amazonaws.com' } }
       : {}),
   };
 }
 
-/** Sequence numbers have 21 digits or more. */
+/** Formats a sequence number. DynamoDB's have at least 21 digits. */
 function textOf(number: number): string {
   return String(number).padStart(21, '0');
 }
@@ -224,7 +226,7 @@ function readIterator(text: string): readonly [arn: string, after: number] {
     const [arn, after] = JSON.parse(Buffer.from(text, 'base64url').toString()) as unknown[];
     if (typeof arn === 'string' && Number.isSafeInteger(after)) return [arn, after as number];
   } catch {
-    // It says the same as any other text that is no iterator.
+    // Invalid JSON gets the same error as any other invalid iterator.
   }
   throw validationError('Invalid ShardIterator');
 }

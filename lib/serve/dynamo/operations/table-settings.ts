@@ -1,4 +1,7 @@
-/** Reads what `CreateTable` says, and what `UpdateTable` says in the same words: also the throughput of a table or an index. */
+/**
+ * Parses and validates the settings of `CreateTable`, including the throughput of tables and
+ * indexes. `UpdateTable` shares these checks.
+ */
 
 import { dateAt, hostTime } from '../../../../workers/system/host-time.ts';
 import { invalidParameter, validationError } from '../errors.ts';
@@ -28,10 +31,10 @@ import {
 } from './index-settings.ts';
 import { newPolicy } from './resources.ts';
 
-/** More than any account has. */
+/** The maximum number of capacity units, which is above the quota of any AWS account. */
 const UNITS_MAX = 2 ** 31 - 1;
 
-/** In an update it takes a limit away. */
+/** The value that removes an on-demand throughput limit in `UpdateTable`. */
 export const NO_LIMIT = -1;
 
 const INITIAL =
@@ -40,8 +43,8 @@ const INITIAL =
 type BillingMode = TableSettings['billingMode'];
 
 /**
- * Of several mistakes the service names the first in this order.
- *
+ * Returns the settings of a new table. The checks run in DynamoDB's order, so the same error is
+ * reported first.
  * @throws {DynamoError} ValidationException
  */
 export function readSettings(request: CreateTable): TableSettings {
@@ -102,7 +105,10 @@ type DescriptiveSettings = Pick<
   'TableClass' | 'SSESpecification' | 'OnDemandThroughput' | 'WarmThroughput'
 >;
 
-/** Settings that change nothing here. `DescribeTable` shows them, because tools compare them with their plans. */
+/**
+ * Parses the settings that Ringlet mainly stores for `DescribeTable`, because deployment tools
+ * compare them with their configuration.
+ */
 export function readDescriptiveSettings(request: DescriptiveSettings): Partial<TableSettings> {
   const { TableClass, SSESpecification, OnDemandThroughput, WarmThroughput } = request;
   return {
@@ -115,7 +121,7 @@ export function readDescriptiveSettings(request: DescriptiveSettings): Partial<T
 
 const OWN_KEY = 'alias/aws/dynamodb';
 
-/** @returns the key that a program has chosen; `null` for that of the service, which all tables have */
+/** Returns the KMS key that the request selects, or `null` for DynamoDB's default encryption. */
 function readEncryption(given: EncryptionRequest): string | null {
   const { Enabled: isEnabled = false, SSEType: type, KMSMasterKeyId: key } = given;
   if (!isEnabled && (type ?? key) !== undefined) {
@@ -145,7 +151,9 @@ export function readUnits(billingMode: BillingMode, units: ThroughputRequest | u
   return unitsOf(units);
 }
 
-/** Messages about a stream without a view, and about a view without a stream. */
+/**
+ * The error messages for an enabled stream without a view type, and for a disabled stream with one.
+ */
 interface StreamProblems {
   readonly noView: string;
   readonly needlessView: string;
@@ -173,8 +181,9 @@ export function checkThroughput(units: ThroughputRequest | undefined): void {
 }
 
 /**
- * @param index Its name; `null` for the table.
- * @param others Numbers that are no limits and yet may be given.
+ * Validates on-demand throughput limits.
+ * @param index The index name, or `null` for the table.
+ * @param others Special values that are allowed in addition to positive limits.
  * @throws {DynamoError} ValidationException
  */
 export function checkOnDemand(
@@ -203,10 +212,9 @@ const warmNames = [
 ] as const;
 
 /**
- * Warm throughput can only grow.
- *
- * @param index Its name; `null` for the table.
- * @param present The throughput of the table or index.
+ * Validates warm throughput, which can only increase.
+ * @param index The index name, or `null` for the table.
+ * @param present The current throughput of the table or index.
  * @throws {DynamoError} ValidationException
  */
 export function checkWarm(
@@ -231,7 +239,10 @@ export function checkWarm(
   }
 }
 
-/** Checks the throughput of an index that is being created. @throws {DynamoError} ValidationException */
+/**
+ * Validates the throughput of a new index.
+ * @throws {DynamoError} ValidationException
+ */
 export function checkNewIndex(billingMode: BillingMode, request: IndexRequest): void {
   const { IndexName: name, ProvisionedThroughput: units } = request;
   checkThroughput(units);

@@ -1,4 +1,7 @@
-/** CreateTable, UpdateTable, DescribeTable, ListTables, DeleteTable, and the time to live of a table. */
+/**
+ * The table operations CreateTable, UpdateTable, DescribeTable, ListTables, DeleteTable,
+ * UpdateTimeToLive and DescribeTimeToLive.
+ */
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
 import type {
   CreateTable,
@@ -19,7 +22,7 @@ const LIST_COUNT_MAX = 100;
 
 export async function createTable(catalog: Catalog, request: CreateTable): Promise<object> {
   const record = await catalog.create(request.TableName, readSettings(request));
-  // Programs must wait until it is active, as they must with the service.
+  // The response says CREATING, so applications must wait for the table as they do with DynamoDB.
   return { TableDescription: describeRecord(record, 'CREATING') };
 }
 
@@ -36,7 +39,7 @@ export async function describeTable(
 export async function updateTable(catalog: Catalog, request: UpdateTable): Promise<object> {
   checkUpdate(request);
   const { record: old, log } = await findTable(catalog, request.TableName);
-  // If a stream ends, it has all changes that were answered before.
+  // A stream that this request disables must include all changes that were acknowledged before it.
   const lastNumber = request.StreamSpecification === undefined ? 0 : await log.last();
   const change = (present: TableRecord) => applyTableUpdate(present, request, lastNumber);
   const { record, counts } = await catalog.update(old.name, change);
@@ -95,7 +98,10 @@ export async function describeTimeToLive(
   return { TimeToLiveDescription: { TimeToLiveStatus: status, ...attribute } };
 }
 
-/** Unlike operations on items, those on tables name the table in their error. */
+/**
+ * Looks up a table. Unlike item operations, table operations include the name in the not-found
+ * error.
+ */
 export async function findTable(catalog: Catalog, name: string): Promise<Table> {
   const table = await catalog.find(name);
   if (table !== undefined) return table;
@@ -113,8 +119,8 @@ export async function listTables(
   return { TableNames: page, ...next };
 }
 
-// Mistakes of an `UpdateTable` that can be seen without the table. The service takes one kind of change in a
-// request, and few together.
+// The checks of `UpdateTable` that do not need the table. DynamoDB allows only a few kinds of
+// changes to be combined in one request.
 
 /** @throws {DynamoError} ValidationException */
 function checkUpdate(request: UpdateTable): void {
@@ -167,17 +173,21 @@ function checkIndexUpdates(updates: readonly IndexUpdate[]): void {
   }
 }
 
-/** Changes that have a request for themselves. Of several the service names the first. */
+/**
+ * The changes that must be the only one in their request, in the order in which DynamoDB reports
+ * them.
+ */
 const exclusiveChanges: readonly (readonly [Change, string])[] = [
   ['SSESpecification', 'Server-Side Encryption modification'],
   ['TableClass', 'TableClass modification'],
   ['DeletionProtectionEnabled', 'DeletionProtection modification'],
 ];
 
-/** @returns why the changes of a request cannot be made together */
+/** Returns the error message if a request's changes cannot be combined, or `null`. */
 function problemOfCombination(request: UpdateTable, changes: readonly Change[]): string | null {
   const has = (...names: readonly Change[]) => names.some((name) => changes.includes(name));
-  // The service refuses this. Programs of earlier releases may do it.
+  // DynamoDB rejects this combination, but earlier Ringlet releases accepted it, so it stays
+  // allowed.
   const isGrandfathered =
     changes.length === 2 && has('DeletionProtectionEnabled') && has('BillingMode');
   const exclusive =

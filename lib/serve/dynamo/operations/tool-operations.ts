@@ -1,8 +1,9 @@
 /**
- * Questions of deployment tools and consoles about an account, and about a table besides its description.
+ * The operations that deployment tools and consoles call to inspect an account and a table's
+ * ancillary settings.
  *
- * Invariant: nothing is said to exist that does not. So lists of exports are empty, and whoever wants to make one is
- * refused: see `request-handler.ts`.
+ * Invariant: a response never claims that an unsupported resource exists. For example, the list of
+ * exports is empty, and `request-handler.ts` rejects requests to create one.
  */
 
 import { DynamoError, type DynamoErrorType, validationError } from '../errors.ts';
@@ -20,7 +21,7 @@ import { findTable } from './tables.ts';
 
 const RECOVERY_DAYS = 35;
 
-/** The service gives its own address for a day. */
+/** DynamoDB lets clients cache its endpoint for one day. */
 const CACHE_MINUTES = 1440;
 
 export async function describeBackups(
@@ -30,7 +31,10 @@ export async function describeBackups(
   return describeRecovery((await findBackedUp(catalog, name)).record);
 }
 
-/** Only the setting is kept, for tools that compare it. No moment of the past can be restored: see `backups.ts`. */
+/**
+ * Stores the point-in-time recovery setting for tools that compare it. Past states cannot be
+ * restored (see `backups.ts`).
+ */
 export async function updateBackups(
   catalog: Catalog,
   { TableName: name, PointInTimeRecoverySpecification: given }: UpdateContinuousBackups,
@@ -52,7 +56,8 @@ export async function updateBackups(
 function describeRecovery({ recoveryDays: days = null }: TableRecord): object {
   return {
     ContinuousBackupsDescription: {
-      // The service says so of every table. What programs switch is the recovery.
+      // DynamoDB reports ENABLED for every table. Only point-in-time recovery can be switched on
+      // and off.
       ContinuousBackupsStatus: 'ENABLED',
       PointInTimeRecoveryDescription: {
         PointInTimeRecoveryStatus: days === null ? 'DISABLED' : 'ENABLED',
@@ -70,7 +75,7 @@ export async function describeContributorInsights(
   return { ...describeInsights(record, IndexName), ContributorInsightsRuleList: [] };
 }
 
-/** Only the setting is kept, for tools that compare it. Nothing is counted. */
+/** Stores the Contributor Insights setting for tools that compare it. No metrics are collected. */
 export async function updateInsights(
   catalog: Catalog,
   { TableName, IndexName, ...request }: UpdateContributorInsights,
@@ -90,7 +95,7 @@ export async function listInsights(
   { TableName }: ListContributorInsights,
 ): Promise<object> {
   const names = TableName === undefined ? await catalog.names(undefined) : [TableName];
-  // A table may be deleted meanwhile.
+  // A listed table may be deleted concurrently, so it may not be found.
   const tables = await Promise.all(names.map((name) => catalog.find(name)));
   const summaries = tables.flatMap((table) =>
     Object.keys(table?.record.insights ?? {}).map((name) =>
@@ -131,7 +136,10 @@ export async function describeStreamingDestination(
   return { TableName: record.name, KinesisDataStreamDestinations: [] };
 }
 
-/** A table without replicas in other regions has nothing that scales by itself. */
+/**
+ * Describes replica auto scaling. The list is empty, because tables have no replicas in other
+ * regions.
+ */
 export async function describeReplicaScaling(
   catalog: Catalog,
   { TableName }: NamedTable,
@@ -142,17 +150,20 @@ export async function describeReplicaScaling(
   };
 }
 
-/** Answers a question about something that is never there. @param what As in the message, such as `Export`. */
+/**
+ * Creates an operation that describes a kind of resource that never exists in Ringlet.
+ * @param what The resource's name in the error message, such as `Export`.
+ */
 export const neverFound =
   <Name extends string>(type: DynamoErrorType, what: string, member: Name) =>
   async (_catalogue: Catalog, request: Readonly<Record<Name, string>>): Promise<object> => {
     throw new DynamoError(type, `${what} not found: ${request[member]}`);
   };
 
-/** Answers a request for a list that is always empty. */
+/** Creates a list operation whose result is always empty. */
 export const emptyList = (member: string) => async (): Promise<object> => ({ [member]: [] });
 
-/** The service's own limits. Nothing here enforces them. */
+/** Returns DynamoDB's default quotas. Ringlet does not enforce them. */
 export async function describeLimits(): Promise<object> {
   return {
     AccountMaxReadCapacityUnits: 80_000,
@@ -162,7 +173,7 @@ export async function describeLimits(): Promise<object> {
   };
 }
 
-/** Tells programs which address to use: the one that they have. */
+/** Implements endpoint discovery by returning the address that the client already uses. */
 export function describeEndpoints(address: string): object {
   return { Endpoints: [{ Address: address, CachePeriodInMinutes: CACHE_MINUTES }] };
 }

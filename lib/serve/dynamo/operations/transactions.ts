@@ -1,4 +1,4 @@
-/** TransactWriteItems and TransactGetItems: all of their items, or none. */
+/** TransactWriteItems and TransactGetItems, which write or read several items atomically. */
 import { commitInParts } from '../changes/partial-commits.ts';
 import { conflict } from '../changes/transaction-locks.ts';
 import {
@@ -37,7 +37,7 @@ import {
   planUpdate,
 } from './planned-writes.ts';
 
-/** The most bytes of all items together. */
+/** The maximum total size of a transaction's items. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export async function prepareTransactWrite(
@@ -49,10 +49,9 @@ export async function prepareTransactWrite(
 }
 
 /**
- * Awaits the parts of a transaction.
- *
- * @throws {DynamoError} TransactionCanceledException that says of each part whether it fits its table; any other
- * mistake by itself
+ * Awaits the validation of all parts of a transaction.
+ * @throws {DynamoError} TransactionCanceledException with one reason for each part if any part does
+ * not match its table's schema. Other errors are thrown unchanged.
  */
 async function allOrCancel<T>(parts: readonly Promise<T>[]): Promise<readonly T[]> {
   const mismatches: (DynamoError | null)[] = parts.map(() => null);
@@ -88,7 +87,10 @@ interface TransactOptions {
   readonly ReturnConsumedCapacity?: CapacityMode;
 }
 
-/** Writes that were checked take place as one. @throws {DynamoError} ValidationException */
+/**
+ * Prepares validated writes for execution as one atomic transaction.
+ * @throws {DynamoError} ValidationException
+ */
 export function prepareTransaction(
   catalog: Catalog,
   planned: readonly PlannedWrite[],
@@ -97,7 +99,8 @@ export function prepareTransaction(
   const refs = planned.map(({ table: { items }, key }) => ({ items, key }));
   checkDistinct(refs);
   const { ClientRequestToken: token, ReturnConsumedCapacity: mode } = request;
-  // Faults may ask for the capacity at one attempt, and not at the next.
+  // The digest excludes `ReturnConsumedCapacity`, which throttling may add to one attempt but not
+  // to its retry.
   const content = { ...request, ReturnConsumedCapacity: undefined };
   const digest = token === undefined ? '' : digestOf(content).toString('base64');
   const tables = [...new Set(planned.map(({ table }) => table.record))];
@@ -106,9 +109,9 @@ export function prepareTransaction(
     if (!createsAllItems && faults.draw('conflicts')) {
       throw conflictOf(refs.map((_, index) => index === 0));
     }
-    // All items are decided before the answer says which of them are in the way.
+    // Every item is evaluated, because the response has a cancellation reason for each one.
     const errors: (DynamoError | null)[] = [];
-    /** For each item the size before or after the write, whichever is larger. */
+    /** For each item, the larger of its sizes before and after the write. */
     const sizes: number[] = [];
     const changes = refs.map((ref, index) => ({
       ...ref,
@@ -136,15 +139,16 @@ export function prepareTransaction(
       const work = isPartial ? () => commitInParts(changes, check, faults, commit) : commit;
       return catalog.transactionLocks.run(refs, conflictOf, work);
     });
-    // Without a token a transaction that comes again is another one.
+    // A retry is idempotent only if the request has a client token.
     faults.reportRetryEffect?.(token === undefined);
     return consumedBy(planned, mode, (index) => 2 * writeUnits(sizes[index] ?? 0));
   };
 }
 
 /**
- * @param errors One for each item, or `null`.
- * @throws {DynamoError} TransactionCanceledException if there is an error
+ * Cancels a transaction if any of its items has an error.
+ * @param errors The error of each item, or `null`.
+ * @throws {DynamoError} TransactionCanceledException
  */
 export function checkAll(errors: readonly (DynamoError | null)[]): void {
   if (errors.some((error) => error !== null)) throw canceled(errors);

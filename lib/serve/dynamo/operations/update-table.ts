@@ -1,6 +1,6 @@
 /**
- * Carries out `UpdateTable`. A change is checked against the whole table, and one that changes
- * nothing is refused, as the service does it.
+ * Applies an `UpdateTable` request to a table record. The change is validated against the whole
+ * table. As in DynamoDB, a request that would change nothing is rejected.
  */
 
 import { DynamoError, invalidParameter, validationError } from '../errors.ts';
@@ -28,7 +28,9 @@ import {
 } from './table-settings.ts';
 
 /**
- * @param lastNumber The number of the last change that a stream has if it ends.
+ * Returns the updated table record.
+ * @param lastNumber The sequence number of the stream's last change, in case the request disables
+ * the stream.
  * @throws {DynamoError} ValidationException, ResourceNotFoundException, LimitExceededException
  */
 export function applyTableUpdate(
@@ -71,7 +73,7 @@ function changedDescriptiveSettings(
     throw invalidParameter('Table is already encrypted by default');
   }
   const { encryptionKey: key } = next;
-  // The service compares only the ARN: an alias may lead to another key by now.
+  // DynamoDB compares only ARNs, because an alias may point to a different key by now.
   if (key && isArn(key) && record.encryptionKey && keyArnOf(record.encryptionKey) === key) {
     throw invalidParameter(
       'Table is already encrypted with given KMSMasterKeyId. Use KMSMasterKeyId parameter if you want to change Master Key',
@@ -80,7 +82,10 @@ function changedDescriptiveSettings(
   return { ...next, ...mergedLimits(record, request) };
 }
 
-/** The limits after a request. Those that it does not name stay as they are. */
+/**
+ * Merges a request's on-demand and warm throughput limits into the current ones. Omitted limits are
+ * unchanged.
+ */
 function mergedLimits(
   { onDemand, warm }: Throughput,
   {
@@ -94,7 +99,10 @@ function mergedLimits(
   };
 }
 
-/** @param what `table`, or `index` with its name. */
+/**
+ * Rejects a provisioned throughput that equals the current one.
+ * @param what `table`, or `index` followed by the index name.
+ */
 function checkDifference(
   what: string,
   { readUnits, writeUnits }: Throughput,

@@ -1,6 +1,7 @@
 /**
- * The sources of Query and Scan: a table, or one of its indexes. They list items as they are, or as they were before the
- * changes that a read misses.
+ * Views, which give Query and Scan one interface to a table, a global index or a local index. A
+ * view lists items in key order. For a stale read or a partly visible transaction, it substitutes
+ * other versions of the affected items.
  */
 import type { IndexQuery } from '../../../index.ts';
 import type { RecentChange, ReplicationLag } from '../changes/recent-changes.ts';
@@ -35,7 +36,10 @@ import type { Item } from '../values/attribute-value.ts';
 interface ScanOptions {
   readonly limit: number | undefined;
   readonly consistency: ReadConsistency;
-  /** Reading ends when its client has gone. A local index may read a whole table for a page. */
+  /**
+   * The read stops if this client disconnects. One page of a local index can require reading the
+   * whole table.
+   */
   readonly client?: RequestFaults['client'];
 }
 
@@ -43,7 +47,9 @@ interface QueryOptions extends ScanOptions {
   readonly reverse: boolean;
 }
 
-/** Where a further page begins: after an item, which has a place in the view and a key of its own. */
+/**
+ * The last item of the previous page, identified by its key in the view and its key in the table.
+ */
 export interface StartKey {
   readonly viewKey: PrimaryKey;
   readonly tableKey: PrimaryKey;
@@ -51,13 +57,16 @@ export interface StartKey {
 
 export interface View {
   readonly keys: KeySchema;
-  /** `null` for the table itself. */
+  /** The index, or `null` for the base table. */
   readonly index: SecondaryIndex | null;
-  /** The attributes of `LastEvaluatedKey`. */
+  /** The names of the attributes in `LastEvaluatedKey`. */
   readonly keyNames: readonly string[];
-  /** Reads an `ExclusiveStartKey`. @throws {DynamoError} ValidationException */
+  /**
+   * Parses an `ExclusiveStartKey`.
+   * @throws {DynamoError} ValidationException
+   */
   readStart(given: Item): StartKey;
-  /** The items of a partition key in order, those after `start` alone. */
+  /** Lists the items of a partition key in sort key order, beginning after `start`. */
   query(
     partition: Uint8Array,
     range: KeyRange,
@@ -94,7 +103,7 @@ function tableView(table: Table): View {
     },
     query(partition, range, start, options) {
       const { consistency } = options;
-      // An item without a sort key is alone in its partition, and in no group of the map.
+      // Without a sort key, a partition key has a single item, which is not stored in a map group.
       if (keys.sort === null) return single(table, partition, start, consistency);
       const wanted = afterStart(range, start, options.reverse);
       return queryTable(table, partition, wanted, options, consistency);
@@ -115,7 +124,10 @@ async function* single(
   if (item !== undefined) yield item;
 }
 
-/** The start is within the range, so it replaces the bound on its side. */
+/**
+ * Narrows a range to the keys after `start`. The start key lies within the range, so it replaces
+ * one bound.
+ */
 function afterStart(range: SortRange, start: StartKey | null, reverse: boolean): SortRange {
   if (start === null) return range;
   const sort = start.viewKey.sort!;
@@ -155,8 +167,8 @@ function indexView(table: Table, index: SecondaryIndex): View {
 }
 
 /**
- * A local index orders the items of one partition key when it is read. So it is as current as the table,
- * and costs nothing when items are written.
+ * Sorts the items of one partition key by a local index at read time. A local index is therefore
+ * always consistent with its table, and adds no cost to writes.
  */
 async function* sortedBy(
   index: SecondaryIndex,
@@ -176,7 +188,7 @@ async function* sortedBy(
   for (const { item } of found) yield item;
 }
 
-/** Items of the table that the index has, in the order of the table. */
+/** Scans a local index by listing the items that have its key attributes, in table order. */
 async function* localScan(
   table: Table,
   index: SecondaryIndex,
@@ -196,7 +208,7 @@ async function* localScan(
   }
 }
 
-/** An item as the view shows it. */
+/** Applies a local index's projection to an item. Items of other views are returned unchanged. */
 export function shownBy({ index }: View, table: KeySchema, item: Item): Item {
   return index?.kind === 'local' ? projected(index, table, item) : item;
 }
@@ -206,11 +218,11 @@ function invalidStart() {
 }
 
 interface Listing extends Pick<IndexQuery, 'limit' | 'reverse'> {
-  /** Without it the index is as current as its table. */
+  /** The simulated replication lag. Without it, the index is consistent with its table. */
   readonly lag?: ReplicationLag | null;
 }
 
-/** The items of a partition key of the index, in the order of their keys there. */
+/** Lists the items of one partition key of a global index, in index order. */
 export function queryIndex(
   table: Table,
   index: SecondaryIndex,
@@ -224,7 +236,7 @@ export function queryIndex(
   return listed(table, index, queries, listing, isWanted);
 }
 
-/** The items of a segment, after a place in the index or from the beginning. */
+/** Lists the items of a segment of a global index, from the beginning or after an index key. */
 export function scanIndex(
   table: Table,
   index: SecondaryIndex,
@@ -245,7 +257,10 @@ export function scanIndex(
 
 type IndexBounds = Pick<IndexQuery, 'equals' | 'gt' | 'gte' | 'lt' | 'lte' | 'prefix'>;
 
-/** @param queries They follow each other. */
+/**
+ * Lists projected items from a global index.
+ * @param queries Consecutive key ranges, whose results are concatenated.
+ */
 async function* listed(
   table: Table,
   index: SecondaryIndex,
@@ -263,9 +278,9 @@ async function* listed(
   for await (const item of found) yield projected(index, record.keys, item);
 }
 
-/** The order of a list, and what belongs to it. */
+/** Defines the order of a listing, and which keys belong to it. */
 interface ViewOrder {
-  /** `null` if the list has no place for an item. */
+  /** Returns an item's key in the view, or `null` if the view has no entry for the item. */
   readonly viewKeyOf: (item: Item) => PrimaryKey | null;
   readonly isWanted: (viewKey: PrimaryKey) => boolean;
   readonly isReverse: boolean;
@@ -279,9 +294,9 @@ interface Replacement {
 }
 
 /**
- * Lists items with the versions that injected faults make visible, each at its place in the order.
- *
- * @param list Lists the present items, and this many more than are asked for.
+ * Lists items in order, and merges in the versions that injected faults make visible instead of the
+ * stored ones.
+ * @param list Lists the stored items, with its limit raised by `extraCount`.
  */
 async function* listVisible(
   { record: { keys }, items }: Table,
@@ -324,7 +339,7 @@ async function* listVisible(
   for (; next !== undefined; next = others.shift()) yield use(next.replacement)!;
 }
 
-/** The items of a partition key, in the order of their sort keys. */
+/** Lists the items of a partition key in sort key order. */
 export function queryTable(
   table: Table,
   partition: Uint8Array,
@@ -342,7 +357,7 @@ export function queryTable(
   );
 }
 
-/** The items of a segment, after one of them or from the beginning. */
+/** Lists the items of a segment, from the beginning or after a key. */
 export function scanTable(
   table: Table,
   segment: Segment,
@@ -377,13 +392,16 @@ function isBefore(a: PrimaryKey, b: PrimaryKey, isReverse: boolean): boolean {
   return compareKeys(a, b) < 0 !== isReverse;
 }
 
-/** The order of a table or an index. */
+/**
+ * Compares two keys in the order of a table or index: by hashed partition key, and then by sort
+ * key.
+ */
 function compareKeys(a: PrimaryKey, b: PrimaryKey): number {
   const order = Buffer.compare(withHash(a.partition), withHash(b.partition));
   return order === 0 && a.sort !== null ? Buffer.compare(a.sort, b.sort!) : order;
 }
 
-/** Whether a sort key is in a range. */
+/** True if a sort key is within a range. */
 function isWithin(bytes: Uint8Array, { gt, gte, lt, lte, prefix }: SortRange): boolean {
   const compare = (bound: SortRange['gt']) => Buffer.compare(bytes, bound as Uint8Array);
   return (

@@ -1,4 +1,7 @@
-/** Finds keys in the condition of a statement: which items it can be about, and how they are read. */
+/**
+ * The query planner for PartiQL. It extracts keys from a WHERE clause, and chooses between a single
+ * item, queries and a scan.
+ */
 import { validationError } from '../errors.ts';
 import type { Condition, Operand } from '../expressions/condition-nodes.ts';
 import { partsOf } from '../expressions/key-condition.ts';
@@ -7,18 +10,18 @@ import { type AttributeValue, contentOf, type Item, typeOf } from '../values/att
 import { compareValues } from '../values/compare.ts';
 import type { Select } from './statement.ts';
 
-/** Partition keys that a SELECT can name. */
+/** The maximum number of partition keys in one SELECT. */
 const QUERY_COUNT_MAX = 50;
 
 export interface FoundItem {
   readonly key: Item;
-  /** The rest of the condition, besides the keys. */
+  /** The rest of the condition without the key equalities, or `null` if nothing remains. */
   readonly rest: Condition | null;
 }
 
 /**
- * Finds the one item that has the key which a condition names.
- *
+ * Extracts a complete primary key from a condition. Returns `null` unless every key attribute has
+ * an equality.
  * @throws {DynamoError} ValidationException
  */
 export function findItem(where: Condition | null, keys: KeySchema): FoundItem | null {
@@ -33,17 +36,17 @@ export function findItem(where: Condition | null, keys: KeySchema): FoundItem | 
   return { key, rest: allOf([...parts]) };
 }
 
-/** How a SELECT reads its items. */
+/** The execution plan of a SELECT. */
 export interface Reads {
-  /** One Query for each. `null`: a Scan. */
+  /** The key condition of each Query, or `null` for a Scan. */
   readonly keyConditions: readonly Condition[] | null;
   readonly filter: Condition | null;
   readonly isReverse: boolean;
 }
 
 /**
- * A SELECT is a Query for each partition key that its items can have. If they can have any, it is a Scan.
- *
+ * Plans a SELECT as one Query for each possible partition key, or as a Scan if the condition does
+ * not restrict that key.
  * @throws {DynamoError} ValidationException
  */
 export function findReads({ where, order }: Select, keys: KeySchema): Reads {
@@ -58,7 +61,8 @@ export function findReads({ where, order }: Select, keys: KeySchema): Reads {
     throw validationError('Too many decomposed read operations for a given query.');
   }
   const range = parts.find((part) => part !== bound && isRangeOf(part, keys.sort));
-  // An OR asks for more than partition keys, so it is a filter too.
+  // A compound condition such as OR can restrict more than the partition key, so it also remains in
+  // the filter.
   const isExact = bound.kind === 'compare' || bound.kind === 'in';
   const rest = parts.filter((part) => part !== range && !(part === bound && isExact));
   const path = [keys.partition.name] as const;
@@ -73,7 +77,10 @@ export function findReads({ where, order }: Select, keys: KeySchema): Reads {
   return { keyConditions, filter: allOf(rest), isReverse };
 }
 
-/** Puts partition keys into the order that a SELECT asks for. Returns whether sort keys go down. */
+/**
+ * Sorts the partition keys as ORDER BY requires. Returns true if sort keys are read in descending
+ * order.
+ */
 function orderPartitions(
   partitions: Map<unknown, AttributeValue>,
   { where, order }: Pick<Select, 'where' | 'order'>,
@@ -107,7 +114,7 @@ function orderPartitions(
       'Must have hash key in ORDER BY clause when more than one hash key condition specified in WHERE clause.',
     );
   }
-  // Without a term for the sort key the service reads each partition from its end.
+  // If ORDER BY omits the sort key, DynamoDB reads each partition in descending order.
   return bySort?.isDescending ?? true;
 }
 
@@ -115,7 +122,10 @@ function allOf(conditions: readonly Condition[]): Condition | null {
   return conditions.length > 1 ? { kind: 'and', conditions } : (conditions[0] ?? null);
 }
 
-/** The values that an attribute can have if the condition holds. `null`: any. */
+/**
+ * Returns the values that a key attribute can have if the condition holds, or `null` if it is
+ * unrestricted.
+ */
 function valuesIn(condition: Condition, key: KeyAttribute): readonly AttributeValue[] | null {
   switch (condition.kind) {
     case 'compare': {
@@ -138,7 +148,9 @@ function valuesIn(condition: Condition, key: KeyAttribute): readonly AttributeVa
   }
 }
 
-/** The value that a condition compares a key with for equality. */
+/**
+ * Returns the value in a condition of the form `key = value`, or `null` for any other condition.
+ */
 function valueIn(condition: Condition, key: KeyAttribute): AttributeValue | null {
   if (condition.kind !== 'compare' || condition.comparator !== '=') return null;
   const [first, second] = condition.operands;
@@ -158,7 +170,7 @@ function keyValue(operand: Operand, { name, type }: KeyAttribute): AttributeValu
   );
 }
 
-/** True if a Query can find a range of sort keys by this condition. */
+/** True if this condition can serve as the sort key condition of a Query. */
 function isRangeOf(condition: Condition, key: KeyAttribute | null): boolean {
   if (key === null) return false;
   if (condition.kind === 'compare') {

@@ -1,9 +1,9 @@
 /**
- * The common parts of PartiQL statements: tokens, names, paths, values and the messages of the
- * service.
+ * Parses the parts that all PartiQL statements share: tokens, names, paths and values. Error
+ * messages match DynamoDB's.
  *
- * A mistake in the grammar ends the reading. Others wait until the end, because the service names them
- * only if the grammar is right.
+ * A syntax error stops parsing immediately. Other errors are deferred until the end, because
+ * DynamoDB reports them only if the syntax is valid.
  */
 import { DynamoError, validationError } from '../errors.ts';
 import type { Path } from '../expressions/paths.ts';
@@ -12,10 +12,13 @@ import { type AttributeValue, readAttributeValue } from '../values/attribute-val
 
 export const arithmetic: readonly string[] = ['+', '-', '*', '/', '%', '||'];
 
-/** Stands for a value that cannot be read; its mistake has been noted. */
+/** A placeholder for an invalid value, whose error has been deferred. */
 const NO_VALUE: AttributeValue = { NULL: true };
 
-/** `quoted`: a name in double quotes. `text`: a string in single quotes. Tokens have the text without them. */
+/**
+ * The kinds of quoted tokens: `quoted` is a name in double quotes, and `text` is a string in single
+ * quotes. A token's text excludes the quotes.
+ */
 export type Quoted = 'quoted' | 'text';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -26,14 +29,14 @@ export class StatementReader extends TokenReader<Quoted> {
   private parameterCount = 0;
   private problem: string | null = null;
 
-  /** @throws {DynamoError} ValidationException if there is something that PartiQL does not know */
+  /** @throws {DynamoError} ValidationException if the text contains an invalid token */
   constructor(text: string, parameters: readonly AttributeValue[]) {
     super(text, tokensOf(text));
     this.parameters = parameters;
     if (this.tokens.some(({ kind }) => kind === 'unknown')) throw this.malformed('');
   }
 
-  /** Notes a mistake that is no mistake of grammar. The first one counts. */
+  /** Records a semantic error for {@link finish} to throw. Only the first one is kept. */
   deferError(problem: string | null): void {
     this.problem ??= problem;
   }
@@ -42,7 +45,10 @@ export class StatementReader extends TokenReader<Quoted> {
     this.deferError(`${problem} at ${this.describePosition(token)}`);
   }
 
-  /** @throws {DynamoError} ValidationException if there is more text, or any mistake */
+  /**
+   * Ends parsing.
+   * @throws {DynamoError} ValidationException if text remains, or an error was deferred
+   */
   finish(): void {
     this.takeSymbol(';');
     if (!this.isAtEnd) throw this.malformed('Unexpected token after expression');
@@ -61,12 +67,12 @@ export class StatementReader extends TokenReader<Quoted> {
     return this.malformed(word === 'keyword' ? 'Unexpected keyword' : 'Unexpected term');
   }
 
-  /** A path has something here that it cannot have. */
+  /** Returns the error for a token that is not allowed in a path. */
   wrongComponent(token: Token<Quoted>): DynamoError {
     return validationError(`Unexpected path component at ${this.describePosition(token)}`);
   }
 
-  /** Line, column and length. */
+  /** Formats a token's position as `line:column:length`. */
   private describePosition({ start, end }: Token<Quoted>): string {
     const lines = this.text.slice(0, start).split('\n');
     return `${lines.length}:${lines.at(-1)!.length + 1}:${end - start}`;
@@ -78,7 +84,7 @@ export class StatementReader extends TokenReader<Quoted> {
     return token;
   }
 
-  /** @param name As the service calls the symbol. */
+  /** @param name DynamoDB's name for the symbol in error messages. */
   expectSymbol(text: string, name: string): void {
     if (!this.takeSymbol(text)) throw this.malformed(`Expected ${name}`);
   }
@@ -90,7 +96,7 @@ export class StatementReader extends TokenReader<Quoted> {
     });
   }
 
-  /** Reads parts with commas between them up to a symbol, which may follow at once. */
+  /** Parses a comma-separated list, which may be empty, up to and including the closing symbol. */
   readList<T>(end: string, endName: string, readPart: () => T): T[] {
     const parts: T[] = [];
     if (this.takeSymbol(end)) return parts;
@@ -102,7 +108,7 @@ export class StatementReader extends TokenReader<Quoted> {
     return parts;
   }
 
-  /** Takes a name, in double quotes or not. */
+  /** Consumes a quoted or unquoted name. Returns `null` if the next token is not a name. */
   takeName(): string | null {
     const { kind, text } = this.token;
     const isName = kind === 'quoted' || (kind === 'word' && kindOfWord(text) === 'name');
@@ -111,7 +117,7 @@ export class StatementReader extends TokenReader<Quoted> {
     return text;
   }
 
-  /** Reads a path such as `a.b[0]` or `a['b']`, if one begins here. */
+  /** Parses a path such as `a.b[0]` or `a['b']`. Returns `null` if no path starts here. */
   takePath(): Path | null {
     const first = this.takeName();
     if (first === null) return null;
@@ -133,14 +139,14 @@ export class StatementReader extends TokenReader<Quoted> {
     }
   }
 
-  /** Reads the path of something that is written. */
+  /** Parses a required path, such as the target of a write. */
   readSimplePath(): Path {
     const path = this.takePath();
     if (path === null) throw this.malformed('Expected identifier for simple path');
     return path;
   }
 
-  /** Reads a value: a literal or a parameter. `null` if there is none. */
+  /** Parses a literal or a `?` parameter. Returns `null` if no value starts here. */
   takeValue(): AttributeValue | null {
     const json = this.takeJson();
     if (json === null) return null;
@@ -177,7 +183,7 @@ export class StatementReader extends TokenReader<Quoted> {
     return this.takeSymbol('<<') ? this.readBag() : null;
   }
 
-  /** Signs before a number belong to it, however many there are. */
+  /** Parses a number with any number of leading signs. */
   private takeNumber(): Json | null {
     let count = 0;
     let isNegative = false;
@@ -259,8 +265,8 @@ const others = setOf('AS AT BY ASC DESC FOR NULLS FIRST LAST TRUE FALSE NULL MIS
 type WordKind = 'keyword' | 'operator' | 'other' | 'name';
 
 /**
- * Words that PartiQL reserves. A statement must put them in double quotes to use them as names. They are
- * fewer than those of expressions, and others.
+ * Classifies a word. A statement must double-quote a reserved word to use it as a name. PartiQL's
+ * reserved words differ from those of expressions.
  */
 function kindOfWord(word: string): WordKind {
   const upper = word.toUpperCase();
@@ -274,7 +280,7 @@ const TOKEN =
 
 const kinds = ['word', 'quoted', 'text', 'number', 'symbol', 'unknown'] as const;
 
-/** Comments are left out. */
+/** Tokenizes a statement, dropping comments and unescaping doubled quotes. */
 function tokensOf(statement: string): readonly Token<Quoted>[] {
   return splitTokens<Quoted>(statement, TOKEN, kinds, '').map((token) => {
     if (token.kind === 'quoted') return { ...token, text: token.text.replaceAll('""', '"') };

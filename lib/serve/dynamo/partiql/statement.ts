@@ -1,5 +1,5 @@
 /**
- * Reads PartiQL statements.
+ * Parses PartiQL statements into a syntax tree.
  *
  * ```
  * SELECT * | path, …  FROM table[.index]  [WHERE condition]  [ORDER BY path [ASC | DESC], …]
@@ -46,7 +46,7 @@ export interface OrderTerm {
 
 export interface Select extends Filtered {
   readonly kind: 'SELECT';
-  /** `null`: whole items. */
+  /** The selected paths, or `null` for `SELECT *`. */
   readonly paths: readonly Path[] | null;
   readonly order: readonly OrderTerm[];
 }
@@ -69,7 +69,7 @@ export interface Delete extends Filtered {
   readonly returned: 'ALL_OLD' | 'NONE';
 }
 
-/** Asks in a transaction if an item meets a condition. */
+/** An EXISTS statement, which is a condition check in a transaction. */
 export interface Exists extends Filtered {
   readonly kind: 'EXISTS';
 }
@@ -142,7 +142,7 @@ function readColumns(reader: StatementReader): readonly Path[] {
   return paths;
 }
 
-/** The name of a path in the answer: its last name, with the indexes after it. */
+/** Returns a path's column name in the response: its last name, followed by any list indexes. */
 export function columnName(path: Path): string {
   const last = path.findLastIndex((step) => typeof step === 'string');
   return (
@@ -251,14 +251,14 @@ function rejectAlias(reader: StatementReader): void {
   else if (isNamed) throw reader.malformed('Expected identifier for AS-alias');
 }
 
-/** Functions that change a set in its place. They are actions of their own. */
+/** The PartiQL functions that modify a set, and the update actions that they translate to. */
 const setActions: Readonly<Record<string, 'ADD' | 'DELETE'>> = {
   SET_ADD: 'ADD',
   SET_DELETE: 'DELETE',
 };
 
 /**
- * Reads what an UPDATE sets a path to, as the action of an expression.
+ * Parses the right-hand side of a SET clause into an update action.
  *
  * ```
  * value   = operand { + | -  operand }
@@ -331,7 +331,10 @@ function readFunction(reader: StatementReader, token: Token<Quoted>): NewValue {
   return { kind: 'value', value: { NULL: true } };
 }
 
-/** Types after `IS`. `null`: there is no value. */
+/**
+ * The type names that can follow `IS`, with their attribute types. `null` stands for a missing
+ * attribute.
+ */
 const types: Readonly<Record<string, ValueType | null>> = {
   MISSING: null,
   NULL: 'NULL',
@@ -346,7 +349,7 @@ const types: Readonly<Record<string, ValueType | null>> = {
 };
 
 /**
- * Reads what follows `WHERE` as the condition of an expression. Besides what those have, PartiQL has these:
+ * Parses a WHERE clause into a condition. PartiQL adds these rules to the grammar of conditions:
  *
  * ```
  * test = term [ [NOT] BETWEEN … | [NOT] IN list | IS [NOT] type ]

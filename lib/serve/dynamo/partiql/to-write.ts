@@ -1,4 +1,4 @@
-/** Turns statements that write into the requests that do the same. */
+/** Translates PartiQL's INSERT, UPDATE and DELETE into the equivalent item requests. */
 import { validationError } from '../errors.ts';
 import type { Condition, PredicateName } from '../expressions/condition-nodes.ts';
 import type { Action } from '../expressions/update.ts';
@@ -20,7 +20,7 @@ interface Change {
   readonly ConditionExpression?: Condition;
 }
 
-/** A request as a transaction has it: `Put`, `Update` or `Delete`. */
+/** A write's key, and its request in the format of `TransactWriteItems`. */
 export interface Write {
   readonly key: Item;
   readonly request:
@@ -29,7 +29,7 @@ export interface Write {
     | { readonly Delete: Change };
 }
 
-/** @throws {DynamoError} ValidationException if the statement does not name one item */
+/** @throws {DynamoError} ValidationException if the statement does not identify exactly one item */
 export function toWrite(statement: Insert | Update | Delete, record: TableRecord): Write {
   const { name: TableName, keys } = record;
   const exists = (name: PredicateName): Condition => {
@@ -52,14 +52,14 @@ export function toWrite(statement: Insert | Update | Delete, record: TableRecord
   const change = { TableName, Key: key };
   const others = rest === null ? [] : [rest];
   if (statement.kind === 'UPDATE') {
-    // Unlike an UpdateItem the statement creates no item.
+    // Unlike UpdateItem, an UPDATE statement never creates an item.
     const conditions = [exists('attribute_exists'), ...others];
     const ConditionExpression = { kind: 'and', conditions } as const;
     const UpdateExpression = statement.actions;
     return { key, request: { Update: { ...change, UpdateExpression, ConditionExpression } } };
   }
   if (rest === null) return { key, request: { Delete: change } };
-  // To delete an item that is not there succeeds, whatever else the statement asks for.
+  // Deleting a missing item succeeds, regardless of the rest of the WHERE clause.
   const conditions = [exists('attribute_not_exists'), rest];
   const ConditionExpression = { kind: 'or', conditions } as const;
   return { key, request: { Delete: { ...change, ConditionExpression } } };

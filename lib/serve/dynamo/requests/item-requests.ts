@@ -1,4 +1,7 @@
-/** Requests that read and write items: alone, in batches, in transactions, and as PartiQL statements. */
+/**
+ * The request schemas of item operations: single items, queries, scans, batches, transactions and
+ * PartiQL statements.
+ */
 import type { Condition } from '../expressions/condition-nodes.ts';
 import type { Path } from '../expressions/paths.ts';
 import type { Action } from '../expressions/update.ts';
@@ -28,7 +31,10 @@ const valuesOnFailure = oneOf('ALL_OLD', 'NONE');
 const clientToken = text({ min: 1, max: 36 });
 const SEGMENT_COUNT_MAX = 1_000_000;
 
-/** Programs send text. Older parameters and statements become what an expression says. */
+/**
+ * Clients send a string. Legacy parameters and PartiQL statements supply an already parsed
+ * condition instead.
+ */
 const conditionExpression: Shape<string | Condition> = text();
 
 const projection = {
@@ -36,7 +42,7 @@ const projection = {
   AttributesToGet: legacy('AttributesToGet'),
 };
 
-/** The members of a write that it also has as a part of a transaction. */
+/** The members that a single-item write shares with a write in a transaction. */
 const action = {
   TableName: required(itemTableName),
   ConditionExpression: conditionExpression,
@@ -45,7 +51,10 @@ const action = {
   ReturnValuesOnConditionCheckFailure: valuesOnFailure,
 };
 
-/** Mistakes are named in the order of the members. */
+/**
+ * Validation errors are reported in member order, so this member is moved to the end as in
+ * DynamoDB.
+ */
 const { ReturnValuesOnConditionCheckFailure, ...leading } = action;
 
 const conditional = {
@@ -68,7 +77,7 @@ export const getItem = structure({
 });
 export type GetItem = RequestOf<typeof getItem>;
 
-/** The service tells of an empty name in another way than for reads. */
+/** DynamoDB reports an empty table name differently for writes than for reads. */
 const TableName = required(tableName);
 
 export const putItem = structure({

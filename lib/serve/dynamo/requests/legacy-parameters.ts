@@ -1,8 +1,8 @@
 /**
- * Parameters from before there were expressions, such as `Expected`. They become expressions as soon as
- * a request was read, so operations know nothing of them.
+ * DynamoDB's legacy conditional parameters, such as `Expected`. They are translated into
+ * expressions right after a request is parsed, so operations never see them.
  *
- * | parameter | becomes |
+ * | Legacy parameter | Expression |
  * | --- | --- |
  * | `AttributesToGet` | `ProjectionExpression` |
  * | `AttributeUpdates` | `UpdateExpression` |
@@ -39,9 +39,9 @@ import {
 const scalars: readonly ValueType[] = ['S', 'N', 'B'];
 
 interface Operator {
-  /** How many values it takes. */
+  /** The minimum and maximum number of values that the operator takes. */
   readonly counts: readonly [min: number, max: number];
-  /** Types that the values can have. `null`: all. */
+  /** The allowed types of the values, or `null` for any type. */
   readonly types: readonly ValueType[] | null;
   readonly isForKeys: boolean;
   condition(operand: PathOperand, values: readonly AttributeValue[]): Condition;
@@ -97,7 +97,7 @@ const operators = {
   LT: comparing('<'),
   NOT_CONTAINS: {
     ...containing,
-    // Unlike `NOT contains`, and unlike NE, it needs the attribute.
+    // Unlike `NOT contains` and NE, NOT_CONTAINS requires the attribute to exist.
     condition: (...found) => ({
       kind: 'and',
       conditions: [
@@ -154,14 +154,16 @@ const expressionNames = [
 ] as const;
 type Expressions = { readonly [Name in (typeof expressionNames)[number]]?: unknown };
 
-/** A member of a request that {@link toExpressions} takes out of it, so nobody else can use it. */
+/**
+ * Returns the shape of a legacy parameter. Its type is `never`, because {@link toExpressions}
+ * removes it from the request.
+ */
 export function legacy(name: LegacyName): Shape<never> {
   return shapes[name] as unknown as Shape<never>;
 }
 
 /**
- * Replaces the older parameters of a request about items.
- *
+ * Replaces the legacy parameters of an item request with expressions.
  * @throws {DynamoError} ValidationException
  */
 export function toExpressions<T extends object>(request: T): T {
@@ -180,7 +182,7 @@ export function toExpressions<T extends object>(request: T): T {
 
 function checkNotMixed(request: LegacyParameters & Expressions & PlaceholderParameters): void {
   const expressions = expressionNames.filter((name) => name in request);
-  // `KeyConditions` have always been allowed beside the other expressions of a Query.
+  // `KeyConditions` may be combined with any expression except `KeyConditionExpression`.
   const legacies = legacyNames.filter(
     (name) => name in request && (name !== 'KeyConditions' || 'KeyConditionExpression' in request),
   );
@@ -189,7 +191,7 @@ function checkNotMixed(request: LegacyParameters & Expressions & PlaceholderPara
       `Can not use both expression and non-expression parameters in the same request: Non-expression parameters: {${legacies.join(', ')}} Expression parameters: {${expressions.join(', ')}}`,
     );
   }
-  // Refuses placeholders that stand in no expression.
+  // The constructor rejects placeholders in a request that has no expressions.
   if (expressions.length === 0) new Placeholders(request, { ConditionExpression: undefined });
 }
 
@@ -227,7 +229,10 @@ function joined(name: keyof Expressions, kind: 'and' | 'or', all: readonly Condi
   return { [name]: all.length === 1 ? all[0] : { kind, conditions: all } };
 }
 
-/** As text, because a batch returns it with the keys that it left. */
+/**
+ * Translates `AttributesToGet`. The result is a string, because BatchGetItem echoes it in
+ * `UnprocessedKeys`.
+ */
 function toProjection(names: readonly string[], select: string | undefined): object {
   if (select !== undefined && select !== 'SPECIFIC_ATTRIBUTES') {
     const choice = select === 'COUNT' ? 'only the Count' : select;
@@ -292,7 +297,10 @@ function toKeyConditions(
   throw validationError('Attempted conditional constraint is not an indexable operation');
 }
 
-/** An entry of `Expected`, which has a form from before there were operators. */
+/**
+ * Translates an entry of `Expected`, which uses either `ComparisonOperator` or the older `Exists`
+ * and `Value`.
+ */
 function toExpectation(
   name: string,
   given: NonNullable<LegacyParameters['Expected']>[string],
@@ -336,7 +344,7 @@ function toActions(updates: NonNullable<LegacyParameters['AttributeUpdates']>): 
     }
     if (type === 'N') return { kind, path, value, isLegacy: true };
     if (type !== 'L') throw invalidParameter(`ADD action is not supported for the type ${type}`);
-    // An expression adds to numbers and sets alone, but here also to lists.
+    // The legacy ADD action also appends to lists, which an expression does with `list_append`.
     const list = { kind: 'if_not_exists', path, otherwise: valueOperand({ L: [] }) } as const;
     const longer = { kind: 'list_append', operands: [list, value] } as const;
     return { kind: 'SET', path, value: longer, isLegacy: true };

@@ -1,9 +1,10 @@
 /**
- * Shapes of requests: which members there are, of which type, and within which limits. From one
- * description come the checks, the service's messages and the types of TypeScript.
+ * Schema combinators for requests. A shape, as AWS calls it, describes the members, types and
+ * constraints of a request. Validation, DynamoDB's error messages and the TypeScript types are all
+ * derived from it.
  *
- * A request is checked in two passes, as the service does it. The first one ends at a wrong type. The
- * second one collects up to ten violated limits.
+ * As in DynamoDB, validation has two passes. The first stops at the first wrong type, and the
+ * second collects up to ten constraint violations.
  */
 import { shorten } from '../../../core/base/check.ts';
 import { validationError } from '../errors.ts';
@@ -16,27 +17,33 @@ import {
   wrongType,
 } from '../values/attribute-value.ts';
 
-// The service's messages about parameters that break a limit.
+// Formats DynamoDB's error messages for request parameters that violate a constraint.
 
-/** More are not named. */
+/** The maximum number of constraint violations in one error message. */
 const PROBLEM_COUNT_MAX = 10;
-/** Ten messages with the same long text would be much longer than the request. */
+/**
+ * Values are truncated to this length, because ten messages that quote a long value could be much
+ * larger than the request.
+ */
 const SHOWN_LENGTH_MAX = 10_000;
 
-/** Shortest and longest length. */
+/** A minimum and a maximum length. */
 type Lengths = Required<Pick<Bounds, 'min' | 'max'>>;
 
 interface Bounds {
   readonly min?: number | undefined;
   readonly max?: number | undefined;
-  /** True for a few parameters: the service leaves out their value, and writes their name as the request does. */
+  /**
+   * If true, the error message omits the value and capitalizes the name as in the request. DynamoDB
+   * does this for a few parameters.
+   */
   readonly isHidden?: boolean;
 }
 
-/** A value that broke a limit. */
+/** A value that violates a constraint. */
 interface InvalidValue {
   readonly path: string;
-  /** `null` if it is missing. */
+  /** Formats the value for the message. It is `null` if the value is missing. */
   readonly text: (() => string) | null;
   readonly isHidden?: boolean | undefined;
 }
@@ -50,7 +57,7 @@ function reportConstraint(
   { path, text, isHidden = false }: InvalidValue,
   constraint: string,
 ): void {
-  // A long list of problems would only be cut again.
+  // Further violations would not be reported anyway.
   if (problems.length >= PROBLEM_COUNT_MAX) return;
   const value = text === null ? ' null' : isHidden ? '' : ` '${shorten(text(), SHOWN_LENGTH_MAX)}'`;
   const shownPath = shorten(isHidden ? asGiven(path) : path, SHOWN_LENGTH_MAX);
@@ -61,7 +68,9 @@ function isWithin(size: number, { min, max }: Bounds): boolean {
   return (min === undefined || size >= min) && (max === undefined || size <= max);
 }
 
-/** Called after {@link isWithin}, since most values break no limit. */
+/**
+ * Reports a length violation. Callers check {@link isWithin} first, because most values are valid.
+ */
 function reportLength(
   length: number,
   { min, max, isHidden }: Bounds,
@@ -76,7 +85,10 @@ function reportLength(
   }
 }
 
-/** Paths begin and end with a parameter, such as `requestItems.users.member.keys`. */
+/**
+ * Capitalizes the first and last part of a path such as `requestItems.users.member.keys`, which are
+ * parameter names.
+ */
 function asGiven(path: string): string {
   const parts = path.split('.');
   for (const index of [0, parts.length - 1]) {
@@ -85,14 +97,14 @@ function asGiven(path: string): string {
   return parts.join('.');
 }
 
-/** Lists as `[a, b]`, and maps as `{name=value}`. */
+/** Formats a value for an error message: a list as `[a, b]`, and a map as `{name=value}`. */
 function show(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   if (Array.isArray(value)) return `[${joined(value, show)}]`;
   return `{${joined(Object.entries(value), ([name, part]) => `${name}=${show(part)}`)}}`;
 }
 
-/** Ends when it is longer than what is shown. */
+/** Joins formatted parts with commas, and stops once the result is too long to be shown. */
 function joined<T>(parts: readonly T[], showPart: (part: T) => string): string {
   let text = '';
   for (const [index, part] of parts.entries()) {
@@ -104,17 +116,16 @@ function joined<T>(parts: readonly T[], showPart: (part: T) => string): string {
 
 export interface Shape<T> {
   readonly isRequired?: boolean;
-  /** The only message if the parameter is missing or an empty map. */
+  /** A special error message that replaces all others if the parameter is missing or empty. */
   readonly missingMessage?: string;
   /**
-   * Returns the content without members that nobody knows.
-   *
+   * Checks the JSON types, and returns the value without unknown members.
    * @throws {DynamoError} SerializationException
    */
   read(given: unknown): T;
-  /** Adds a message for each limit that is violated. */
+  /** Appends a message to `problems` for each violated constraint. */
   check(value: T, path: string, problems: string[]): void;
-  /** The value as messages have it. @default as {@link show} */
+  /** Formats the value for error messages. The default is {@link show}. */
   show?(value: T): string;
 }
 
@@ -123,7 +134,7 @@ export type RequestOf<S> = S extends Shape<infer T> ? T : never;
 type RequiredShape<T> = Shape<T> & { readonly isRequired: true };
 type Members = Readonly<Record<string, Shape<unknown>>>;
 
-/** Members that are not required may be missing, but are never `undefined`. */
+/** The type of a structure. Optional members may be absent, but are never `undefined`. */
 export type StructureOf<M> = {
   readonly [Name in keyof M as M[Name] extends { isRequired: true } ? Name : never]: RequestOf<
     M[Name]
@@ -138,7 +149,7 @@ export function required<T>(shape: Shape<T>): RequiredShape<T> {
   return { ...shape, isRequired: true };
 }
 
-/** As {@link required}, for a parameter whose absence has a sentence of its own. */
+/** Marks a parameter as required, with a special error message for its absence. */
 export function requiredWithMessage<T>(shape: Shape<T>, missingMessage: string): RequiredShape<T> {
   return { ...shape, isRequired: true, missingMessage };
 }
@@ -149,7 +160,7 @@ export function text({
 }: Bounds & { readonly pattern?: string } = {}): Shape<string> {
   const expression = pattern === undefined ? null : new RegExp(`^${pattern}$`);
   return {
-    // JSON can have halves of characters, which no key may have.
+    // JSON can contain lone surrogates, which are not allowed in keys.
     read: (given) => expectText(given).toWellFormed(),
     check(value, path, problems) {
       if (expression !== null && !expression.test(value)) {
@@ -180,7 +191,7 @@ export const flag: Shape<boolean> = {
   check() {},
 };
 
-/** The service has numbers of 32 bits, and takes the nearest one. */
+/** DynamoDB clamps integer parameters to 32 bits. */
 const INT32_MAX = 2 ** 31 - 1;
 
 export function integer(bounds: Bounds = {}): Shape<number> {
@@ -205,7 +216,10 @@ export function integer(bounds: Bounds = {}): Shape<number> {
   };
 }
 
-/** An attribute value. What is in it is checked when the operation reads it. */
+/**
+ * The shape of an attribute value. Only its JSON types are checked here, and the operation
+ * validates its content.
+ */
 export const attributeValue: Shape<Record<string, unknown>> = {
   read(given) {
     checkValueTypes(given);
@@ -230,10 +244,10 @@ export function list<T>(member: Shape<T>, bounds: Bounds = {}): Shape<readonly T
   };
 }
 
-/** Limits of names. */
+/** The constraints on the keys of a map parameter. */
 interface NameRule extends Lengths {
   readonly pattern: string;
-  /** Names that have other limits. */
+  /** Returns true for names that these constraints do not apply to. */
   readonly isExempt: (name: string) => boolean;
 }
 
@@ -266,7 +280,7 @@ export function record<T>(
         reportLength(entries.length, bounds, subject, problems);
       }
       if (names !== undefined) checkNames(values, names, subject, problems);
-      // Lists of a wrong length are reported together.
+      // All lists with an invalid length are reported in one message.
       if (lengths && entries.some(([, list]) => !isWithin((list as unknown[]).length, lengths))) {
         reportConstraint(
           problems,
@@ -279,7 +293,7 @@ export function record<T>(
   };
 }
 
-/** Names that break a rule are reported together. */
+/** Validates the keys of a map parameter, and reports all invalid keys in one message. */
 function checkNames(
   values: object,
   rule: NameRule,
@@ -306,7 +320,7 @@ export interface Structure<M extends Members> extends Shape<StructureOf<M>> {
   readonly members: M;
 }
 
-/** @param type As messages call it. */
+/** @param type The structure's type name in error messages. */
 export function structure<const M extends Members>(members: M, type?: string): Structure<M> {
   const shapes = Object.entries(members).map(
     ([name, shape]) => [name, `${name[0]!.toLowerCase()}${name.slice(1)}`, shape] as const,
@@ -338,7 +352,7 @@ export function structure<const M extends Members>(members: M, type?: string): S
       }
       for (const [name, shownName, shape] of shapes) {
         const part = (value as Record<string, unknown>)[name];
-        // Most requests lack most members.
+        // Most optional members are absent, so they are skipped before their path is built.
         if (part === undefined && shape.isRequired !== true) continue;
         const ownPath = path === '' ? shownName : `${path}.${shownName}`;
         if (part !== undefined) shape.check(part, ownPath, problems);
@@ -356,12 +370,12 @@ function shown(value: unknown, path: string): InvalidValue {
   return { path, text: () => show(value) };
 }
 
-/** A parameter that changes nothing that a program could see here. */
+/** The shape of a parameter that is accepted but has no effect in Ringlet. */
 export const ignored: Shape<unknown> = { read: () => true, check() {} };
 
 /**
- * A parameter that Ringlet does not have. To ignore it would be worse than to refuse it: an `Expected`
- * that nobody looks at lets every write pass.
+ * Returns the shape of a parameter that Ringlet does not support. It is rejected, because ignoring
+ * it would silently change the request's meaning.
  */
 export function unsupportedParameter(name: string, advice: string): Shape<never> {
   return {
@@ -372,7 +386,11 @@ export function unsupportedParameter(name: string, advice: string): Shape<never>
   };
 }
 
-/** @throws {DynamoError} SerializationException, or ValidationException with all violated limits */
+/**
+ * Parses and validates a request.
+ * @throws {DynamoError} SerializationException, or ValidationException with the violated
+ * constraints
+ */
 export function readRequest<T>(shape: Shape<T>, given: unknown): T {
   const request = shape.read(given);
   const problems: string[] = [];

@@ -1,4 +1,4 @@
-/** Requests about tables, their tags and their streams. */
+/** The request schemas of the operations on tables, tags and streams. */
 import { isArn } from '../tables/arns.ts';
 import { wrongType } from '../values/attribute-value.ts';
 import {
@@ -21,7 +21,10 @@ const NAME_PATTERN = '[a-zA-Z0-9_.-]+';
 
 export const tableNames = { min: 3, max: 255, pattern: NAME_PATTERN, isExempt: isArn };
 const anyName = text(tableNames);
-/** An empty name breaks all rules, and the service tells one. */
+/**
+ * Validates a table name. An empty name violates several constraints, but DynamoDB reports only the
+ * one in `notEmpty`.
+ */
 const nameOrElse = (notEmpty: Shape<string>): Shape<string> => ({
   read: anyName.read,
   check: (value, path, problems) =>
@@ -33,12 +36,15 @@ const orArn = (name: Shape<string>): Shape<string> => ({
   read: name.read,
   check: (value, path, problems) => (isArn(value) ? arn : name).check(value, path, problems),
 });
-/** All requests but those that create tables may name a table by its ARN. */
+/** A table name or ARN. Every request accepts an ARN, except those that create a table. */
 export const tableName = orArn(ownName);
-/** The same in requests about items, to which the service says it in its other way. */
+/**
+ * A table name or ARN in an item request, where DynamoDB words the error for an empty name
+ * differently.
+ */
 export const itemTableName = orArn(nameOrElse(text({ min: 1, isHidden: true })));
 
-/** A number of 64 bits. Those of {@link integer} have 32, and become the nearest one that fits. */
+/** A 64-bit integer, which is not clamped to 32 bits as {@link integer} is. */
 const long: Shape<number> = {
   read(given) {
     if (typeof given === 'number') return Math.trunc(given);
@@ -77,9 +83,12 @@ const keyElement = structure(
   'KeySchemaElement',
 );
 const keySchema = required(list(keyElement, { min: 1, max: 2 }));
-/** Global indexes have up to four attributes of each kind. One more is refused with a message of its own. */
+/**
+ * The key schema of a global index, with up to four partition and four sort attributes. The limit
+ * for each kind is checked later.
+ */
 const longKeySchema = required(list(keyElement, { min: 1, max: 8 }));
-/** The rule for the names of indexes, and of backups. */
+/** The shape of index names, which backup names share. */
 export const indexName = text({ min: 3, max: 255, pattern: NAME_PATTERN });
 const index = {
   IndexName: required(indexName),
@@ -106,7 +115,10 @@ const stream = structure({
 });
 export type StreamRequest = RequestOf<typeof stream>;
 
-/** Tags have their limits in `tables/tags.ts`, because the service tells of them in other words. */
+/**
+ * The constraints on tags are checked in `tables/tags.ts`, because DynamoDB words those errors
+ * differently.
+ */
 const tags = list(structure({ Key: text(), Value: text() }));
 export type Tags = RequestOf<typeof tags>;
 
@@ -196,7 +208,7 @@ export const untagResource = structure({
 });
 export type UntagResource = RequestOf<typeof untagResource>;
 
-/** A request without anything to say. */
+/** The shape of a request without parameters. */
 export const nothing = structure({});
 
 const streamArn = text({ min: 37, max: 1024 });

@@ -1,4 +1,7 @@
-/** Requests of deployment tools and consoles about what surrounds a table. */
+/**
+ * The request schemas of the operations that deployment tools and consoles use, such as backups,
+ * policies and exports.
+ */
 import {
   flag,
   integer,
@@ -22,7 +25,7 @@ import {
 } from './table-requests.ts';
 
 const token = text();
-/** In seconds. */
+/** A Unix time in seconds. */
 const time = integer();
 const resourceArn = text({ min: 1, max: 1024 });
 

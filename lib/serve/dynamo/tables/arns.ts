@@ -1,4 +1,4 @@
-/** The names of tables and streams among all resources of AWS. */
+/** Builds and parses the Amazon Resource Names (ARNs) of tables, streams and encryption keys. */
 import { DynamoError, validationError } from '../errors.ts';
 
 const ACCOUNT = '000000000000';
@@ -12,23 +12,22 @@ export function streamArnOf(table: string, label: string): string {
   return `${arnOf(table)}/stream/${label}`;
 }
 
-/** A table is encrypted with a key, which programs name by its id, an alias or an ARN. */
+/** Returns the ARN of a KMS key that is given as an ID, an alias or an ARN. */
 export function keyArnOf(key: string): string {
   if (isArn(key)) return key;
   const resource = key.startsWith('alias/') ? key : `key/${key}`;
   return `arn:aws:kms:ddblocal:${ACCOUNT}:${resource}`;
 }
 
-/** No table has a colon in its name. */
+/** True if the text is an ARN. Table names cannot contain colons, so this is unambiguous. */
 export function isArn(text: string): boolean {
   return text.startsWith('arn:');
 }
 
 /**
- * The name of a table that a request names by itself or by an ARN. Any region will do, as in credentials.
- *
- * @throws {DynamoError} ValidationException if it is the ARN of something else; AccessDeniedException if it is that
- * of another account
+ * Returns the table name for a name or an ARN. An ARN may have any region.
+ * @throws {DynamoError} ValidationException if the ARN does not identify a table, or
+ * AccessDeniedException if it belongs to another account
  */
 export function tableNameOf(nameOrArn: string): string {
   if (!isArn(nameOrArn)) return nameOrArn;
@@ -64,13 +63,13 @@ export interface StreamName extends TableName {
   readonly label: string;
 }
 
-/** `null` if it is none. */
+/** Parses a table ARN. Returns `null` if it is invalid. */
 export function readTableArn(arn: string): TableName | null {
   const groups = tableArn.exec(arn)?.groups;
   return groups === undefined ? null : { account: groups.account!, table: groups.table! };
 }
 
-/** The table and the label in the ARN of a stream; `null` if it is none. */
+/** Parses a stream ARN into its table and label. Returns `null` if it is invalid. */
 export function readStreamArn(arn: string): StreamName | null {
   const [start, label, ...rest] = arn.split('/stream/');
   const found = readTableArn(start!);

@@ -1,9 +1,9 @@
 /**
- * The catalog of tables. Each table has an id of its own, and its items are in maps of that id. So a
- * table that is deleted and created again is empty at once, while the old items are removed in the
- * background.
+ * The catalog, which stores the record of each table and caches the open tables. Each table has a
+ * unique ID, and its items are in maps named after that ID. A table that is deleted and re-created
+ * is therefore empty immediately, while the old items are removed in the background.
  *
- * Invariant: all servers of a cluster share one catalog object, since it remembers the tables.
+ * Invariant: all servers on a cluster share one `Catalog` object, because it caches the tables.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -22,18 +22,18 @@ import type { SecondaryIndex } from './secondary-index.ts';
 import { LOG, mapName, partsOf, Table, type TablesEnvironment } from './table.ts';
 import type { TableRecord, TableSettings } from './table-record.ts';
 
-/** Everything in the catalog is in one group, so that a list of it asks few nodes. */
+/** The map group that holds all catalog entries, so that listing them involves few nodes. */
 const ALL = 'all';
 
 /**
- * Deleted tables whose items are removed at the same time. Each request listens to the same signal, and
- * to add one listener takes the longer the more there are.
+ * The number of deleted tables whose items are removed concurrently. It is small because all
+ * requests listen to one abort signal, and adding a listener gets slower with their number.
  */
 const CLEAR_CONCURRENCY = 4;
 
 /**
- * In the package this module is there twice: by itself, which the page of `ringlet serve` loads, and in
- * the bundle of the server. Both find the catalogues under this name.
+ * The package contains this module twice: in the server's bundle, and separately for the web UI of
+ * `ringlet serve`. Both copies share their catalogs through this global symbol.
  */
 const registryName = Symbol.for('ringlet.catalogues');
 
@@ -43,41 +43,52 @@ function registry(): WeakMap<DynamoCluster, Catalog> {
   return shared[registryName];
 }
 
-/** How late things are on command, in milliseconds. */
+/** The delays that fault injection adds, in milliseconds. */
 export interface Lags {
-  /** Until all reads know of a change. */
+  /** The time until a change is visible to all reads. */
   readonly readMs: number;
-  /** Until a new table can be used. */
+  /** The time until a new table becomes active. */
   readonly tableMs: number;
-  /** Until items go that have expired. */
+  /** The time until an expired item is deleted. */
   readonly expiryMs: number;
 }
 
 export class Catalog {
   readonly transactionLocks = new TransactionLocks();
   readonly tokens: ClientTokens;
-  /** The lags of each server of the cluster, as they are now. */
+  /** For each server on the cluster, a function that returns its current lags. */
   private readonly lags = new Set<() => Lags>();
-  /** The tables that can only be used after a while, and when they were created. */
+  /** The creation times of the tables that `tableLagMs` keeps in the CREATING state, by name. */
   private readonly creating = new Map<string, number>();
-  /** False once it is known that there are none, so that emptying the tables need not look. */
+  /** False once it is certain that no backups exist, so that clearing the tables can skip them. */
   mayHaveBackups = true;
-  /** Writes to tables that were deleted since somebody has set this to 0. */
+  /** The number of writes to the tables that were deleted since this counter was last reset. */
   droppedWriteCount = 0;
   readonly cluster: DynamoCluster;
   private readonly environment: TablesEnvironment;
   private readonly records: ClusterMap<TableRecord>;
-  /** Parts of tables that were deleted, as long as they may have items. Keys begin with the table's id. */
+  /**
+   * The parts (items, log and indexes) of deleted tables that may still hold data. Each key starts
+   * with the table's ID.
+   */
   private readonly dropped: ClusterMap<readonly string[]>;
   private readonly cached = new Map<string, Table>();
-  /** Tables in `cached` whose record may have changed, because nobody knows how a request ended. */
+  /**
+   * The cached tables whose record must be reread, because of an in-doubt write or a change by
+   * another process.
+   */
   private readonly stale = new Set<string>();
-  /** Changes with each record, so that a read notices a change that came between. */
+  /**
+   * Incremented by every change of a table record, so that a read can detect a concurrent change.
+   */
   private changeCount = 0;
   private areOldEntriesGone = false;
-  /** Tables that an earlier release has deleted are cleared too. */
+  /** True once the index maps of tables that an earlier release deleted have been cleared. */
   private areOldMapsGone = false;
-  /** True once `cached` has all tables that may have items: nobody uses a table that it lacks. */
+  /**
+   * True once the cache has every table that may have items. A table cannot be written without
+   * being cached.
+   */
   private areUsedTablesCached = false;
 
   static of(cluster: DynamoCluster): Catalog {
@@ -105,7 +116,10 @@ export class Catalog {
     if (cluster.config?.shared) void this.watchOtherProcesses();
   }
 
-  /** Other processes may change tables too. Resolves when the cluster is closed. */
+  /**
+   * Invalidates cached tables when any process changes their records. Resolves when the cluster
+   * closes.
+   */
   private async watchOtherProcesses(): Promise<void> {
     for (;;) {
       try {
@@ -122,7 +136,10 @@ export class Catalog {
     }
   }
 
-  /** Opens all tables with work in the background, which an earlier process may have left undone. */
+  /**
+   * Opens the tables with background work (index backfill or TTL), so that the work resumes after a
+   * restart.
+   */
   async open(): Promise<void> {
     for await (const { name, indexes, expiryAttribute } of this.records.values({ group: ALL })) {
       const isFilling = indexes.some((index) => index.isFilling);
@@ -130,7 +147,7 @@ export class Catalog {
     }
   }
 
-  /** Follows the lags of a server. @returns a function that ends this */
+  /** Registers the lags of a server, and returns a function that unregisters them. */
   registerLags(lags: () => Lags): () => void {
     this.lags.add(lags);
     return () => this.lags.delete(lags);
@@ -142,7 +159,7 @@ export class Catalog {
     return longest;
   }
 
-  /** Lets a new table wait for its lag. */
+  /** Keeps a new table in the CREATING state until its lag has passed. */
   delayActivation(name: string): void {
     this.creating.set(name, hostTime.wallMs);
   }
@@ -171,7 +188,8 @@ export class Catalog {
   }
 
   /**
-   * @param nameOrArn As a request has it.
+   * Returns a table, or `undefined` if it does not exist.
+   * @param nameOrArn The table name or ARN from the request.
    * @throws {DynamoError} see {@link tableNameOf}
    */
   async find(nameOrArn: string): Promise<Table | undefined> {
@@ -181,7 +199,7 @@ export class Catalog {
       if (cached !== undefined && !this.stale.has(name)) return cached;
       const { changeCount } = this;
       const record = await this.records.get([ALL, name]);
-      // A table that was deleted meanwhile must not become known.
+      // A record changed during the read, which is retried so that a deleted table is not cached.
       if (changeCount !== this.changeCount) continue;
       this.stale.delete(name);
       if (cached !== undefined && cached.record.id !== record?.id) this.evict(cached);
@@ -207,9 +225,9 @@ export class Catalog {
   }
 
   /**
-   * Nearly every request asks for a table that is known, and need not wait for it.
-   *
-   * @throws {DynamoError} ResourceNotFoundException, and as {@link find}
+   * Returns a table. The result is synchronous if the table is cached, as it is for nearly every
+   * request.
+   * @throws {DynamoError} ResourceNotFoundException, and the errors of {@link find}
    */
   table(name: string): Table | Promise<Table> {
     const cached = this.cached.get(name);
@@ -223,9 +241,9 @@ export class Catalog {
   }
 
   /**
-   * Changes the settings of a table. {@link clearDropped} removes the entries of indexes that it loses.
-   *
-   * @param change If it throws, nothing changes, and the caller gets its error.
+   * Changes the settings of a table. {@link clearDropped} later removes the entries of deleted
+   * indexes.
+   * @param change Computes the new record. If it throws, nothing changes and the error is rethrown.
    */
   async update(nameOrArn: string, change: (record: TableRecord) => TableRecord): Promise<Table> {
     const table = await this.table(nameOrArn);
@@ -254,7 +272,7 @@ export class Catalog {
     }
   }
 
-  /** After some errors a change of a record may have taken place. */
+  /** Invalidates a cached table after an error that may still have changed its record. */
   private invalidateIfInDoubt(name: string, error: unknown): void {
     if (isRingletError(error) && !error.definite) this.stale.add(name);
   }
@@ -271,12 +289,15 @@ export class Catalog {
         return { ...record, indexes: record.indexes.map(finish) };
       });
     } catch (error) {
-      // The table was deleted meanwhile.
+      // The table was deleted concurrently.
       if (!(error instanceof DynamoError)) throw error;
     }
   }
 
-  /** Returns one name more than `limit` if there are more. */
+  /**
+   * Lists table names. Returns up to `limit + 1` names, so that the caller can tell whether more
+   * follow.
+   */
   async names(after: string | undefined, limit?: number, copy?: 'any'): Promise<string[]> {
     const names: string[] = [];
     const keys = this.records.keys({ group: ALL, gt: after, limit: limit && limit + 1, copy });
@@ -284,14 +305,14 @@ export class Catalog {
     return names;
   }
 
-  /** Deletes a table. {@link clearDropped} removes its items. */
+  /** Deletes a table. {@link clearDropped} removes its items later. */
   drop(record: Pick<TableRecord, 'id' | 'name'>): Promise<void> {
     return this.replace(record, null);
   }
 
   /**
-   * Empties all tables, each in one step, however many items it has. Tables without items cost
-   * nothing. {@link clearDropped} removes the items.
+   * Empties each table atomically and in constant time, by giving it a new ID. Empty tables are
+   * skipped. {@link clearDropped} removes the old items later.
    */
   async clear(): Promise<void> {
     if (!this.areUsedTablesCached || this.cluster.config?.shared) {
@@ -304,7 +325,10 @@ export class Catalog {
     this.tokens.clearInFlight();
   }
 
-  /** @param nextId The id of the empty table that takes the place of the old one; `null`: there is none. */
+  /**
+   * Replaces a table with an empty one, or deletes it.
+   * @param nextId The ID of the empty table, or `null` to delete the table.
+   */
   private async replace(
     { id, name }: Pick<TableRecord, 'id' | 'name'>,
     nextId: string | null,
@@ -318,7 +342,7 @@ export class Catalog {
           [this.records, [ALL, name]],
           [this.dropped, [ALL, id]],
         ],
-        // Somebody else may have deleted the table, and created another one of that name.
+        // The ID is compared because another client may have deleted and re-created the table.
         ([record, isDropped]) => {
           exists = record?.id === id;
           if (!exists) return [record, isDropped];
@@ -342,7 +366,7 @@ export class Catalog {
     if (next !== undefined) this.addToCache(next, false);
   }
 
-  /** Removes the items of tables that were deleted, also before a restart. */
+  /** Removes the items of deleted tables, including tables that were deleted before a restart. */
   async clearDropped(signal: AbortSignal): Promise<void> {
     await this.clearOldEntries(signal);
     const dropped = this.dropped.entries({ group: ALL, signal });
@@ -362,15 +386,18 @@ export class Catalog {
     signal: AbortSignal,
   ): Promise<void> {
     const itemsOf = (part: string) => this.cluster.map(mapName(id, part), { codec: itemCodec });
-    // Without its indexes a table is cleared sooner.
+    // The indexes are removed first, because a map without indexes is cleared faster.
     const indexes = parts.filter((part) => part !== '' && part !== LOG);
     for (const index of indexes) await itemsOf('').removeIndex(index, { signal });
-    // In earlier releases an index was a map too.
+    // Earlier releases stored each index in a separate map.
     const maps = this.areOldMapsGone ? parts.filter((part) => !indexes.includes(part)) : parts;
     for (const part of maps) await itemsOf(part).clear({ signal });
   }
 
-  /** Earlier releases kept the entries of global indexes in maps, and noted in another one how far they were. */
+  /**
+   * Removes the data of earlier releases, which stored global indexes in separate maps and their
+   * progress in another map.
+   */
   private async clearOldEntries(signal: AbortSignal): Promise<void> {
     if (this.areOldEntriesGone) return;
     const positions = this.cluster.map<number>('dynamodb index positions');

@@ -1,4 +1,4 @@
-/** The parts of a cluster that the service uses. */
+/** The subset of a cluster's API that the DynamoDB server uses. */
 import type { Cluster, ClusterConfig } from '../../../index.ts';
 
 export interface DynamoCluster extends Pick<Cluster, 'map' | 'transaction'> {

@@ -1,8 +1,9 @@
 /**
- * How maps store items: as they are sent.
+ * The codecs that store DynamoDB items in maps, in their JSON wire format.
  *
- * A global index is an index of the table's map. Its fields are the two parts of the key that an item has in
- * it. The path of a field has all that they are made from, so whoever writes an item keeps the index.
+ * A global secondary index is an index of the table's map, with two fields: the item's partition
+ * key and sort key in that index. A field's path encodes both key schemas, so any process that
+ * writes an item can maintain the index.
  */
 import type { Codec, IndexOptions } from '../../../index.ts';
 import type { Item } from '../values/attribute-value.ts';
@@ -36,20 +37,20 @@ interface IndexField {
   readonly table: KeySchema;
 }
 
-/** The option `indexes` of the table's map: its global indexes by their ids. */
+/** Returns the `indexes` option of a table's map, with the global indexes by ID. */
 export function mapIndexesOf(indexes: readonly SecondaryIndex[], table: KeySchema): IndexOptions {
   const fieldsOf = ({ keys: index }: SecondaryIndex) =>
     (['partition', 'sort'] as const).map((part) => writePath({ part, index, table }));
   return Object.fromEntries(indexes.map((index) => [index.id, fieldsOf(index)]));
 }
 
-/** Dots would end a part of the path. */
+/** Encodes a field as an index path. Dots are escaped, because they separate path segments. */
 function writePath(field: IndexField): string {
   return JSON.stringify(field).replaceAll('.', '\\u002e');
 }
 
 const fields = new Map<string, IndexField>();
-/** Then they are read again. */
+/** The maximum number of cached fields. The cache is cleared when it is full. */
 const FIELD_COUNT_MAX = 1000;
 
 function readPath(path: string): IndexField {

@@ -1,6 +1,6 @@
 /**
- * How many items a table and its indexes have, and how large they are. They are counted when somebody asks,
- * unless nothing was written since the last time. A table costs nothing as long as nobody asks.
+ * The item counts and sizes of a table and its indexes, for `DescribeTable`. They are computed on
+ * demand by a scan and cached until the next write, so they add no cost to writes.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { attempt } from '../../background.ts';
@@ -14,12 +14,18 @@ export interface Count {
   bytes: number;
 }
 
-/** Counts by the id of the index; '' is the table itself. */
+/** Counts by index ID. '' stands for the table. */
 export type Counts = ReadonlyMap<string, Count>;
 
-/** An answer does not wait longer for a large table. It then has the last counts, or what was counted so far. */
+/**
+ * The maximum time that a request waits for a scan. It then gets the previous counts, or a partial
+ * count.
+ */
 const WAIT_MS = 500;
-/** Counting reads the whole table, so after it the pause is this many times as long. */
+/**
+ * Counting scans the whole table, so the next scan waits for this multiple of the last one's
+ * duration.
+ */
 const PAUSE_FACTOR = 5;
 
 interface CountedTable {
@@ -29,9 +35,9 @@ interface CountedTable {
 
 export class ItemCounts {
   private readonly table: CountedTable;
-  /** The last counts, which other answers also show. */
+  /** The most recent counts, which `UpdateTable` also reports. */
   last: Counts = new Map();
-  /** The writes before the last counts. */
+  /** The table's write count when the last scan started, or -1 before the first scan. */
   private writeCount = -1;
   private nextMs = 0;
   private counting: Promise<void> | null = null;
@@ -60,7 +66,7 @@ export class ItemCounts {
     const counts = new Map(['', ...record.indexes.map(({ id }) => id)].map((id) => [id, none()]));
     const isFirst = this.writeCount < 0;
     if (isFirst) this.last = counts;
-    // Nodes may be down. Who asks again begins anew.
+    // The scan fails if nodes are down. The next request then starts a new one.
     await attempt(async () => {
       for await (const item of items.all()) {
         add(counts.get('')!, itemSize(item));

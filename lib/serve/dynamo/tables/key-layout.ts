@@ -1,26 +1,26 @@
 /**
- * Where the items of a table are in its map.
+ * The layout of a table's items in its map: how primary keys become map keys.
  *
- * A partition key is a group of the map, so its items are together and in order. Three bytes of its
- * hash come before it. They give a Scan an order that has nothing to do with the keys, as the service's
- * has none, and let its segments be ranges of equal size.
+ * Each partition key is a map group, so its items are stored together in sort key order. The group
+ * is prefixed with three bytes of the key's hash. As in DynamoDB, a Scan therefore returns
+ * partition keys in an arbitrary order, and its segments are hash ranges of equal size.
  *
- * | item | key in the map |
+ * | Item | Map key |
  * | --- | --- |
- * | with a sort key | `[hash + partition key, sort key]` |
- * | without | `hash + partition key` |
+ * | With a sort key | `[hash + partition key, sort key]` |
+ * | Without a sort key | `hash + partition key` |
  */
 import { crc32 } from 'node:zlib';
 import type { ItemKey, ListOptions } from '../../../index.ts';
 import type { PrimaryKey } from './key-schema.ts';
 
-/** One of several parts of equal size. */
+/** One segment of a parallel scan, which is an equal fraction of the hash space. */
 export interface Segment {
   readonly index: number;
   readonly count: number;
 }
 
-/** Bounds of the sort keys that a Query returns. */
+/** The bounds of the sort keys that a Query returns. */
 export type SortRange = Pick<ListOptions, 'gt' | 'gte' | 'lt' | 'lte' | 'prefix'>;
 
 const HASH_COUNT = 2 ** 24;
@@ -41,7 +41,10 @@ export function segmentOf(partition: Uint8Array, segmentCount: number): number {
   return Math.floor((hashOf(partition) * segmentCount) / HASH_COUNT);
 }
 
-/** The range of a segment: all that {@link withHash} returns for its partition keys. */
+/**
+ * Returns the key range of a segment, which contains the results of {@link withHash} for its
+ * partition keys.
+ */
 export function segmentRange({ index, count }: Segment): { gte: Uint8Array; lt?: Uint8Array } {
   const gte = hashBytes(Math.ceil((index * HASH_COUNT) / count));
   const end = Math.ceil(((index + 1) * HASH_COUNT) / count);

@@ -1,4 +1,7 @@
-/** The key of a table or an index: what it is made of, and how it is found in items and requests. */
+/**
+ * The key schema of a table or index, and the functions that extract, validate and encode primary
+ * keys.
+ */
 import {
   invalidParameter,
   SchemaMismatchError,
@@ -14,18 +17,20 @@ export interface KeyAttribute {
 }
 
 export interface KeySchema {
-  /** All items with the same value are together. */
+  /** The partition key. Items with the same value are stored together. */
   readonly partition: KeyAttribute;
-  /** The order of items within a partition key. */
+  /** The sort key, which orders the items of a partition key, or `null` if there is none. */
   readonly sort: KeyAttribute | null;
-  /** The second to fourth attributes of either part, which only global indexes may have. */
+  /**
+   * The second to fourth attributes of a multi-attribute key, which only global indexes can have.
+   */
   readonly further?: {
     readonly partition: readonly KeyAttribute[];
     readonly sort: readonly KeyAttribute[];
   };
 }
 
-/** A primary key as bytes, which have its order. */
+/** A primary key in an order-preserving binary encoding. */
 export interface PrimaryKey {
   readonly partition: Uint8Array;
   readonly sort: Uint8Array | null;
@@ -34,7 +39,7 @@ export interface PrimaryKey {
 const PARTITION_KEY_BYTES_MAX = 2048;
 const SORT_KEY_BYTES_MAX = 1024;
 
-/** A name for a key, which no other key of its table or index has. */
+/** Returns a string that uniquely identifies a key within its table or index. */
 export function nameOfKey({ partition, sort }: PrimaryKey): string {
   return [partition, sort ?? []].map((bytes) => Buffer.from(bytes).toString('hex')).join();
 }
@@ -61,9 +66,9 @@ export function keyOf(schema: KeySchema, item: Item): Item {
 }
 
 /**
- * Finds the key in an item that is written.
- *
- * @throws {DynamoError} ValidationException, as a {@link SchemaMismatchError} if it is missing or has another type
+ * Extracts the primary key from an item.
+ * @throws {DynamoError} ValidationException, which is a {@link SchemaMismatchError} if a key
+ * attribute is missing or has the wrong type
  */
 export function keyOfItem(schema: KeySchema, item: Item): PrimaryKey {
   for (const { name, type } of keyAttributes(schema)) {
@@ -77,9 +82,9 @@ export function keyOfItem(schema: KeySchema, item: Item): PrimaryKey {
 }
 
 /**
- * Reads a `Key` of a request, which has nothing but the key.
- *
- * @throws {DynamoError} ValidationException, as a {@link SchemaMismatchError} if it has other attributes or types
+ * Parses a request's `Key`, which must contain exactly the key attributes.
+ * @throws {DynamoError} ValidationException, which is a {@link SchemaMismatchError} if the
+ * attributes or types differ
  */
 export function readKey(schema: KeySchema, key: Item): PrimaryKey {
   const attributes = keyAttributes(schema);
@@ -106,10 +111,9 @@ export function partitionBytes(attribute: KeyAttribute, value: AttributeValue): 
 }
 
 /**
- * The same for a key that may have several attributes. Each of several has its length before it, so no two
- * keys have the same bytes.
- *
- * @param values One for each attribute.
+ * Encodes a partition key that may have several attributes. Multiple attributes are
+ * length-prefixed, so the encoding is unambiguous.
+ * @param values One value for each attribute.
  */
 export function partitionBytesOf(schema: KeySchema, values: readonly AttributeValue[]): Uint8Array {
   const parts = partitionAttributes(schema).map((one, index) => bytesOf(one, values[index]!));
@@ -120,14 +124,14 @@ export function partitionBytesOf(schema: KeySchema, values: readonly AttributeVa
   );
 }
 
-/** A length in two bytes. */
+/** Encodes the length of a byte array in two bytes, big-endian. */
 export function lengthOf({ length }: Uint8Array): Uint8Array {
   return Uint8Array.of(length >> 8, length & 255);
 }
 
 function checkPartition(bytes: Uint8Array): Uint8Array {
   if (bytes.length <= PARTITION_KEY_BYTES_MAX) return bytes;
-  // The service's message lacks this space too.
+  // The space before the number is missing in DynamoDB's message too.
   throw invalidParameter(
     `Size of hashkey has exceeded the maximum size limit of${PARTITION_KEY_BYTES_MAX} bytes`,
   );
@@ -140,7 +144,10 @@ export function sortBytes(attribute: KeyAttribute, value: AttributeValue): Uint8
   return bytes;
 }
 
-/** @param length Of all sort attributes together. @throws {DynamoError} ValidationException */
+/**
+ * @param length The total size of all sort key attributes, in bytes.
+ * @throws {DynamoError} ValidationException
+ */
 export function checkSortLength(length: number): void {
   if (length <= SORT_KEY_BYTES_MAX) return;
   throw invalidParameter(

@@ -1,10 +1,10 @@
 /**
- * Secondary indexes: another order of a table's items. An index has an entry for each item that has the
- * attributes of its key.
+ * Secondary indexes: their definition, entry keys and projections. An index is sparse: it has an
+ * entry only for items that have all of its key attributes.
  *
- * Several items may have the same index key, so an entry's place is the index key and then the item's
- * own. After each sort attribute of the index come two zero bytes, and each zero byte before them is
- * followed by 255: that keeps the order.
+ * Index keys are not unique, so an entry's key is the index key followed by the item's primary key.
+ * To preserve the order, each sort attribute is terminated by two zero bytes, and each zero byte
+ * within it is followed by 255.
  */
 import { DynamoError, schemaMismatch, validationError } from '../errors.ts';
 import {
@@ -34,23 +34,26 @@ import type { Throughput } from './throughput-settings.ts';
 
 export interface SecondaryIndex extends Throughput {
   readonly name: string;
-  /** The name of the map's index that a global one is. */
+  /** The index's unique ID. For a global index, it is also the name of the map's index. */
   readonly id: string;
-  /** A local index is made from the items of a partition key when it is read. */
+  /**
+   * A local index has no stored entries. It is computed from the items of a partition key at read
+   * time.
+   */
   readonly kind: 'local' | 'global';
   readonly keys: KeySchema;
   readonly projection: 'ALL' | 'KEYS_ONLY' | 'INCLUDE';
-  /** Attributes that `INCLUDE` adds to the keys. */
+  /** The non-key attributes of an `INCLUDE` projection. */
   readonly included: readonly string[];
-  /** Entries for the items that were there before are still being made. */
+  /** True while the index is being backfilled with entries for existing items. */
   readonly isFilling: boolean;
 }
 
 type IndexKeys = Pick<SecondaryIndex, 'keys'>;
 
 /**
- * Where the entry of an item is; `null` if the index has none for it. That is also so if a value cannot be
- * a key, such as an empty text that was written before there was the index.
+ * Returns the key of an item's index entry, or `null` if the item has no entry. An invalid key
+ * value, such as an empty string written before the index existed, also gives `null`.
  */
 export function entryKeyOf(index: IndexKeys, table: KeySchema, item: Item): PrimaryKey | null {
   try {
@@ -75,7 +78,10 @@ function findEntryKey(index: IndexKeys, table: KeySchema, item: Item): PrimaryKe
   };
 }
 
-/** `null` if one is missing, or of another type. */
+/**
+ * Returns an item's values for these key attributes, or `null` if one is missing or has the wrong
+ * type.
+ */
 function keyValuesOf(
   attributes: readonly KeyAttribute[],
   item: Item,
@@ -90,8 +96,7 @@ function keyValuesOf(
 }
 
 /**
- * The bytes of the first sort attributes of an index, one for each value.
- *
+ * Encodes values for the leading sort key attributes of an index.
  * @throws {DynamoError} ValidationException
  */
 export function sortPartsOf(
@@ -116,13 +121,16 @@ function escaped(bytes: Uint8Array): Uint8Array {
   return Uint8Array.from([...bytes].flatMap((byte) => (byte === 0 ? [0, 255] : [byte])));
 }
 
-/** The condition of a Query on the sort attributes. */
+/** The sort key condition of a Query, in encoded form. */
 export interface KeyRange extends SortRange {
-  /** The values of those before the last one that it names. The range is that of the last one. */
+  /**
+   * The values of the leading sort attributes, which must match exactly. The range applies to the
+   * next attribute.
+   */
   readonly equal?: readonly Uint8Array[];
 }
 
-/** The range of entries whose index sort keys are in a range. */
+/** Converts a range of index sort keys into the corresponding range of entry keys. */
 export function entryRange({ equal = [], gte, gt, lte, lt, prefix }: KeyRange): SortRange {
   const start = equal.flatMap(ended);
   const joined = (...parts: readonly Uint8Array[]) =>
@@ -138,7 +146,7 @@ export function entryRange({ equal = [], gte, gt, lte, lt, prefix }: KeyRange): 
   };
 }
 
-/** The attributes that an index shows of an item. */
+/** Returns the attributes of an item that an index projects. */
 export function projected(index: SecondaryIndex, table: KeySchema, item: Item): Item {
   if (index.projection === 'ALL') return item;
   const names = new Set([...namesOf(index.keys), ...namesOf(table), ...index.included]);
@@ -146,8 +154,7 @@ export function projected(index: SecondaryIndex, table: KeySchema, item: Item): 
 }
 
 /**
- * Checks an item that is written: what an index takes for its key must be able to be one.
- *
+ * Checks that an item's index key attributes, where present, have valid types and sizes.
  * @throws {DynamoError} ValidationException
  */
 export function checkIndexKeys(indexes: readonly SecondaryIndex[], item: Item): void {

@@ -1,4 +1,8 @@
-/** The items of a table, in a map of the cluster: see `key-layout.ts`. */
+/**
+ * Reads and writes the items of a table in its map (see `key-layout.ts`). An unconditional put is a
+ * single map write. Other writes are map transactions, which also append to the change log if the
+ * table has a stream.
+ */
 import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
 import type { Sender } from '../../sender.ts';
@@ -11,29 +15,29 @@ import { itemCodec, textCodec } from './item-codec.ts';
 import { itemKeyOf, type Segment, type SortRange, segmentRange, withHash } from './key-layout.ts';
 import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 
-/** The parts that the tables of a cluster share. */
+/** The objects that all tables of a cluster share. */
 export interface TableEnvironment {
   readonly cluster: DynamoCluster;
-  /** Lets logged changes of an item follow each other, by {@link nameOfItem}. */
+  /** Serializes the logged changes of each item, keyed by {@link nameOfItem}. */
   readonly changeQueue: KeyQueue;
-  /** Milliseconds until the last read knows of a change. */
+  /** Returns the time in milliseconds until a change is visible to all reads. */
   readonly lagMs: () => number;
 }
 
-/** Decides what a read finds. */
+/** The consistency of a read, which determines how stale its result can be. */
 export interface ReadConsistency {
-  /** Which single copy is read. `undefined`: what more than half of the copies know. */
+  /** The single replica to read, or `undefined` for a linearizable read. */
   readonly copy: ListOptions['copy'];
-  /** The last changes that it misses; `null` for none. */
+  /** The simulated replication lag, or `null` for none. */
   readonly lag: ReplicationLag | null;
 }
 
 export const STRONGLY_CONSISTENT: ReadConsistency = { copy: undefined, lag: null };
 
-/** Decides what becomes of an item: the next one, or `undefined` for none. */
+/** Computes the new version of an item from the old one. `undefined` stands for a missing item. */
 export type DecideItem = (old: Item | undefined) => Item | undefined;
 
-/** An item before and after a change; `undefined` where there is none. */
+/** An item before and after a change. `undefined` stands for a missing item. */
 export interface Changed {
   readonly before: Item | undefined;
   readonly after: Item | undefined;
@@ -43,7 +47,7 @@ export interface ItemChange {
   readonly items: TableItems;
   readonly key: PrimaryKey;
   readonly decide: DecideItem;
-  /** The item had expired. @default false */
+  /** True if the item is deleted because its TTL expired. @default false */
   readonly isExpiry?: boolean;
   /** The sender of the request, if it is known. */
   readonly sender?: Sender | null;
@@ -52,19 +56,22 @@ export interface ItemChange {
 export class TableItems {
   /** False for a new table, until something is written to it. */
   mayHaveItems: boolean;
-  /** Changes when a write begins, and when it ends. */
+  /** Incremented when a write starts, and again when it finishes. */
   writeCount = 0;
   readonly environment: TableEnvironment;
   map: ClusterMap<Item>;
-  /** The same items as they are stored. */
+  /** The same map with a codec that returns each item's stored JSON without parsing it. */
   private readonly texts: ClusterMap<string>;
-  /** Gets all changes. */
+  /** The change log that receives all writes, or `null` if the table has no enabled stream. */
   private log: ChangeLog | null = null;
-  /** Changes that some reads do not know yet. */
+  /** The recent changes that stale reads may miss. */
   readonly recentChanges: RecentChanges;
   /** New versions that reads see before their transaction is committed, by {@link nameOfKey}. */
   readonly uncommitted = new Map<string, { readonly item: Item | undefined }>();
-  /** Writes under way that go to no log. {@link startLog} waits until there are none. */
+  /**
+   * The number of in-flight writes that bypass the change log. {@link startLog} waits until it is
+   * zero.
+   */
   private unloggedCount = 0;
   private unloggedEnd: PromiseWithResolvers<void> | null = null;
 
@@ -76,12 +83,12 @@ export class TableItems {
     this.texts = environment.cluster.map(mapName, { codec: textCodec });
   }
 
-  /** Keeps these indexes from now on, and makes entries for the items that are there. */
+  /** Sets the map's indexes. New indexes are backfilled with entries for the existing items. */
   setIndexes(indexes: IndexOptions): void {
     this.map = this.environment.cluster.map(this.map.name, { codec: itemCodec, indexes });
   }
 
-  /** Writes all further changes to a log too. Resolves when all earlier ones are over. */
+  /** Starts logging changes. Resolves when all earlier, unlogged writes have finished. */
   async startLog(log: ChangeLog): Promise<void> {
     this.log = log;
     if (this.unloggedCount === 0) return;
@@ -104,17 +111,17 @@ export class TableItems {
     return uncommitted === undefined ? this.map.get(itemKeyOf(key), { copy }) : uncommitted.item;
   }
 
-  /** The last value as JSON, or that of any copy. */
+  /** Returns an item's stored JSON without parsing it. */
   getText(key: PrimaryKey, copy: ReadConsistency['copy']): Promise<string | undefined> {
     return this.texts.get(itemKeyOf(key), { copy });
   }
 
   /**
-   * Writes an item, whatever was there; `undefined` deletes it. A table with a stream also logs the change, in one
-   * transaction with the item: see {@link changeItems}.
+   * Writes an item unconditionally, or deletes it if `item` is `undefined`. If the table has a
+   * stream, the change is logged in the same transaction (see {@link changeItems}).
    */
   async put(key: PrimaryKey, item: Item | undefined, sender: Sender | null = null): Promise<void> {
-    // The log and old reads have to know what the item was before.
+    // The change log and stale reads need the previous version of the item.
     if (this.log !== null || this.recentChanges.isOn) {
       await this.change(key, () => item, sender);
       return;
@@ -128,7 +135,7 @@ export class TableItems {
     }
   }
 
-  /** {@link endWrite} must follow, with the same log. */
+  /** Registers an in-flight write. The caller must call {@link endWrite} with the same log. */
   private beginWrite(log: ChangeLog | null): void {
     this.mayHaveItems = true;
     this.writeCount++;
@@ -143,10 +150,9 @@ export class TableItems {
   }
 
   /**
-   * Changes an item in one step.
-   *
-   * @param decide It may be called again. If it throws, nothing is written, and the caller gets its
-   * error.
+   * Atomically reads and updates an item.
+   * @param decide May be called more than once. If it throws, nothing is written and the error is
+   * rethrown.
    */
   async change(
     key: PrimaryKey,
@@ -162,7 +168,7 @@ export class TableItems {
     return changed;
   }
 
-  /** Begins a change, for {@link changeItems}. */
+  /** Registers an in-flight change for {@link changeItems}, and allocates its log entry. */
   async beginChange(): Promise<StartedChange> {
     const { log } = this;
     this.beginWrite(log);
@@ -193,7 +199,7 @@ export class TableItems {
     return this.map.values({ group: withHash(partition), ...range, ...options });
   }
 
-  /** Lists the items of a segment, after one of them or from the beginning. */
+  /** Lists the items of a segment, from the beginning or after a key. */
   async *scan(
     segment: Segment,
     after: PrimaryKey | null,
@@ -205,7 +211,7 @@ export class TableItems {
     yield* this.map.values({ ...from, lt, limit, copy });
   }
 
-  /** Lists the items by a global index, as they are now. */
+  /** Lists the current items through a global index. */
   byIndex(query: IndexQuery): AsyncIterable<Item> {
     return this.map.values(query);
   }
@@ -215,25 +221,30 @@ export class TableItems {
   }
 }
 
-/** A change that is under way. */
+/** A change that is in flight. */
 interface StartedChange {
-  /** The change's entry in the table's log; `null` if there is none. */
+  /** The change's entry in the table's change log, or `null` if the table has no log. */
   readonly entry: PendingChange | null;
-  /** @param error What the change has failed with; `null` if it succeeded. */
+  /**
+   * Finishes the change.
+   * @param error The error of the change, or `null` if it succeeded.
+   */
   readonly end: (error: unknown) => void;
 }
 
 interface ChangeOptions {
-  /** Further items of the cluster that are written in the same step. */
+  /** Additional map items that are written in the same transaction. */
   readonly others?: readonly ExtraWrite[];
-  /** Called when all is decided. If it throws, nothing is written, and the caller gets its error. */
+  /**
+   * Called after all new items have been computed. If it throws, nothing is written and the error
+   * is rethrown.
+   */
   readonly check?: () => void;
 }
 
 /**
- * Changes several items, of any tables, in one step: all or none.
- *
- * @throws what a `decide` throws; nothing is written then
+ * Atomically changes several items, which may belong to different tables.
+ * @throws the error of any `decide` function, in which case nothing is written
  */
 export async function changeItems(
   changes: readonly ItemChange[],
@@ -241,9 +252,11 @@ export async function changeItems(
 ): Promise<void> {
   const { changeQueue } = changes[0]!.items.environment;
   let isWritten = false;
-  // It begins again if a further table got a log while it waited.
+  // The loop retries if another table's change log was enabled while this change waited in the
+  // queue.
   while (!isWritten) {
-    // Without a log the cluster itself keeps changes of an item apart, in any order.
+    // Only logged changes need the queue, to match log order to write order. The cluster itself
+    // serializes the others.
     const logged = changes.filter(({ items }) => items.isLogged);
     const names = logged.map(({ items, key }) => nameOfItem(items, key));
     const write = () => writeChanges(changes, logged, options);
@@ -254,8 +267,9 @@ export async function changeItems(
 }
 
 /**
- * @param logged The changes that have their items to themselves. Only these may be logged.
- * @returns `false` if nothing was written, because a further table has a log
+ * Writes the changes and their log entries in one transaction.
+ * @param logged The changes whose items are locked in the change queue. Only these may be logged.
+ * @returns `false` if nothing was written, because another table now has a change log
  */
 async function writeChanges(
   changes: readonly ItemChange[],
@@ -299,16 +313,16 @@ async function writeChanges(
   }
 }
 
-/** The table and the key of an item. */
+/** A reference to an item by its table and key. */
 export type ItemRef = Pick<ItemChange, 'items' | 'key'>;
 
-/** Reads several items as of one moment. */
+/** Reads several items as a consistent snapshot. */
 export async function readItems(refs: readonly ItemRef[]): Promise<(Item | undefined)[]> {
   const { cluster } = refs[0]!.items.environment;
   return cluster.transaction(refs.map(mapItemOf));
 }
 
-/** Whether none of these items is there yet. */
+/** True if none of these items exists yet. */
 export async function areNew(refs: readonly ItemRef[]): Promise<boolean> {
   return (await readItems(refs)).every((item) => item === undefined);
 }
@@ -317,7 +331,7 @@ function mapItemOf({ items, key }: ItemRef): ItemOf<Item> {
   return [items.map, itemKeyOf(key)];
 }
 
-/** A name for an item, which no other item of any table has. */
+/** Returns a string that uniquely identifies an item across all tables. */
 export function nameOfItem({ map }: TableItems, key: PrimaryKey): string {
   return `${map.name} ${nameOfKey(key)}`;
 }

@@ -1,4 +1,7 @@
-/** The stored record of a table: its settings, its streams, and an id that no other table of its name has. */
+/**
+ * The stored record of a table: its settings, its streams, and an ID that distinguishes it from
+ * earlier tables with the same name.
+ */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { CHANGE_TTL_MS } from '../changes/change-log.ts';
@@ -6,27 +9,27 @@ import type { KeySchema } from './key-schema.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
 import type { Throughput } from './throughput-settings.ts';
 
-/** A program may switch a stream on and off all day. The oldest go then. */
+/** The maximum number of disabled streams that a table keeps. The oldest are dropped first. */
 const ENDED_COUNT_MAX = 100;
 
-/** The settings of a table that programs choose. */
+/** The settings of a table that clients can configure. */
 export interface TableSettings extends Throughput {
   readonly keys: KeySchema;
   readonly billingMode: 'PROVISIONED' | 'PAY_PER_REQUEST';
   readonly isProtected: boolean;
   readonly indexes: readonly SecondaryIndex[];
   readonly stream: TableStream | null;
-  /** The attribute that says when an item expires. */
+  /** The name of the TTL attribute, or `null` if TTL is disabled. */
   readonly expiryAttribute: string | null;
   readonly tags: Readonly<Record<string, string>>;
   readonly tableClass?: 'STANDARD' | 'STANDARD_INFREQUENT_ACCESS';
-  /** The key that a program has chosen for the encryption; `null` after it has taken that back. */
+  /** The KMS key that the client selected, or `null` after a reset to the default encryption. */
   readonly encryptionKey?: string | null;
-  /** For recovery to a point in time; `null` after a program has switched that off. */
+  /** The point-in-time recovery period, or `null` after recovery was disabled. */
   readonly recoveryDays?: number | null;
-  /** The mode of Contributor Insights for each index, by its name, and for the table, as ''. */
+  /** The Contributor Insights mode by index name. '' stands for the table. */
   readonly insights?: Readonly<Record<string, string>>;
-  /** The policies of the table and its streams, by their ARN. Nothing here enforces them. */
+  /** The resource-based policies of the table and its streams, by ARN. They are not enforced. */
   readonly policies?: Readonly<Record<string, ResourcePolicy>>;
 }
 
@@ -35,34 +38,37 @@ export interface ResourcePolicy {
   readonly revision: string;
 }
 
-/** A table as it is stored. */
+/** A table's record in the catalog. */
 export interface TableRecord extends TableSettings {
   readonly id: string;
   readonly name: string;
   readonly createdMs: number;
-  /** The latest first. Tables whose stream was never switched off lack it. */
+  /** The disabled streams, newest first. The field is absent if no stream was ever disabled. */
   readonly endedStreams?: readonly EndedStream[];
 }
 
-/** The parts of a change that a stream shows. */
+/** The `StreamViewType`, which selects the item images in stream records. */
 export type StreamView = 'NEW_IMAGE' | 'OLD_IMAGE' | 'NEW_AND_OLD_IMAGES' | 'KEYS_ONLY';
 
 interface TableStream {
   readonly view: StreamView;
-  /** Each stream of a table has a label of its own, the time when it began. */
+  /** The time at which the stream was enabled, which identifies it among the table's streams. */
   readonly label: string;
 }
 
-/** A stream that was switched off. It can be read for as long as the log keeps its changes. */
+/** A disabled stream. It stays readable for as long as the change log retains its changes. */
 export interface EndedStream extends TableStream {
-  /** Later changes are not in it. */
+  /** The sequence number of the stream's last change. */
   readonly lastNumber: number;
   readonly endMs: number;
 }
 
 type Streams = Pick<TableRecord, 'stream' | 'endedStreams'>;
 
-/** The streams that can be read, the latest first: the one that is on, and those that ended within the last day. */
+/**
+ * Returns the readable streams, newest first: the enabled one, and those disabled within the last
+ * 24 hours.
+ */
 export function streamsOf({
   stream,
   endedStreams = [],
@@ -71,7 +77,10 @@ export function streamsOf({
   return stream === null ? ended : [stream, ...ended];
 }
 
-/** @param lastNumber The number of the last change that the stream has. */
+/**
+ * Disables a table's stream, and returns the record's new stream fields.
+ * @param lastNumber The sequence number of the stream's last change.
+ */
 export function endStream(record: Streams, lastNumber: number): Streams {
   const [last, ...earlier] = streamsOf(record);
   const ended = { ...last!, lastNumber, endMs: hostTime.wallMs };

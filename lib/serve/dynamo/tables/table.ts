@@ -1,4 +1,7 @@
-/** A table that is in use: its items and its changes, each in a map of the cluster. */
+/**
+ * An open table. It owns the maps for its items and its change log, and runs its background work:
+ * the TTL sweep, and waiting for index backfills.
+ */
 
 import { attempt, pause } from '../../background.ts';
 import { CHANGE_TTL_MS, type Change, ChangeLog, type Sequence } from '../changes/change-log.ts';
@@ -10,10 +13,10 @@ import { type TableEnvironment, TableItems } from './table-items.ts';
 import { streamsOf, type TableRecord } from './table-record.ts';
 
 export interface TablesEnvironment extends TableEnvironment {
-  /** Milliseconds that items stay after they have expired. */
+  /** Returns how long items remain after they expire, in milliseconds. */
   readonly expiryLagMs: () => number;
   readonly sequence: Sequence;
-  /** Called when an index has entries for all items. */
+  /** Called when the backfill of an index is complete. */
   readonly onBackfilled: (table: TableRecord, index: Pick<SecondaryIndex, 'id'>) => Promise<void>;
 }
 
@@ -24,11 +27,14 @@ export class Table {
   readonly counts: ItemCounts;
   private readonly environment: TablesEnvironment;
   record: TableRecord;
-  /** The log stays when nothing is written to it any more, because it knows which changes are under way. */
+  /**
+   * The change log. It is kept after the stream is disabled, because it tracks the changes that are
+   * still in flight.
+   */
   private ownLog: ChangeLog | null = null;
-  /** Ends the deletion of expired items. */
+  /** Stops the TTL sweep. It is `null` while TTL is disabled. */
   private sweep: AbortController | null = null;
-  /** The ids of the indexes that the items have. */
+  /** The comma-separated IDs of the global indexes that the map currently maintains. */
   private indexIds = '';
   private backfill: Promise<void> | null = null;
   private readonly closing = new AbortController();
@@ -48,7 +54,7 @@ export class Table {
     return this.ownLog;
   }
 
-  /** Follows a change of the settings. */
+  /** Applies a changed table record to the indexes, the change log and the TTL sweep. */
   async update(record: TableRecord): Promise<void> {
     if (this.closing.signal.aborted) return;
     this.record = record;
@@ -64,29 +70,30 @@ export class Table {
     else await this.items.startLog(this.log);
   }
 
-  /** Ends what goes on in the background. */
+  /** Stops the table's background work. */
   async close(): Promise<void> {
     this.closing.abort();
     this.sweepIf(false);
     await this.backfill;
   }
 
-  /** Tells when indexes that were added have entries for all items. */
+  /** Waits for the backfill of each new index, and reports its completion. */
   private async awaitBackfill(): Promise<void> {
     const { signal } = this.closing;
     const next = () => this.record.indexes.find(({ isFilling }) => isFilling);
     for (let index = next(); index !== undefined && !signal.aborted; index = next()) {
       const { id } = index;
       const isOpen = await attempt(async () => {
-        // It lists nothing, but waits for the entries.
+        // An index query with limit 0 returns nothing, but waits until the index is built.
         for await (const _ of this.items.byIndex({ index: id, limit: 0 }));
         await this.environment.onBackfilled(this.record, { id });
       });
       if (!isOpen) break;
-      // Nodes may be down.
+      // If the index is still backfilling, nodes may be down, so the next attempt is delayed.
       if (next()?.id === id) await pause(RETRY_MS, signal);
     }
-    // This follows the last look at the indexes at once. Otherwise a further one could be missed.
+    // There must be no `await` between the last check of the indexes and this line, or a new index
+    // could be missed.
     this.backfill = null;
   }
 
@@ -100,12 +107,15 @@ export class Table {
 
 export const LOG = 'log';
 
-/** The name of the map that has the items of a table, or its log. */
+/** Returns the name of the map that holds a table's items (part '') or its change log. */
 export function mapName(id: string, part: string): string {
   return `dynamodb ${id} ${part}`.trimEnd();
 }
 
-/** The items, the log if a stream can still be read, and the global indexes. */
+/**
+ * Returns the stored parts of a table: its items (''), its change log if a stream is readable, and
+ * its global indexes.
+ */
 export function partsOf(record: TableRecord): string[] {
   const indexes = record.indexes.filter(({ kind }) => kind === 'global').map(({ id }) => id);
   return ['', ...(streamsOf(record).length > 0 ? [LOG] : []), ...indexes];

@@ -1,4 +1,4 @@
-/** The tags of a table, within the limits of the service. */
+/** Adds and removes the tags of a table, and enforces DynamoDB's limits on them. */
 import { type DynamoError, validationError } from '../errors.ts';
 import type { Tags as GivenTags } from '../requests/table-requests.ts';
 
@@ -8,12 +8,11 @@ const COUNT_MAX = 50;
 const KEY_LENGTH_MAX = 128;
 const VALUE_LENGTH_MAX = 256;
 const ALLOWED = /^[\p{L}\p{N}\p{Z}+\-=._:/@]*$/u;
-/** Only AWS itself writes tags that begin so. */
+/** The prefix of the tag keys that are reserved for AWS. */
 const RESERVED = 'aws:';
 
 /**
- * @param before The tags that the table has.
- * @returns these and the ones that are given
+ * Returns a table's existing tags merged with the given ones.
  * @throws {DynamoError} ValidationException
  */
 export function withTags(before: Tags, given: GivenTags): Tags {
@@ -39,7 +38,7 @@ export function withTags(before: Tags, given: GivenTags): Tags {
 
 /** @throws {DynamoError} ValidationException */
 export function withoutTags(before: Tags, keys: readonly string[]): Tags {
-  // Earlier releases have taken tags that cannot be given any more.
+  // Existing keys are not validated, because earlier releases accepted keys that are now invalid.
   for (const key of keys) if (!Object.hasOwn(before, key)) checkKey(key);
   if (keys.length > COUNT_MAX) throw tooMany();
   return Object.fromEntries(Object.entries(before).filter(([key]) => !keys.includes(key)));

@@ -1,21 +1,24 @@
-/** Limits and throughput of a table or an index, in the units that the service bills. */
+/** The throughput settings of a table or index, in DynamoDB's capacity units. */
 
-/** Limits of a table or an index that is billed by request, in the words of the service. */
+/** The maximum throughput of an on-demand table or index, with DynamoDB's field names. */
 interface OnDemandLimits {
   readonly MaxReadRequestUnits?: number;
   readonly MaxWriteRequestUnits?: number;
 }
 
-/** Throughput that a table or an index can take at once. */
+/** Warm throughput, which is the load that a table or index can handle immediately. */
 export interface WarmUnits {
   readonly ReadUnitsPerSecond?: number;
   readonly WriteUnitsPerSecond?: number;
 }
 
-/** That of a new table on demand. */
+/** The warm throughput of a new on-demand table. */
 const ON_DEMAND_WARM = { ReadUnitsPerSecond: 12_000, WriteUnitsPerSecond: 4000 };
 
-/** The throughput of a table or of an index. The units are those that are provisioned. */
+/**
+ * The throughput settings of a table or index. `readUnits` and `writeUnits` are its provisioned
+ * capacity.
+ */
 export interface Throughput {
   readonly readUnits: number;
   readonly writeUnits: number;
@@ -23,12 +26,15 @@ export interface Throughput {
   readonly warm?: WarmUnits;
 }
 
-/** The provisioned units of a request; 0 if it has none. */
+/** Returns the provisioned capacity units in a request, or zeros if it has none. */
 export function unitsOf(given?: { ReadCapacityUnits: number; WriteCapacityUnits: number }) {
   return { readUnits: given?.ReadCapacityUnits ?? 0, writeUnits: given?.WriteCapacityUnits ?? 0 };
 }
 
-/** What a table or an index can take at once, whether or not a program has asked for more. */
+/**
+ * Returns the effective warm throughput: the configured value, or the minimum for the billing mode
+ * if that is higher.
+ */
 export function warmUnitsOf(
   { readUnits, writeUnits, warm = {} }: Throughput,
   isOnDemand: boolean,

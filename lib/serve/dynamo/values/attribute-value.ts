@@ -1,12 +1,12 @@
 /**
- * Attribute values in the form that they have on the wire, such as `{ "S": "tea" }`. Items are stored
- * in this form too.
+ * Attribute values in DynamoDB's wire format, such as `{ "S": "tea" }`, and their validation. Items
+ * are also stored in this format.
  *
- * Invariants of values that {@link readAttributeValue} returned:
- * 1. There is exactly one type.
- * 2. Numbers are in their only form, see `decimal.ts`. So equal numbers are equal texts.
- * 3. Maps have no prototype: `__proto__` is a name like others.
- * 4. The members of a set are sorted. Items of earlier releases have them as they were written.
+ * Invariants of the values that {@link readAttributeValue} returns:
+ * 1. A value has exactly one type.
+ * 2. Numbers are in canonical form (see `decimal.ts`), so equal numbers are equal strings.
+ * 3. Maps have no prototype, so `__proto__` is an ordinary name.
+ * 4. The members of a set are sorted. Items stored by earlier releases may have unsorted sets.
  */
 import { invalidParameter, serializationError, validationError } from '../errors.ts';
 import { compareDecimals, formatDecimal, parseDecimal } from './decimal.ts';
@@ -14,7 +14,7 @@ import { compareDecimals, formatDecimal, parseDecimal } from './decimal.ts';
 export type AttributeValue =
   | { readonly S: string }
   | { readonly N: string }
-  /** Base64. */
+  /** A binary value, encoded as Base64. */
   | { readonly B: string }
   | { readonly BOOL: boolean }
   | { readonly NULL: true }
@@ -24,7 +24,7 @@ export type AttributeValue =
   | { readonly L: readonly AttributeValue[] }
   | { readonly M: Item };
 
-/** Attributes by name: an item, or a map in it. */
+/** Attributes by name, which form an item or a nested map. */
 export type Item = { readonly [name: string]: AttributeValue };
 
 export type ValueType = 'S' | 'N' | 'B' | 'BOOL' | 'NULL' | 'SS' | 'NS' | 'BS' | 'L' | 'M';
@@ -44,11 +44,11 @@ const valueTypes: readonly ValueType[] = [
 ];
 
 const NAME_BYTES_MAX = 65_535;
-/** Levels of lists and maps in an attribute. */
+/** The maximum nesting depth of lists and maps in an attribute. */
 const DEPTH_MAX = 32;
 /**
- * An item of 400 KB has no room for more names or elements, as short as they may be. They are counted
- * first, since it takes seconds to go through the millions that fit into a request.
+ * More names or elements than this cannot fit into a 400 KB item. They are counted first, because
+ * validating the millions that fit into a request would take seconds.
  */
 const NAME_COUNT_MAX = 150_000;
 const ELEMENT_COUNT_MAX = 400 * 1024;
@@ -58,19 +58,22 @@ export function typeOf(value: AttributeValue): ValueType {
   throw new TypeError('an attribute value without a type');
 }
 
-/** The text, list or map in a value, whatever its type. */
+/** Returns the content of an attribute value without its type tag. */
 export function contentOf(value: AttributeValue): unknown {
   return (value as Record<string, unknown>)[typeOf(value)];
 }
 
-/** The members of a set, or `undefined` if the value is none. */
+/** Returns the members of a set, or `undefined` if the value is not a set. */
 export function membersOf(value: AttributeValue): readonly string[] | undefined {
   if ('SS' in value) return value.SS;
   if ('NS' in value) return value.NS;
   return 'BS' in value ? value.BS : undefined;
 }
 
-/** An attribute of an item that may come from `JSON.parse`, which gives objects a prototype. */
+/**
+ * Returns an item's own attribute. Items from `JSON.parse` have a prototype, whose properties must
+ * be ignored.
+ */
 export function attributeOf(item: Item, name: string): AttributeValue | undefined {
   return Object.hasOwn(item, name) ? item[name] : undefined;
 }
@@ -79,14 +82,17 @@ export function emptyItem(): Record<string, AttributeValue> {
   return Object.create(null) as Record<string, AttributeValue>;
 }
 
-/** The service's message if the name of an attribute is too long, or `null`. */
+/** Returns DynamoDB's error message if an attribute name is too long, or `null`. */
 export function problemOfName(name: string): string | null {
-  // Each character has at most three bytes, so nearly all names need not be counted.
+  // A UTF-16 code unit takes at most three bytes, so short names need no exact byte count.
   if (name.length * 3 <= NAME_BYTES_MAX || Buffer.byteLength(name) <= NAME_BYTES_MAX) return null;
   return 'Attribute name is too large, must be less than 65536 bytes';
 }
 
-/** @throws {DynamoError} ValidationException with what is wrong with a value */
+/**
+ * Validates and normalizes the attributes of an item.
+ * @throws {DynamoError} ValidationException
+ */
 export function readItem(given: Readonly<Record<string, unknown>>, depth = 0): Item {
   const item = emptyItem();
   for (const name of Object.keys(given)) {
@@ -98,8 +104,7 @@ export function readItem(given: Readonly<Record<string, unknown>>, depth = 0): I
 }
 
 /**
- * Checks the content of a value whose types {@link checkValueTypes} has checked.
- *
+ * Validates and normalizes a value that has passed {@link checkValueTypes}.
  * @throws {DynamoError} ValidationException
  */
 export function readAttributeValue(given: unknown, depth = 0): AttributeValue {
@@ -176,7 +181,10 @@ function readSet(type: SetType, given: readonly string[]): AttributeValue {
   return setOf(type, given);
 }
 
-/** The service promises no order, but DynamoDB Local sorts sets, and tests that come from there rely on it. */
+/**
+ * Builds a sorted set. DynamoDB guarantees no order, but tests written for DynamoDB Local rely on
+ * its sorting.
+ */
 export function setOf(type: SetType, members: readonly string[]): AttributeValue {
   if (type === 'SS') return { SS: members.toSorted() };
   if (type === 'BS') return { BS: sortedBy(members, bytesOf, Buffer.compare) };
@@ -187,12 +195,12 @@ function bytesOf(base64: string): Buffer {
   return Buffer.from(base64, 'base64');
 }
 
-/** For numbers that differ only in digits which JavaScript rounds away. */
+/** Compares numbers exactly. It breaks ties between numbers that round to the same double. */
 function compareExactly(a: string, b: string): number {
   return compareDecimals(parseDecimal(a), parseDecimal(b));
 }
 
-/** Converts each member once, not for each comparison. */
+/** Sorts set members, and converts each member only once instead of for every comparison. */
 function sortedBy<T>(
   members: readonly string[],
   convert: (member: string) => T,
@@ -210,12 +218,12 @@ function hasDuplicates(texts: readonly string[]): boolean {
 }
 
 /**
- * Checks that the parts of a value have the types that JSON must have for them.
- *
- * @throws {DynamoError} SerializationException; ValidationException if the value is nested too deeply
+ * Checks that all parts of an attribute value have the right JSON types.
+ * @throws {DynamoError} SerializationException, or ValidationException if the value is nested too
+ * deeply
  */
 export function checkValueTypes(given: unknown, depth = 0): void {
-  // Each list or map is two levels of JSON. The exact limit is checked when the value is read.
+  // This loose limit only bounds the recursion. `readAttributeValue` checks the exact limit later.
   if (depth > DEPTH_MAX + 1) checkDepth(depth);
   const value = expectObject(given);
   for (const type of valueTypes) {
@@ -248,7 +256,10 @@ export function expectObject(given: unknown): Record<string, unknown> {
   return given as Record<string, unknown>;
 }
 
-/** @throws {DynamoError} ValidationException if there are too many */
+/**
+ * Returns the keys of an object.
+ * @throws {DynamoError} ValidationException if there are more than an item can hold
+ */
 export function namesOf(content: object): readonly string[] {
   const names = Object.keys(content);
   checkCount(names.length, NAME_COUNT_MAX);
@@ -284,13 +295,13 @@ function expectBase64(given: unknown): void {
       `Base64 encoded length is expected a multiple of 4 bytes but found: ${given.length}`,
     );
   }
-  // Whatever is not base64 does not come back the same.
+  // Node.js ignores invalid Base64 characters, so a round trip is needed to detect them.
   if (Buffer.from(given, 'base64').toString('base64') !== given) {
     throw serializationError('Invalid Base64 text');
   }
 }
 
-/** The service's answer to a value of one JSON type where another belongs. */
+/** Returns DynamoDB's error for a JSON value of the wrong type. */
 export function wrongType(given: unknown, expected: string): Error {
   if (Array.isArray(given)) {
     return serializationError('Unrecognized collection type class java.util.ArrayList');

@@ -1,4 +1,4 @@
-/** Equality and order of attribute values, as expressions see them. */
+/** Equality and ordering of attribute values, as DynamoDB's expressions define them. */
 import {
   type AttributeValue,
   attributeOf,
@@ -8,7 +8,10 @@ import {
 } from './attribute-value.ts';
 import { compareDecimals, parseDecimal } from './decimal.ts';
 
-/** Values of different types are never equal. The members of a set have no order. */
+/**
+ * True if two values are deeply equal. Values of different types are never equal, and the order of
+ * set members is ignored.
+ */
 export function equalValues(a: AttributeValue, b: AttributeValue): boolean {
   if (typeOf(a) !== typeOf(b)) return false;
   if ('L' in a && 'L' in b) {
@@ -23,15 +26,15 @@ export function equalValues(a: AttributeValue, b: AttributeValue): boolean {
     });
   }
   const members = membersOf(a);
-  // Numbers are in their only form, so equal texts are equal numbers.
+  // Numbers are in canonical form, so they can be compared as strings.
   if (members === undefined) return contentOf(a) === contentOf(b);
   const others = new Set(membersOf(b));
   return members.length === others.size && members.every((member) => others.has(member));
 }
 
 /**
- * Negative if `a` comes before `b`, 0 if they are equal. `undefined` if they have no order: their
- * types differ, or are neither text, numbers nor bytes.
+ * Returns a negative number if `a` sorts before `b`, 0 if they are equal, and a positive number
+ * otherwise. Returns `undefined` unless both are strings, both numbers or both binary.
  */
 export function compareValues(a: AttributeValue, b: AttributeValue): number | undefined {
   if ('S' in a && 'S' in b) return compareText(a.S, b.S);
@@ -42,7 +45,10 @@ export function compareValues(a: AttributeValue, b: AttributeValue): number | un
   return undefined;
 }
 
-/** By the bytes of UTF-8. JavaScript compares UTF-16, which differs for characters such as emoji. */
+/**
+ * Compares strings in UTF-8 byte order. JavaScript's UTF-16 order differs for characters such as
+ * emoji.
+ */
 function compareText(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let index = 0; index < length; index++) {
@@ -54,7 +60,10 @@ function compareText(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Surrogates stand for characters beyond all others, so they come last. */
+/**
+ * Maps a UTF-16 code unit to its rank in UTF-8 order, in which surrogates sort after all other
+ * units.
+ */
 function rankOf(unit: number): number {
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800;
 }

@@ -1,26 +1,30 @@
 /**
- * Numbers of DynamoDB: decimal, with up to 38 significant digits, from 1E-130 to 9.99…E+125.
+ * DynamoDB's numbers, which are decimals with up to 38 significant digits and magnitudes from
+ * 1E-130 to 9.99…E+125.
  *
- * Invariant: each number has one form, so two spellings of it, such as `1.50E2` and `150`, are one
- * key and one member of a set.
+ * Invariant: each number has one canonical form, so spellings such as `1.50E2` and `150` are the
+ * same key and the same set member.
  */
 import { type DynamoError, validationError } from '../errors.ts';
 
-/** `digits` times ten to the power of `exponent`. `digits` does not end in a zero; zero is 0, 0. */
+/**
+ * The number `digits` × 10^`exponent`. `digits` has no trailing zeros, and both fields are 0 for
+ * zero.
+ */
 export interface Decimal {
   readonly digits: bigint;
   readonly exponent: number;
 }
 
 const DIGIT_COUNT_MAX = 38;
-/** Powers of ten of the first digit. */
+/** The highest and lowest power of ten that a number's first digit can have. */
 const MAGNITUDE_MAX = 125;
 const MAGNITUDE_MIN = -130;
 
 const ZERO: Decimal = { digits: 0n, exponent: 0 };
 const NUMBER = /^([+-]?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d+))?$/;
 
-/** @throws {DynamoError} ValidationException if the text is no number, or not one that fits */
+/** @throws {DynamoError} ValidationException if the text is not a number or is out of range */
 export function parseDecimal(text: string): Decimal {
   const match = NUMBER.exec(text);
   const [, sign, whole = '', fraction = '', power = '0'] = match ?? [];
@@ -29,7 +33,8 @@ export function parseDecimal(text: string): Decimal {
     const suffix = text === '' ? '' : `: ${text}`;
     throw validationError(`The parameter cannot be converted to a numeric value${suffix}`);
   }
-  // Loops, because an expression such as `0+$` takes quadratic time for some texts.
+  // Zeros are trimmed with loops, because a regular expression such as `0+$` can take quadratic
+  // time.
   let start = 0;
   while (written[start] === '0') start++;
   if (start === written.length) return ZERO;
@@ -47,7 +52,10 @@ function overflow(): DynamoError {
   );
 }
 
-/** This comes before any calculation: `1E+1000000000` would fill the memory. */
+/**
+ * Checks magnitude and precision. This must precede any arithmetic, because `1E+1000000000` would
+ * exhaust memory.
+ */
 function checkRange(digitCount: number, exponent: number): void {
   const magnitude = exponent + digitCount - 1;
   if (magnitude > MAGNITUDE_MAX) throw overflow();
@@ -61,7 +69,7 @@ function checkRange(digitCount: number, exponent: number): void {
   }
 }
 
-/** Without an exponent and without zeros that say nothing, as the service answers. */
+/** Formats a number as DynamoDB does, without an exponent and without insignificant zeros. */
 export function formatDecimal({ digits, exponent }: Decimal): string {
   const sign = digits < 0n ? '-' : '';
   const text = digitsOf(digits);
@@ -71,17 +79,20 @@ export function formatDecimal({ digits, exponent }: Decimal): string {
   return `${sign}0.${'0'.repeat(-point)}${text}`;
 }
 
-/** The digits without their sign. */
+/** Returns the decimal digits of an integer without its sign. */
 export function digitsOf(digits: bigint): string {
   return (digits < 0n ? -digits : digits).toString();
 }
 
-/** @throws {DynamoError} ValidationException if the sum needs more than 38 digits, or is too large: both are an overflow */
+/**
+ * @throws {DynamoError} ValidationException for an overflow, that is, if the sum is too large or
+ * needs more than 38 digits
+ */
 export function addDecimals(a: Decimal, b: Decimal): Decimal {
   const exponent = Math.min(a.exponent, b.exponent);
   const sum = alignedDigits(a, exponent) + alignedDigits(b, exponent);
   if (digitsOf(sum).replace(/0+$/, '').length > DIGIT_COUNT_MAX) throw overflow();
-  // Parsing removes zeros at the end and checks the range.
+  // Parsing the sum removes trailing zeros and checks the range.
   return parseDecimal(`${sum}E${exponent}`);
 }
 
@@ -89,14 +100,17 @@ export function negateDecimal({ digits, exponent }: Decimal): Decimal {
   return { digits: -digits, exponent };
 }
 
-/** Negative if `a` is less than `b`, 0 if they are equal. */
+/** Returns -1 if `a` is less than `b`, 0 if they are equal, and 1 otherwise. */
 export function compareDecimals(a: Decimal, b: Decimal): number {
   const exponent = Math.min(a.exponent, b.exponent);
   const difference = alignedDigits(a, exponent) - alignedDigits(b, exponent);
   return difference === 0n ? 0 : difference < 0n ? -1 : 1;
 }
 
-/** Exponents are between -167 and 125, so this has at most some 300 digits. */
+/**
+ * Scales a number's digits to a lower exponent. Exponents range from -167 to 125, so the result has
+ * only about 300 digits at most.
+ */
 function alignedDigits({ digits, exponent }: Decimal, target: number): bigint {
   return digits * 10n ** BigInt(exponent - target);
 }

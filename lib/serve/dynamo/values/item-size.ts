@@ -1,21 +1,21 @@
-/** Sizes of items as DynamoDB counts them: for its limits, for consumed capacity, and for pages. */
+/** Computes item sizes as DynamoDB does, for the size limit, consumed capacity and pagination. */
 import { validationError } from '../errors.ts';
 import { type AttributeValue, type Item, membersOf } from './attribute-value.ts';
 
-/** 400 KB, names included. */
+/** DynamoDB's item size limit of 400 KB, which includes attribute names. */
 export const ITEM_BYTES_MAX = 400 * 1024;
 
-/** Lists and maps take this besides their elements. */
+/** The overhead of a list or map in addition to its elements. */
 const CONTAINER_BYTES = 3;
 
 const PAGE_BYTES_MAX = 1024 * 1024;
 const BLOCK_BYTES = 3072;
 const BLOCK_HEAD_BYTES = 18;
 const ITEM_HEAD_BYTES = 2;
-/** Stands for the name of an attribute. */
+/** The stored size of an attribute name, regardless of its length. */
 const NAME_BYTES = 1;
 
-/** Names and values, in bytes. */
+/** Returns the total size of an item's attribute names and values, in bytes. */
 export function itemSize(item: Item): number {
   let size = 0;
   for (const name of Object.keys(item)) size += Buffer.byteLength(name) + valueSize(item[name]!);
@@ -36,7 +36,7 @@ function valueSize(value: AttributeValue): number {
   return 1;
 }
 
-/** A byte for each two significant digits, and one more. */
+/** Returns the size of a number: one byte for every two significant digits, plus one. */
 function numberSize(text: string): number {
   const digits = text.replace(/^-?0*\.?0*|\./g, '');
   let end = digits.length;
@@ -55,7 +55,7 @@ export function checkItemSize(item: Item, isUpdate = false): void {
   throw validationError(`${what} has exceeded the maximum allowed size`);
 }
 
-/** The result of `size()` in an expression; `undefined` for types without a size. */
+/** Returns the result of `size()` in an expression, or `undefined` for types that have no size. */
 export function lengthOf(value: AttributeValue): number | undefined {
   if ('S' in value) return value.S.length;
   if ('B' in value) return Buffer.byteLength(value.B, 'base64');
@@ -65,18 +65,19 @@ export function lengthOf(value: AttributeValue): number | undefined {
 }
 
 /**
- * How full a page of a Query or a Scan is.
+ * Tracks the size of a Query or Scan page.
  *
- * The service counts items for it as they are stored: without the names of their attributes, but with the lengths of
- * texts, and in blocks that each have the sort key. So a page has up to an item less than 1 MB has room for.
+ * DynamoDB applies the 1 MB page limit to the stored size of items. That size excludes attribute
+ * names, but includes length prefixes, and a header and the sort key for each storage block. A page
+ * can therefore end one item earlier than the item sizes suggest.
  */
 export class PageSize {
-  /** Names and values, which capacity is counted by. */
+  /** The total size of the items' names and values, from which consumed capacity is computed. */
   itemBytes = 0;
   private storedBytes = 0;
   private readonly sortName: string | undefined;
 
-  /** @param sortName The sort attribute of the table or the index. */
+  /** @param sortName The name of the sort key attribute of the table or index. */
   constructor(sortName: string | undefined) {
     this.sortName = sortName;
   }
@@ -100,7 +101,7 @@ export class PageSize {
   }
 }
 
-/** Bytes of the prefix that tells the length of a value. */
+/** Returns the size of a value's length prefix, in bytes. */
 function lengthBytes(value: AttributeValue, bytes: number): number {
   if ('S' in value) return bytes < 128 ? 1 : bytes < 16_384 ? 2 : 3;
   if ('N' in value || 'B' in value) return 1;

@@ -1,35 +1,37 @@
 /**
- * Keys as bytes that have the order of the values: text as UTF-8, bytes as they are, numbers by sign,
- * exponent and digits.
+ * An order-preserving binary encoding of key values. Strings are UTF-8, binary values are
+ * unchanged, and numbers are encoded by sign, exponent and digits.
  *
- * A positive number is 0.d₁d₂… times 100 to the power of E, where each d is from 0 to 99 and d₁ is not 0.
+ * A positive number is 0.d₁d₂… × 100^E, where each digit d is from 0 to 99 and d₁ is not 0.
  *
- * | number | bytes |
+ * | Number | Bytes |
  * | --- | --- |
- * | positive | 192 + E, then each d + 1 |
+ * | Positive | 192 + E, then d + 1 for each digit |
  * | 0 | 128 |
- * | negative | those of the positive number, each subtracted from 255; then 255 if there are below 20 digits |
+ * | Negative | 255 minus each byte of the positive number, then 255 if there are fewer than 20 digits |
  *
- * E is between -64 and 63. The last byte of a negative number puts -1.5 before -1. There are at most 21.
+ * E ranges from -64 to 63. The final 255 of a negative number sorts -1.5 before -1. A number takes
+ * at most 21 bytes.
  */
 import { type Decimal, digitsOf, parseDecimal } from './decimal.ts';
 
-/** Types that keys can have. */
+/** The types that a key attribute can have. */
 export type KeyType = 'S' | 'N' | 'B';
 
-/** Digits of base 100 that 38 decimal digits need, however they are aligned. */
+/** The maximum number of base-100 digits that 38 decimal digits need, in either alignment. */
 const PAIR_COUNT_MAX = 20;
 
 export function keyBytes(type: KeyType, content: string): Uint8Array {
   if (type === 'N') return numberBytes(parseDecimal(content));
-  // A copy, because a small `Buffer` shares its memory with others.
+  // The bytes are copied, because a small `Buffer` shares a memory pool with other buffers.
   return new Uint8Array(Buffer.from(content, type === 'B' ? 'base64' : 'utf8'));
 }
 
 function numberBytes({ digits, exponent }: Decimal): Uint8Array {
   if (digits === 0n) return Uint8Array.of(128);
   const text = digitsOf(digits);
-  // The power of ten just above the number. If it is odd, the first pair has one digit.
+  // `point` is the smallest power of ten above the number. If it is odd, the first pair is padded
+  // with a zero.
   const point = text.length + exponent;
   const aligned = point % 2 === 0 ? text : `0${text}`;
   const bytes = [192 + Math.ceil(point / 2)];
