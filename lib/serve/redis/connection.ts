@@ -1,16 +1,25 @@
 /**
- * One client's connection: bytes in, replies out, in the order of the requests.
+ * One Redis client connection. It parses pipelined requests, runs them concurrently where that is
+ * safe, and sends the replies in request order.
  *
  * Invariants:
- * 1. A client that sends faster than it reads, or than the cluster works, is not read from. What
- *    waits for it has a limit.
- * 2. All connections together hold a limited number of bytes. A command whose reply has no room is
- *    refused before it changes anything. A connection whose requests have none is ended.
- * 3. What has taken effect is answered, as long as the client reads.
- * 4. A client that sends several commands at once gets what it would get if each waited for the one before.
+ * 1. Backpressure: the socket is paused while the client sends faster than it reads, or faster than
+ *    the cluster works, so the queued data is bounded.
+ * 2. All connections share one memory budget. A command whose reply does not fit is rejected before
+ *    it changes anything, and a connection whose requests do not fit is closed.
+ * 3. Every command that took effect gets its reply, as long as the client keeps reading.
+ * 4. Pipelined commands give the same results as if they were sent one at a time. The connection
+ *    has no command queue: if a command conflicts with those in flight, reading stops until it can
+ *    start. Commands wait for a key only in the map's own queue.
  *
- * Commands wait for a key in one line, that of its map. The connection has none: if a command must not run beside
- * those under way, it reads no further.
+ * The connection is in one of these states:
+ * - Reading: requests are parsed and started.
+ * - Paused (`isPaused`): a limit, a key conflict or a barrier task blocks the next request, until a
+ *   task finishes or the socket drains.
+ * - Closing (`client.isClosing`): after `QUIT`, the end of input, a protocol error or an injected
+ *   lost reply, only the pending replies are sent.
+ * - Disconnected (`isDisconnected`): the socket is destroyed. Reads in flight are canceled, and
+ *   writes in flight finish.
  */
 
 import type { Socket } from 'node:net';
@@ -37,26 +46,37 @@ import { Session } from './session.ts';
 import { type Caller, DisconnectedError, outOfMemory, type Task } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
-/** Bytes of a request, and of one that is not complete. */
+/** The maximum size of a request, which also applies while it is incomplete. */
 const REQUEST_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Replies that wait for the client to read them. With more bytes no further request begins. */
+/**
+ * No new request starts while more than this many reply bytes are waiting in the socket's buffer.
+ */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 
-/** Requests of a connection that are under way, or whose replies wait for an earlier one. */
+/**
+ * The maximum number of requests on a connection that are in flight or waiting for an earlier
+ * reply.
+ */
 const PENDING_COUNT_MAX = 256;
 const PENDING_BYTES_MAX = 1024 * 1024;
 
-/** Messages of channels that wait for the client to read them. */
+/** The output buffer limit for pub/sub messages. A subscriber that exceeds it is disconnected. */
 const PUSHED_BYTES_MAX = 32 * 1024 * 1024;
 
-/** Chunks of a reply that are joined before they are sent. */
+/** Reply chunks below this size are concatenated before they are written. */
 const COPIED_BYTES_MAX = 16 * 1024;
 
-/** Bytes that a connection reads before they are counted. To count each small value takes time. */
+/**
+ * A connection can hold this many bytes before it charges them to the memory budget, because
+ * charging each small value is slow.
+ */
 const UNCOUNTED_BYTES_MAX = 8 * 1024;
 
-/** Time for a client to read the last reply and to hang up. To end the connection at once could cost it the reply. */
+/**
+ * How long a closing connection waits for the client to disconnect. Destroying the socket
+ * immediately could discard the last reply.
+ */
 const LINGER_MS = 1000;
 
 /** The state that all connections of a server share. */
@@ -70,17 +90,17 @@ export interface ServerState {
   readonly pubSub: PubSub;
 }
 
-/** A request, until its reply is sent. */
+/** A request's slot in the reply queue, from when it is parsed until its reply is sent. */
 class ReplySlot implements Caller {
   private readonly connection: Connection;
-  /** The version of the protocol when the request came. */
+  /** The RESP version that was in effect when the request arrived. */
   readonly version: ProtocolVersion;
-  /** The bytes of the request, of the items that it reads, and of the reply. */
+  /** The bytes held for the request, the values that it reads, and its reply. */
   bytes = 0;
   readonly isWrite: boolean;
-  /** The connection ends instead of this reply. */
+  /** True if an injected fault closes the connection instead of sending this reply. */
   readonly isLost: boolean;
-  /** `undefined` until it is known. */
+  /** The reply, or `undefined` while the request is in flight. */
   reply: Reply | undefined;
 
   constructor(connection: Connection, version: ProtocolVersion, isWrite = false, isLost = false) {
@@ -96,12 +116,12 @@ class ReplySlot implements Caller {
 
   hold(bytes: number): void {
     this.throwIfDisconnected();
-    // Nobody keeps what a write returns to a client that has gone.
+    // The reply to a write is discarded if the client has disconnected, so it needs no memory.
     if (!this.isDisconnected && !this.connection.hold(this, bytes)) throw outOfMemory();
   }
 
   throwIfDisconnected(): void {
-    // Writes go on when the client has gone, as in Redis.
+    // As in Redis, writes continue after the client disconnects.
     if (this.connection.isDisconnected && !this.isWrite) throw new DisconnectedError();
   }
 }
@@ -112,32 +132,37 @@ export class Connection {
   private readonly client: ClientState;
   private readonly session: Session;
   private readonly parser = new RequestParser(REQUEST_BYTES_MAX);
-  /** The keys of the tasks under way, and how many of these use each. */
+  /**
+   * The keys of the tasks in flight, each with its access mode and the number of tasks that use it.
+   */
   private readonly lockedKeys = new Map<
     string,
     { readonly sharedAccess: Task['sharedAccess']; count: number }
   >();
-  /** A task of all keys is under way. */
+  /** True while a task on the whole keyspace is in flight. */
   private areAllKeysLocked = false;
-  /** The requests whose replies were not sent, in their order. */
+  /** The requests whose replies have not been sent yet, in request order. */
   private slots: ReplySlot[] = [];
-  /** The task that was read last, until those before it let it begin. */
+  /** The most recently parsed task, while it waits for conflicting tasks to finish. */
   private next: { readonly task: Task; readonly slot: ReplySlot } | null = null;
-  /** The sum of the bytes of {@link slots}. */
+  /** The total bytes held by {@link slots}. */
   private pendingBytes = 0;
-  /** The part of it that belongs to requests under way. */
+  /** The part of `pendingBytes` that belongs to requests in flight. */
   private runningBytes = 0;
-  /** Bytes that were added since the last {@link count}. */
+  /** The bytes added since the last call of {@link count}. */
   private uncountedBytes = 0;
-  /** The result of the last {@link count}. */
+  /** The bytes currently charged to the memory budget, as of the last call of {@link count}. */
   private heldBytes = 0;
   private sender: Sender | null = null;
-  /** A task under way holds back the next request. */
+  /** True while a barrier task is in flight, which blocks the next request. */
   private isAtBarrier = false;
-  /** The client sends nothing more, but may still read. */
+  /** True if the client has half-closed the connection. It may still read replies. */
   private isInputClosed = false;
   private isFlushing = false;
-  /** Requests may be there that could not begin. The socket is not read from. */
+  /**
+   * True while reading from the socket is paused, because buffered requests may be waiting to
+   * start.
+   */
   private isPaused = false;
 
   constructor(socket: Socket, server: ServerState) {
@@ -171,8 +196,8 @@ export class Connection {
     socket.on('data', (chunk: Buffer) => {
       if (this.client.isClosing) return;
       this.parser.push(chunk);
-      // Without room for them no requests begin: some clients send a write again if the connection ends
-      // before its reply, and an `INCR` would count twice.
+      // Memory is checked before any request starts. Some clients retry a write if the connection
+      // closes before its reply, which would apply an `INCR` twice.
       this.enforceMemoryLimit();
       if (!this.isDisconnected) this.processRequests();
     });
@@ -181,17 +206,17 @@ export class Connection {
       this.processRequests();
     });
     socket.on('drain', () => this.processRequests());
-    // The connection ends with the error, and nobody else needs to hear of it.
+    // A socket error only closes this connection, and the `close` event cleans up.
     socket.on('error', () => {});
     socket.on('close', () => this.onClose());
   }
 
-  /** Nobody will read a reply. */
+  /** True if the socket is closed, so no reply can be delivered. */
   get isDisconnected(): boolean {
     return this.socket.destroyed;
   }
 
-  /** Counts bytes of a request under way. @returns false if there is no room for them */
+  /** Charges bytes to a request in flight. Returns false if they exceed the memory budget. */
   hold(slot: ReplySlot, bytes: number): boolean {
     this.add(slot, bytes);
     if (this.uncountedBytes <= UNCOUNTED_BYTES_MAX || this.count()) return true;
@@ -207,7 +232,10 @@ export class Connection {
     this.uncountedBytes += bytes;
   }
 
-  /** Drops all that nobody waits for any more. What is under way counts until it has ended. */
+  /**
+   * Releases the connection's state. Requests in flight stay charged to the memory budget until
+   * they finish.
+   */
   private onClose(): void {
     this.client.isClosing = true;
     this.server.clients.delete(this.client);
@@ -219,10 +247,10 @@ export class Connection {
     this.enforceMemoryLimit();
   }
 
-  /** Reads and begins as many requests as possible. */
+  /** Parses and starts as many requests as possible. */
   private processRequests(): void {
     let hasMore = true;
-    // A task that had to wait begins before any further request is read.
+    // A waiting task must start before another request is parsed.
     let hasBegun = this.beginNext();
     while (hasBegun && hasMore && !this.isFull && !this.client.isClosing) {
       hasMore = this.readNext();
@@ -235,7 +263,8 @@ export class Connection {
       if (isPaused) this.socket.pause();
       else this.socket.resume();
     }
-    // Requests take more than their bytes did. That ends no connection, for they have begun.
+    // Parsed requests take more memory than their raw bytes. They have already started, so
+    // exceeding the budget here does not close the connection.
     this.count();
     this.flushSoon();
   }
@@ -246,12 +275,16 @@ export class Connection {
     return this.pendingBytes > PENDING_BYTES_MAX;
   }
 
-  /** Reads a request, and answers it or makes it the {@link next} one. @returns false if there is none */
+  /**
+   * Parses one request, and either replies to it or makes it the {@link next} task. Returns false
+   * if no request could be read.
+   */
   private readNext(): boolean {
     try {
       const request = this.parser.next();
       if (request === null) return false;
-      // A web page can make a browser send this. Redis hangs up as well.
+      // `POST` and `Host:` indicate a cross-protocol attack from a web page. Like Redis, the server
+      // then closes the connection.
       const name = nameOf(request);
       if (name === CALLER_COMMAND) {
         const caller = readCaller(String(request[1]));
@@ -286,7 +319,7 @@ export class Connection {
     const { faults } = this.server;
     faults.notes.requestCount++;
     if (!isWrite || !faults.isOn) return false;
-    // The first word of a script's request is the script.
+    // The fault is named after the first key, because a script's first argument is its source.
     const about = keys?.[0] === undefined ? word : keyIn(keys[0]);
     return faults
       .begin(name.toUpperCase(), about?.toString() ?? '', this.sender)
@@ -294,9 +327,9 @@ export class Connection {
   }
 
   /**
-   * Sends a message of a channel before all replies that are not known yet. So it comes after that to `SUBSCRIBE`, which
-   * waits for those before it, and before that to a `PUBLISH` or a script of the same client. A client that does not read
-   * its messages is cut off.
+   * Queues a pub/sub message ahead of all replies that are not ready yet. It therefore follows the
+   * reply to `SUBSCRIBE`, and precedes the reply to the same client's `PUBLISH` or script. A client
+   * that does not read its messages is disconnected.
    */
   private push(message: ReplyPush): void {
     const slot = new ReplySlot(this, this.client.version);
@@ -309,7 +342,7 @@ export class Connection {
     else this.flushSoon();
   }
 
-  /** Begins the {@link next} task, if there is one. @returns false if it has to wait */
+  /** Starts the {@link next} task, if there is one. Returns false if it must keep waiting. */
   private beginNext(): boolean {
     if (this.next === null) return true;
     const { task, slot } = this.next;
@@ -320,8 +353,8 @@ export class Connection {
     const requestBytes = slot.bytes;
     this.runningBytes += requestBytes;
     const end = (reply: Reply) => {
-      // The reply counts from here on, instead of what was read for it. That of a write had its room
-      // before the write took effect.
+      // From now on the reply is charged instead of the values that were read. A write has already
+      // reserved its reply's memory before taking effect.
       const hasRoom = this.hold(slot, requestBytes + sizeOfReply(reply) - slot.bytes);
       this.runningBytes -= slot.bytes;
       slot.reply = hasRoom || task.isWrite ? reply : outOfMemory();
@@ -340,7 +373,10 @@ export class Connection {
     return true;
   }
 
-  /** @returns false if the task must not run beside those under way. Otherwise {@link unlockKeys} must follow. */
+  /**
+   * Locks a task's keys, or returns false if they conflict with tasks in flight. After success, the
+   * caller must call {@link unlockKeys}.
+   */
   private lockKeys({ keys, sharedAccess }: Task): boolean {
     const { lockedKeys } = this;
     if (this.areAllKeysLocked) return false;
@@ -365,7 +401,10 @@ export class Connection {
         if (--this.lockedKeys.get(key)!.count === 0) this.lockedKeys.delete(key);
   }
 
-  /** Replies that are ready in the same round of the event loop leave together. */
+  /**
+   * Schedules a flush, so that replies that become ready in the same event loop iteration are sent
+   * together.
+   */
   private flushSoon(): void {
     const isReady =
       this.slots.length === 0 ? this.client.isClosing : this.slots[0]!.reply !== undefined;
@@ -393,7 +432,7 @@ export class Connection {
     else this.enforceMemoryLimit();
   }
 
-  /** Sends chunks together. Large ones are not copied. */
+  /** Writes chunks to the socket as one batch. Large chunks are not copied. */
   private write(chunks: readonly Uint8Array[]): void {
     if (chunks.every(({ length }) => length < COPIED_BYTES_MAX)) {
       this.socket.write(Buffer.concat(chunks));
@@ -413,7 +452,10 @@ export class Connection {
     this.socket.uncork();
   }
 
-  /** Ends the connection if all of them together hold too much. What has begun is answered first. */
+  /**
+   * Closes this connection if it has grown beyond the shared memory budget. Requests that have
+   * started get their replies first.
+   */
   private enforceMemoryLimit(): void {
     if (this.count() || this.isDisconnected || this.client.isClosing) return;
     if (this.slots.length === 0 && this.socket.writableLength === 0) {
@@ -427,7 +469,10 @@ export class Connection {
     this.flushSoon();
   }
 
-  /** @returns false if all connections together hold too much, and this one more than before */
+  /**
+   * Updates this connection's charge to the memory budget. Returns false if the charge grew and the
+   * budget is exceeded.
+   */
   private count(): boolean {
     this.uncountedBytes = 0;
     const waitingBytes = this.parser.heldBytes + this.pendingBytes + this.session.heldBytes;

@@ -1,7 +1,8 @@
 /**
- * Where the keys are. Database 0 has a map of the cluster, whose name is the server's option. The keys
- * of the others are in a second map, after the character of their database. So it takes two listings
- * to find all keys, however many databases there are.
+ * Maps the 16 Redis databases onto two cluster maps. Database 0 has its own map, which the server's
+ * `map` option names. All other databases share a second map, in which each key is prefixed with
+ * its database number. Listing all keys therefore takes two scans, however many databases are in
+ * use.
  */
 
 import {
@@ -17,19 +18,19 @@ import {
 import { BACK_REFERENCE, DATABASE_COUNT, databaseOf, keyIn, keyName } from './key-names.ts';
 import { decodeValue, encodeValue, expiresMsOf, type StoredValue } from './stored-value.ts';
 
-/** The parts of a cluster that commands use. */
+/** The subset of a cluster's API that the Redis server uses. */
 export type MapSource = Pick<Cluster, 'map' | 'transaction' | 'config' | 'node' | 'nodeIds'>;
 
 export interface KeyBounds extends Pick<ReadOptions, 'copy'> {
-  /** Only keys after this one. */
+  /** An exclusive lower bound for the keys. */
   readonly gt?: Buffer | undefined;
   readonly prefix?: Buffer | undefined;
   readonly limit?: number | undefined;
 }
 
 /**
- * The empty key of database 0, since a map has none. It is in a group, so no key of a client can be
- * the same.
+ * The map key for the empty Redis key in database 0, since map keys cannot be empty. It has a
+ * group, so it cannot collide with a client's key.
  */
 const EMPTY_KEY: ItemKey = ['\0', '\0'];
 
@@ -37,10 +38,13 @@ const EMPTY_NAME = keyName(0, Buffer.alloc(0));
 
 const ASCII = /^[\0-\x7f]*$/;
 
-/** Ends the keys of all databases, after which come the parts of large hashes. */
+/**
+ * An upper bound for the keys of all databases in the second map. The parts of large hashes sort
+ * after it.
+ */
 const DATABASES_END = String.fromCharCode(DATABASE_COUNT);
 
-/** The map of all databases but 0. It also has the parts of large hashes, of all databases. */
+/** Returns the name of the map that holds databases 1 to 15, and the parts of all large hashes. */
 export function otherMapOf(name: string): string {
   return `${name} databases`;
 }
@@ -49,18 +53,18 @@ export class Databases {
   private readonly first: ClusterMap<Uint8Array>;
   private readonly others: ClusterMap<Uint8Array>;
 
-  /** @param name The name of the map that has database 0. */
+  /** @param name The name of the map that holds database 0. */
   constructor(cluster: MapSource, name: string) {
     this.first = cluster.map(name, { codec: bytes });
     this.others = cluster.map(otherMapOf(name), { codec: bytes });
   }
 
-  /** The item of a key, or of a part of a large hash. */
+  /** Returns the map and the map key for a Redis key, or for a part of a large hash. */
   itemOf(name: string): ItemOf<Uint8Array> {
     if (name === EMPTY_NAME) return [this.first, EMPTY_KEY];
     const isFirst = databaseOf(name) === 0;
     const key = isFirst ? name.slice(1) : name;
-    // Text need not be converted to bytes.
+    // An ASCII key is passed as a string, which saves converting it to bytes.
     return [isFirst ? this.first : this.others, ASCII.test(key) ? key : Buffer.from(key, 'latin1')];
   }
 
@@ -85,7 +89,10 @@ export class Databases {
     await map.delete(key);
   }
 
-  /** Deletes the keys that are there, of one database or of all. One that is written meanwhile may stay. */
+  /**
+   * Deletes all keys of one database, or of all databases. Keys that are written concurrently may
+   * survive.
+   */
   async clear(database?: number): Promise<void> {
     if (database === undefined || database === 0) await this.first.clear();
     if (database === 0) return;
@@ -96,7 +103,7 @@ export class Databases {
     );
   }
 
-  /** Lists keys, in the order of their items. */
+  /** Lists the keys of a database in map order. */
   async *keys(database: number, bounds: KeyBounds): AsyncGenerator<Buffer> {
     const map = database === 0 ? this.first : this.others;
     const { limit = Number.POSITIVE_INFINITY } = bounds;
@@ -108,7 +115,10 @@ export class Databases {
     }
   }
 
-  /** Lists names and values in the same way. @param database All but 0 without it. */
+  /**
+   * Lists item names and values in map order.
+   * @param database The database, or `undefined` for all databases except 0.
+   */
   async *entries(
     database: number | undefined,
     bounds: KeyBounds = {},
@@ -123,7 +133,9 @@ export class Databases {
     }
   }
 
-  /** How many keys a database has. The map counts them faster than they are listed. */
+  /**
+   * Returns the number of keys in a database. Counting in the map is faster than listing the keys.
+   */
   count(database: number): Promise<number> {
     if (database === 0) return this.first.count();
     return this.others.count({ prefix: keyName(database, Buffer.alloc(0)) });
@@ -151,7 +163,7 @@ export class Databases {
 
 function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemListOptions {
   const { gt, prefix, limit, copy } = bounds;
-  // One more, for the empty key, which may have to be left out.
+  // The limit is raised by one, because the empty key may have to be filtered out.
   const countMax = limit === undefined ? undefined : limit + 1;
   if (database === undefined) return { lt: DATABASES_END, limit: countMax, copy };
   if (database === 0) {
@@ -167,7 +179,9 @@ function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemLis
   };
 }
 
-/** False for the empty key if others are wanted that begin as its group does. */
+/**
+ * False for the empty key if a prefix is given. That key's group could otherwise match the prefix.
+ */
 function isWithin(key: ItemKey, { prefix }: KeyBounds): boolean {
   return !Array.isArray(key) || !prefix?.length;
 }

@@ -1,18 +1,17 @@
 /**
- * The fields of a hash. Those of a small one are a single value. A large one is divided into parts, so
- * that a command on one field reads and writes only the part that has it.
+ * The storage of Redis hashes. A small hash is a single value. A large hash is sharded into parts
+ * by the hash code of its field names, so a command on one field reads and writes only one part.
  *
- * | item | value |
+ * | Item | Value |
  * | --- | --- |
- * | the key | the hash's id, and how many parts it has |
- * | each part | how many parts there are, and the fields whose names have its share of the hashes |
- * | the owner, by the id | the name of the key |
+ * | The key | The hash's ID and its number of parts |
+ * | Each part | The number of parts, and the fields whose hash codes fall into the part's range |
+ * | The back reference, by ID | The name of the key |
  *
  * Invariants:
- * 1. The number of parts is a power of two, and only grows. So the fields of a part stay together, or
- *    are divided among its successors in the order of the parts.
- * 2. No two hashes ever have the same id. What is left of one that was deleted belongs to nobody, and
- *    `hash-sweep.ts` removes it.
+ * 1. The number of parts is a power of two and never decreases. Resharding therefore splits a part
+ *    into adjacent parts, which keeps `HSCAN` cursors valid.
+ * 2. IDs are never reused. The parts of a deleted hash are orphans, which `hash-sweep.ts` removes.
  */
 import { hashString } from '../../core/base/hash.ts';
 import type { Items, Snapshot } from './items.ts';
@@ -26,7 +25,7 @@ import {
   type StoredValue,
 } from './stored-value.ts';
 
-/** The fields of a hash. A `Map` has this interface too. */
+/** The fields of a hash. A `Map` satisfies this interface. */
 export interface HashFields extends Iterable<[string, Uint8Array]> {
   readonly size: number;
   get(name: string): Uint8Array | undefined;
@@ -35,17 +34,22 @@ export interface HashFields extends Iterable<[string, Uint8Array]> {
   delete(name: string): boolean;
 }
 
-/** A hash with more fields or bytes is divided, and one that shrinks to half of that becomes small. */
+/**
+ * A hash with more fields or bytes than these limits is split into parts. It can be merged again
+ * once it has at most half as many fields.
+ */
 const SMALL_COUNT_MAX = 128;
 const SMALL_BYTES_MAX = 32 * 1024;
 
-/** With more in one part the hash gets twice as many parts. */
+/** If one part exceeds these limits, the number of parts doubles. */
 const PART_FIELD_COUNT_MAX = 256;
 const PART_BYTES_MAX = 64 * 1024;
 
 export const PART_COUNT_MAX = 64;
 
-/** Thrown when a part is not what its key says. The reader has seen the key before a change, and the part after it. */
+/**
+ * Thrown if a part does not match its key's layout, because the hash changed between the two reads.
+ */
 export class StaleParts extends Error {}
 
 interface HashLayout {
@@ -53,19 +57,22 @@ interface HashLayout {
   readonly count: number;
 }
 
-/** A key's value for a hash in parts. */
+/** Encodes the value that a large hash stores under its key. */
 function valueOfKey({ id, count }: HashLayout): Uint8Array {
   return Buffer.from(String.fromCharCode(count) + id, 'latin1');
 }
 
-/** How a hash is divided; `null` if it is small, or no hash. */
+/** Returns the layout of a large hash, or `null` for any other value. */
 export function layoutOf(value: StoredValue | undefined): HashLayout | null {
   if (!value?.isDivided) return null;
   const text = Buffer.from(value.bytes).toString('latin1');
   return { id: text.slice(1), count: text.charCodeAt(0) };
 }
 
-/** @throws {ReplyError} if the key holds a string */
+/**
+ * Returns the fields of the hash at a key.
+ * @throws {ReplyError} if the key holds a different type
+ */
 export function fieldsOf(items: Items, key: Buffer): HashFields {
   const value = items.getHash(key);
   const layout = layoutOf(value);
@@ -73,7 +80,7 @@ export function fieldsOf(items: Items, key: Buffer): HashFields {
   return value === undefined ? new Map() : decodeFields(value.bytes);
 }
 
-/** Writes the fields of a hash, which keeps its end. One without fields is no key. */
+/** Writes the fields of a hash and preserves its expiry. A hash without fields is deleted. */
 export function saveFields(items: Items, key: Buffer, fields: HashFields): void {
   const old = items.getHash(key);
   const endMs = old?.endMs ?? NO_EXPIRY;
@@ -95,13 +102,16 @@ export function saveFields(items: Items, key: Buffer, fields: HashFields): void 
   } else if (old !== undefined) items.set(key, undefined);
 }
 
-/** The items of a key: its own, and the parts of a large hash. */
+/**
+ * Returns the names of all items that store a key: its own, and those of its parts if it is a large
+ * hash.
+ */
 export function itemNamesOf(snapshot: Snapshot, name: string): string[] {
   const layout = layoutOf(snapshot.read(name));
   return layout === null ? [name] : [name, ...namesOfParts(layout)];
 }
 
-/** The value for a copy of a hash, whose parts it writes. */
+/** Returns the value for a copy of a key. The parts of a large hash are copied under a new ID. */
 export function copyOf(snapshot: Snapshot, value: StoredValue): StoredValue {
   const layout = layoutOf(value);
   if (layout === null) return value;
@@ -113,7 +123,10 @@ export function copyOf(snapshot: Snapshot, value: StoredValue): StoredValue {
   return { ...value, bytes: valueOfKey({ ...layout, id }) };
 }
 
-/** A hash as one value, however it is stored. */
+/**
+ * Returns a value with the parts of a large hash merged into it. Other values are returned
+ * unchanged.
+ */
 export function wholeOf(snapshot: Snapshot, value: StoredValue): StoredValue {
   const layout = layoutOf(value);
   if (layout === null) return value;
@@ -125,12 +138,15 @@ function namesOfParts({ id, count }: HashLayout): string[] {
   return Array.from({ length: count }, (_, index) => partName(id, index));
 }
 
-/** The part that has a field: the highest bits of its hash. */
+/**
+ * Returns the index of the part that holds a field, which is given by the high bits of its hash
+ * code.
+ */
 function indexOf(name: string, count: number): number {
   return Math.floor((hashString(name, 0) / 2 ** 32) * count);
 }
 
-/** Writes all fields into this many parts, or more. */
+/** Distributes all fields over at least `countMin` parts, and writes those parts. */
 function divide(snapshot: Snapshot, id: string, fields: HashFields, countMin: number): HashLayout {
   let count = countMin;
   const { size } = fields;
@@ -163,14 +179,17 @@ function isLarge(fields: Fields): boolean {
   return bytes > PART_BYTES_MAX && fields.size > 1;
 }
 
-/** @returns the bytes of the fields */
+/** Writes one part, and returns the encoded size of its fields. */
 function writePart(snapshot: Snapshot, name: string, fields: Fields, count: number): number {
   const bytes = encodeFields(fields);
   snapshot.write(name, { bytes: Buffer.concat([Buffer.of(count), bytes]), endMs: NO_EXPIRY });
   return bytes.length;
 }
 
-/** A hash has the same limit as a string. @throws {ReplyError} */
+/**
+ * Checks the total size of a hash, which has the same limit as a string.
+ * @throws {ReplyError}
+ */
 function checkBytes({ settings }: Snapshot, bytes: number): void {
   if (bytes <= settings.valueBytesMax) return;
   throw new ReplyError(
@@ -179,9 +198,8 @@ function checkBytes({ settings }: Snapshot, bytes: number): void {
 }
 
 /**
- * Writes down which keys have the hashes that a step has made or moved.
- *
- * @returns the ids of hashes that no key has any more
+ * Writes the back references of the large hashes that a transaction created or moved.
+ * @returns the IDs of the hashes that no key refers to anymore
  */
 export function updateBackReferences(snapshot: Snapshot): string[] {
   const dropped = new Set<string>();
@@ -202,7 +220,7 @@ export function updateBackReferences(snapshot: Snapshot): string[] {
   return [...dropped];
 }
 
-/** The fields of a hash in parts, each of which is read when it is needed. */
+/** The fields of a large hash, whose parts are loaded on demand. */
 export class DividedFields implements HashFields {
   readonly layout: HashLayout;
   private readonly snapshot: Snapshot;
@@ -214,7 +232,9 @@ export class DividedFields implements HashFields {
     this.layout = layout;
   }
 
-  /** Reads the parts of these fields together. */
+  /**
+   * Loads the parts that hold these fields together, so that the transaction restarts only once.
+   */
   prefetch(names: readonly string[]): void {
     const { id, count } = this.layout;
     this.snapshot.need(names.map((name) => partName(id, indexOf(name, count))));
@@ -248,11 +268,10 @@ export class DividedFields implements HashFields {
   }
 
   /**
-   * The fields of some parts. Positions are numbers from 0 to {@link PART_COUNT_MAX}, which mean the
-   * same when the hash has got more parts.
-   *
-   * @param position Where to begin.
-   * @param partCount How many parts to read.
+   * Returns the fields of consecutive parts, and the next position. Positions range from 0 to
+   * {@link PART_COUNT_MAX}, and keep their meaning when the number of parts grows.
+   * @param position The position at which to start.
+   * @param partCount The number of parts to read.
    */
   from(position: number, partCount: number): { fields: Fields; next: number } {
     const { id, count } = this.layout;
@@ -266,9 +285,8 @@ export class DividedFields implements HashFields {
   }
 
   /**
-   * Writes the parts that have changed.
-   *
-   * @returns how the hash is divided; its fields if it is small enough for one value
+   * Writes the modified parts, and reshards the hash if necessary.
+   * @returns the hash's layout, or its fields if it has become small enough for a single value
    */
   save(): HashLayout | Fields {
     const { snapshot, layout } = this;
@@ -283,7 +301,7 @@ export class DividedFields implements HashFields {
     }
     for (const [index, part] of changed) {
       const bytes = writePart(snapshot, partName(id, index), part, count);
-      // All parts together are too large only if one of them has more than its share.
+      // The total size can exceed the limit only if some part exceeds its proportion of that limit.
       if (bytes > snapshot.settings.valueBytesMax / PART_COUNT_MAX) {
         checkBytes(snapshot, encodeFields(this).length);
       }

@@ -1,6 +1,7 @@
 /**
- * Removes the parts of large hashes that no key has any more: because the key was deleted, overwritten
- * or has expired, or because a process ended before it had removed them.
+ * Garbage collection for the parts of large hashes. Parts become orphans when their key is deleted,
+ * overwritten or expires. They are removed right after such a change, and a periodic sweep finds
+ * those left by expiry or by a process that exited.
  */
 import { attempt, repeat } from '../background.ts';
 import type { Databases } from './databases.ts';
@@ -9,10 +10,10 @@ import type { Snapshot } from './items.ts';
 import { backReferenceName, partName } from './key-names.ts';
 
 const PAUSE_MS = 30_000;
-/** After a long sweep the pause is this many times as long. */
+/** The pause after a slow sweep is this multiple of its duration. */
 const PAUSE_FACTOR = 20;
 
-/** Hashes that wait to be removed. Further ones are left to the next sweep. */
+/** The maximum number of hashes queued for removal. Any others are left to the next sweep. */
 const DROPPED_COUNT_MAX = 1000;
 
 interface SweptKeys {
@@ -30,12 +31,12 @@ export class HashSweep {
     this.databases = databases;
   }
 
-  /** Sweeps now and then, until the signal aborts. */
+  /** Sweeps periodically until the signal aborts. */
   work(signal: AbortSignal): Promise<void> {
     return repeat(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
   }
 
-  /** Removes hashes that a change has left without a key. Nobody waits for it. */
+  /** Queues orphaned hashes for removal in the background. */
   drop(ids: readonly string[]): void {
     for (const id of ids) if (this.dropped.size < DROPPED_COUNT_MAX) this.dropped.add(id);
     if (!this.isRemoving && this.dropped.size > 0) void this.removeDropped();
@@ -50,7 +51,7 @@ export class HashSweep {
     this.isRemoving = false;
   }
 
-  /** Removes all that belongs to no key. */
+  /** Removes all orphaned hashes. */
   async sweep(): Promise<void> {
     for await (const id of this.databases.hashIds()) await this.remove(id);
   }
@@ -60,11 +61,12 @@ export class HashSweep {
     const { databases } = this;
     const indexes = Array.from({ length: PART_COUNT_MAX }, (_, index) => index);
     await Promise.all(indexes.map((index) => databases.delete(partName(id, index))));
-    // The last one, so that the others are found if this ends before.
+    // The back reference is deleted last, so that a later sweep can find the parts if this one is
+    // interrupted.
     await databases.delete(backReferenceName(id));
   }
 
-  /** Tells whether there is something of a hash that no key has. */
+  /** True if a hash still has a back reference, but its key no longer refers to it. */
   private isOrphaned(id: string): Promise<boolean> {
     const reference = backReferenceName(id);
     return this.keys.change([reference], (snapshot) => {

@@ -1,6 +1,7 @@
 /**
- * The keys as commands see them: the values that a step has read, and its changes. A step reads more
- * when a command asks for a key that it lacks.
+ * The in-memory view of the keyspace on which Redis commands run. A snapshot holds the values that
+ * a map transaction has read, and buffers its writes. If a command needs an item that was not read,
+ * it throws {@link MissingItems}, and the transaction restarts with that item included.
  */
 import { randomBytes } from 'node:crypto';
 import type { Prng } from '../../core/base/prng.ts';
@@ -9,7 +10,7 @@ import type { Message, PubSub } from './pub-sub.ts';
 import { asReplyError, type Reply, ReplyError } from './reply.ts';
 import { checkSize, type ExpiryMs, type StoredValue } from './stored-value.ts';
 
-/** Thrown to begin a step again with these items, by name. */
+/** Thrown to restart a transaction with the items that `names` lists. */
 export class MissingItems extends Error {
   readonly names: readonly string[];
 
@@ -23,29 +24,29 @@ export interface SnapshotSettings {
   readonly nowMs: number;
   readonly valueBytesMax: number;
   readonly random: Prng;
-  /** Ids of new hashes. A step that is begun again has the same. */
+  /** The IDs of new hashes. A restarted transaction reuses them. */
   readonly ids: string[];
-  /** Gets what the step publishes. */
+  /** The pub/sub registry, from which `PUBLISH` gets its number of receivers. */
   readonly pubSub: PubSub;
 }
 
-/** Values by the names of their items: see `key-names.ts`. */
+/** Values by item name (see `key-names.ts`). */
 export type Values = ReadonlyMap<string, StoredValue | undefined>;
 
 const NONE: Values = new Map();
 
-/** One look at some items, and the changes that a command decides with it. */
+/** The items that one attempt of a transaction has read, together with its buffered writes. */
 export class Snapshot {
   readonly settings: SnapshotSettings;
   private readonly found: Values;
-  /** The version of an item that was found, whatever has changed since. */
+  /** Returns the version that an item had when it was read, ignoring buffered writes. */
   readonly versionOf: (name: string) => string;
-  /** `null` until there are any: most commands only read. */
+  /** The buffered writes. The map is created lazily, because most commands only read. */
   private changes: Map<string, StoredValue | undefined> | null = null;
-  /** Values that the changes have replaced, the oldest first. */
+  /** The values that the buffered writes replaced, oldest first. */
   private readonly undoLog: (readonly [string, StoredValue | undefined])[] = [];
   private idCount = 0;
-  /** To be published once the changes have taken effect. */
+  /** The pub/sub messages to publish after the transaction commits. */
   readonly messages: Message[] = [];
 
   constructor(settings: SnapshotSettings, found: Values, versionOf = (_name: string) => '') {
@@ -58,25 +59,25 @@ export class Snapshot {
     return this.changes ?? NONE;
   }
 
-  /** The value that was found, whatever has changed since. */
+  /** Returns the value that was read, ignoring buffered writes. */
   before(name: string): StoredValue | undefined {
     return this.found.get(name);
   }
 
-  /** An id that no hash had before. */
+  /** Returns a unique ID for a new large hash. */
   newId(): string {
     const { ids } = this.settings;
     ids[this.idCount] ??= randomBytes(12).toString('base64');
     return ids[this.idCount++]!;
   }
 
-  /** @returns how many will get it */
+  /** Buffers a pub/sub message, and returns the number of subscribers that will receive it. */
   publish(message: Message): number {
     this.messages.push(message);
     return this.settings.pubSub.receiverCount(message);
   }
 
-  /** The keys of a database. */
+  /** Returns the view of one database. */
   in(database: number): Items {
     return new Items(this, database);
   }
@@ -87,7 +88,11 @@ export class Snapshot {
     return this.changes?.has(name) ? this.changes.get(name) : this.found.get(name);
   }
 
-  /** @throws {MissingItems}, {ReplyError} if the value is too large */
+  /**
+   * Buffers a write. `undefined` deletes the item.
+   * @throws {MissingItems} if the item was not read
+   * @throws {ReplyError} if the value is too large
+   */
   write(name: string, value: StoredValue | undefined): void {
     const old = this.read(name);
     if (value !== undefined) checkSize(value, this.settings.valueBytesMax);
@@ -96,28 +101,31 @@ export class Snapshot {
     this.changes.set(name, value);
   }
 
-  /** Throws if the step lacks one of these. @throws {MissingItems} */
+  /**
+   * Requires these items to be in the snapshot.
+   * @throws {MissingItems} if any of them was not read
+   */
   need(names: readonly string[]): void {
     if (names.every((name) => this.found.has(name))) return;
     throw new MissingItems([...new Set([...this.found.keys(), ...names])]);
   }
 
-  /** @returns a function that takes back what happens from now on */
+  /** Sets a savepoint, and returns a function that rolls back to it. */
   savepoint(): () => void {
     const { idCount } = this;
     const [changeCount, messageCount] = [this.undoLog.length, this.messages.length];
     return () => {
       while (this.undoLog.length > changeCount) this.changes!.set(...this.undoLog.pop()!);
       this.messages.length = messageCount;
-      // Otherwise the next command would lack the parts of another new hash.
+      // The ID counter is rolled back too. Otherwise later commands would request the parts of
+      // different IDs than they use after a restart.
       this.idCount = idCount;
     };
   }
 
   /**
-   * Carries out several commands. One may be refused, and the others take effect, as in Redis.
-   *
-   * @throws {MissingItems} what all of them lack
+   * Runs several commands. As in Redis, a command that fails does not affect the others.
+   * @throws {MissingItems} with the items that any of the commands needs
    */
   all(commands: readonly (() => Reply)[]): Reply[] {
     const missing: string[] = [];
@@ -137,7 +145,10 @@ export class Snapshot {
   }
 }
 
-/** The keys of a database in a snapshot, as a command finds and leaves them. */
+/**
+ * One database within a snapshot, through which a command reads and writes keys. It hides expired
+ * keys.
+ */
 export class Items {
   readonly snapshot: Snapshot;
   readonly database: number;
@@ -160,7 +171,11 @@ export class Items {
     return value === undefined || this.hasExpired(value.endMs) ? undefined : value;
   }
 
-  /** @throws {ReplyError} if the key holds something else, as for the two below */
+  /**
+   * Returns a string value.
+   * @throws {ReplyError} WRONGTYPE if the key holds a different type, as `getHash` and `getSorted`
+   * also do
+   */
   getString(key: Buffer): StoredValue | undefined {
     const value = this.get(key);
     if (value?.isHash || value?.isSorted) throw wrongType();
@@ -179,7 +194,7 @@ export class Items {
     return value;
   }
 
-  /** `undefined` deletes the key. So does an end that has passed. */
+  /** Writes a key. A value that is `undefined` or has already expired deletes the key. */
   set(key: Buffer, value: StoredValue | undefined): void {
     const isGone = value === undefined || this.hasExpired(value.endMs);
     this.snapshot.write(keyName(this.database, key), isGone ? undefined : value);

@@ -1,14 +1,14 @@
 /**
- * How the parts of this server name an item of theirs: by a binary string that begins with the
- * character of the database, such as `\x00tea` for the key `tea` in database 0.
+ * The internal names of the Redis server's items. A key's name is a binary string that starts with
+ * its database number as one character. For example, `\x00tea` is the key `tea` in database 0.
  */
 
-/** Databases of a server, as many as Redis has by default. */
+/** The number of databases, which is Redis's default. */
 export const DATABASE_COUNT = 16;
 
-/** Begins the names of the parts of large hashes: see `hash-fields.ts`. */
+/** The name prefix for the parts of large hashes (see `hash-fields.ts`). */
 const PART = ' ';
-/** Begins the names of items that say which key has a hash. */
+/** The name prefix for back references, which map the ID of a large hash to its key. */
 export const BACK_REFERENCE = '!';
 
 export function partName(id: string, index: number): string {

@@ -1,6 +1,12 @@
 /**
- * The keys of a Redis, in maps of the cluster. Each change is one step, whatever else happens to its
- * keys at the same time.
+ * The Redis keyspace, which executes commands on the cluster's maps. A command is a function from a
+ * snapshot of its keys to a reply.
+ *
+ * - `read` fetches each key independently.
+ * - `write` changes one key. Concurrent writes to that key are batched into one transaction (group
+ *   commit).
+ * - `change` modifies several keys in one atomic map transaction, and restarts if a command needs
+ *   more items.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -20,22 +26,25 @@ import { type Caller, internalCaller, withReplyReservation } from './task.ts';
 
 export type { MapSource } from './databases.ts';
 
-/** Keys that are read or written at the same time for one command. */
+/** The maximum number of keys that one command reads or writes concurrently. */
 const PARALLEL_COUNT = 128;
 
-/** Items of a step: as many as a transaction of the cluster may have. */
+/** The maximum number of items in a map transaction. */
 const TRANSACTION_ITEM_COUNT_MAX = 256;
 
-/** Memory of a listing, which holds pages of all partitions. */
+/** The memory reserved for a scan, which buffers a page from every partition. */
 const LISTING_BYTES = 8 * 1024 * 1024;
 
-/** A step that needs more items than one can have, or more memory than there is. */
+/**
+ * Thrown if a transaction needs more items than the cluster allows, or more memory than the budget
+ * has.
+ */
 export class TooManyItems extends ReplyError {}
 
 export interface KeyWrite {
-  /** May be called again, so it does nothing but decide. */
+  /** Runs the command on a snapshot. It may be called again, so it must have no side effects. */
   readonly decide: (snapshot: Snapshot) => Reply;
-  /** The value that it writes whatever the key holds; `null` if it has to look first. */
+  /** The value of a blind write, or `null` if the command must read the key first. */
   readonly value: StoredValue | null;
 }
 
@@ -45,51 +54,59 @@ interface JoinedWrite {
   readonly reject: (error: unknown) => void;
 }
 
-/** Writes of one key that have one place in the line of its map, and are decided together in their order. */
+/**
+ * A batch of writes to one key. They share one entry in the map's queue, and run in order in one
+ * transaction.
+ */
 interface WriteGroup {
   readonly writes: JoinedWrite[];
-  /** No further write may join. */
+  /** True once the batch has run, so no further write may join it. */
   isDecided: boolean;
 }
 
-/** Stands for a write past the groups, of any key: it went to the map at once, and none can join it. */
+/**
+ * The marker for a blind write in flight, which went directly to the map. No other write can join
+ * it.
+ */
 const DIRECT_WRITE: WriteGroup = { writes: [], isDecided: true };
 
 type VersionOf = Snapshot['versionOf'];
 
 export interface ReplicaChoice {
   readonly copy: ReadOptions['copy'];
-  /** Called if the `oldest` copy lacked a write. */
+  /** Called if the `oldest` replica was read and returned a stale value. */
   onStale(): void;
 }
 
 export const linearizableRead: ReplicaChoice = { copy: undefined, onStale() {} };
 
 interface KeyspaceOptions {
-  /** Says for each command that only reads which copy it gets. @default the last value */
+  /** Chooses the replica for each read-only command. By default, reads are linearizable. */
   readonly chooseReplica?: (names: readonly string[]) => ReplicaChoice;
-  /** Counts what is read. */
+  /** The memory budget to which reads are charged. */
   readonly memory?: MemoryBudget;
-  /** Gets what steps publish. */
+  /** The pub/sub registry that receives the messages of committed transactions. */
   readonly pubSub?: PubSub;
 }
 
 export class Keyspace {
-  /** Begins anew with each server, so that a test finds the same again. */
+  /**
+   * The generator for commands such as `RANDOMKEY`. Its seed is fixed, so tests are reproducible.
+   */
   readonly random = new Prng(1);
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   private readonly cluster: MapSource;
-  /** Removes what is left of large hashes. */
+  /** Removes the orphaned parts of large hashes. */
   readonly sweep: HashSweep;
   private readonly databases: Databases;
   private readonly chooseReplica: (names: readonly string[]) => ReplicaChoice;
   private readonly memory: MemoryBudget;
   private readonly pubSub: PubSub;
-  /** The last writes of each key that is being written. */
+  /** The latest batch of writes for each key that has writes in flight. */
   private readonly writing = new Map<string, WriteGroup>();
 
-  /** @param name The name of the map that has database 0. */
+  /** @param name The name of the map that holds database 0. */
   constructor(cluster: MapSource, name: string, options: KeyspaceOptions = {}) {
     const { keyBytesMax, valueBytesMax } = cluster.config.limits;
     this.cluster = cluster;
@@ -103,10 +120,9 @@ export class Keyspace {
   }
 
   /**
-   * Reads each key for itself, and decides with what was found.
-   *
-   * @param names Of keys: see `key-names.ts`.
-   * @param choice The copies that are read.
+   * Reads each key independently, and runs a command on the values.
+   * @param names The item names of the keys (see `key-names.ts`).
+   * @param choice The replica to read.
    */
   async read<T>(
     names: readonly string[],
@@ -131,7 +147,10 @@ export class Keyspace {
     }
   }
 
-  /** Whether a read found something else than the last values. While too few nodes are up nobody can tell. */
+  /**
+   * True if any of these values differs from the latest one. A key that cannot be reread counts as
+   * current.
+   */
   private async areStale(values: Values): Promise<boolean> {
     for (const [name, value] of values) {
       if (!isDeepStrictEqual(await this.readOne(name).catch(() => value), value)) return true;
@@ -139,7 +158,7 @@ export class Keyspace {
     return false;
   }
 
-  /** Goes on where a command needs more than its keys: the parts of a large hash. */
+  /** Continues a read whose command also needs the parts of a large hash. */
   private async readMore<T>(
     names: readonly string[],
     decide: (snapshot: Snapshot) => T,
@@ -148,7 +167,8 @@ export class Keyspace {
   ): Promise<T> {
     const [part, ...others] = needed.filter((name) => !values.has(name));
     if (others.length > 0) return this.change(needed, decide);
-    // One part of a hash was the same, or was not there, at some time since the key was read.
+    // A single part needs no transaction. If it matches the key's layout, it was current at some
+    // point after the key was read.
     values.set(part!, await this.readOne(part!));
     try {
       return decide(this.snapshot(values));
@@ -179,14 +199,14 @@ export class Keyspace {
   }
 
   /**
-   * Writes one key. All writes that wait for it in the queue of its map are decided together, as if each
-   * had followed the one before, and stored once. Otherwise a key that many clients write would be slow.
+   * Writes one key. All writes that are queued for the key run in order in one transaction and are
+   * stored once, which keeps hot keys fast.
    */
   async write(name: string, write: KeyWrite, caller: Caller = internalCaller): Promise<Reply> {
     const last = this.writing.get(name);
-    // It goes along with those that wait.
+    // The write joins the batch that is still waiting.
     if (last?.isDecided === false) return joined(last, write, caller);
-    // Nobody writes the key, and what it holds does not matter.
+    // An uncontended blind write needs no transaction.
     if (last === undefined && write.value !== null) {
       this.writing.set(name, DIRECT_WRITE);
       try {
@@ -196,7 +216,7 @@ export class Keyspace {
         if (this.writing.get(name) === DIRECT_WRITE) this.writing.delete(name);
       }
     }
-    // It waits, and others may join it.
+    // The write starts a new batch, which later writes can join while it waits.
     const group: WriteGroup = { writes: [], isDecided: false };
     const reply = joined(group, write, caller);
     this.writing.set(name, group);
@@ -204,7 +224,9 @@ export class Keyspace {
     return reply;
   }
 
-  /** Never rejects: each write is told how it ended. */
+  /**
+   * Commits a batch of writes and settles the promise of each. The returned promise never rejects.
+   */
   private async writeGroup(name: string, group: WriteGroup): Promise<void> {
     const { writes } = group;
     try {
@@ -216,7 +238,7 @@ export class Keyspace {
       for (const [index, { resolve }] of writes.entries()) resolve(replies[index]!);
     } catch (error) {
       const isDivisible = error instanceof TooManyItems && writes.length > 1;
-      // Those that join meanwhile are carried out too.
+      // The loop also covers writes that join the batch while it runs.
       for (const { decide, resolve, reject } of writes) {
         if (isDivisible) await this.change([name], decide).then(resolve, reject);
         else reject(error);
@@ -227,10 +249,9 @@ export class Keyspace {
   }
 
   /**
-   * Changes keys in one step: all or none of them, and nobody sees a part.
-   *
-   * @param decide May be called again, so it does nothing but decide.
-   * @param onDecided Called when `decide` will not be called again.
+   * Changes several keys in one atomic, isolated transaction.
+   * @param decide Runs the commands. It may be called again, so it must have no side effects.
+   * @param onDecided Called once `decide` has run for the last time.
    * @throws {TooManyItems}
    */
   async change<T>(
@@ -238,7 +259,7 @@ export class Keyspace {
     decide: (snapshot: Snapshot) => T,
     onDecided = () => {},
   ): Promise<T> {
-    // A script may have none.
+    // A script can have no keys.
     if (names.length === 0) {
       const snapshot = this.snapshot(new Map());
       const result = decide(snapshot);
@@ -266,7 +287,10 @@ export class Keyspace {
     }
   }
 
-  /** Reads values one by one before a step has all of them at once. @throws {TooManyItems} */
+  /**
+   * Measures the values individually, before a transaction loads all of them at once.
+   * @throws {TooManyItems} if they exceed the memory budget
+   */
   private async checkSizes(names: readonly string[]): Promise<void> {
     const { bytesMax } = this.memory;
     let bytes = 0;
@@ -319,7 +343,7 @@ export class Keyspace {
     return result;
   }
 
-  /** How many copies, beside a first one, have the last writes of these keys. */
+  /** Returns how many replicas, not counting the first, have the latest writes of these keys. */
   async replicaCount(names: readonly string[]): Promise<number> {
     const { config, nodeIds } = this.cluster;
     const replicationFactor = Math.min(config.replication.n, nodeIds.length);
@@ -332,11 +356,11 @@ export class Keyspace {
     };
     const isAllUp = nodeIds.every((id) => this.cluster.node(id).isUp);
     const isEverywhere = isAllUp && (await Promise.all(names.map(hasAll))).every(Boolean);
-    // A write is acknowledged once more than half of the copies have it.
+    // An acknowledged write is on at least a majority of the replicas.
     return isEverywhere ? replicationFactor - 1 : Math.floor(replicationFactor / 2);
   }
 
-  /** Lists the keys of a database, as long as somebody waits for them. */
+  /** Lists the keys of a database. The listing stops if the caller disconnects. */
   keys(database: number, bounds: KeyBounds, caller?: Caller): AsyncGenerator<Buffer> {
     return this.list(this.databases.keys(database, bounds), caller);
   }
@@ -363,7 +387,7 @@ export class Keyspace {
     return this.databases.inUse(copy);
   }
 
-  /** The names and values of all databases. */
+  /** Lists the item names and values of all databases. */
   async *all(caller?: Caller): AsyncGenerator<[string, StoredValue]> {
     for (const part of [0, undefined]) yield* this.list(this.databases.entries(part), caller);
   }
@@ -384,7 +408,10 @@ export class Keyspace {
     }
   }
 
-  /** Deletes the keys that are there, of one database or of all. One that is written meanwhile may stay. */
+  /**
+   * Deletes all keys of one database, or of all databases. Keys that are written concurrently may
+   * survive.
+   */
   async clear(database?: number): Promise<void> {
     await this.databases.clear(database);
     await this.sweep.sweep();
@@ -392,8 +419,8 @@ export class Keyspace {
 }
 
 /**
- * Calls a function for each item, for some of them at the same time, in their order. All calls have
- * ended before it throws.
+ * Calls a function for each item in order, with limited concurrency. After an error, it waits for
+ * the calls in flight and then throws.
  */
 export async function forEach<T>(
   items: readonly T[],

@@ -1,10 +1,13 @@
 /**
- * The commands between `MULTI` and `EXEC`.
+ * Redis transactions: the commands that are queued between `MULTI` and `EXEC`.
  *
- * Invariant: if they have at most 100 keys, which fit into memory together, and none is about all keys,
- * they are one step. Others are carried out in several, one after another. Between two of them other clients may see and change
- * what was written so far, and after a failure the rest is missing. A step that is refused, such as one without memory for its
- * replies, changes nothing. If earlier ones have changed something, only its own commands have the error as their reply.
+ * Invariant: a transaction is atomic if it has at most 100 keys, their values fit into the memory
+ * budget, and no command accesses the whole keyspace.
+ *
+ * Other transactions run as a sequence of atomic batches. Other clients can read and write between
+ * two batches, and a failure skips the remaining ones. A batch that is rejected, for example for
+ * lack of memory, changes nothing. If earlier batches have already written, only the commands of
+ * the rejected batch reply with the error.
  */
 
 import {
@@ -25,35 +28,38 @@ import { type Request, sizeOfRequest } from './request-parser.ts';
 import { type Caller, type Task, withReplyReservation } from './task.ts';
 import type { WatchedKeys } from './watched-keys.ts';
 
-/** Keys that change in one step. Others wait for all of them. */
+/**
+ * The maximum number of keys in an atomic batch. Other writers of those keys wait for the whole
+ * batch.
+ */
 const BATCH_KEY_COUNT_MAX = 100;
 
-/** Commands of a transaction, and their bytes. */
+/** The maximum number of commands in a transaction. `BYTES_MAX` limits their total size. */
 const COMMAND_COUNT_MAX = 10_000;
 const BYTES_MAX = 16 * 1024 * 1024;
 
-/** A command, or a part of one that has too many keys for a step. */
+/** A queued command, or a part of a command that has too many keys for one batch. */
 interface Call<C extends Command = KeyCommand> {
-  /** Where its reply belongs. */
+  /** The command's index in the transaction, and thus in the reply to `EXEC`. */
   readonly index: number;
   readonly command: C;
   readonly request: Request;
   readonly database: number;
 }
 
-/** The outcome of the steps so far. */
+/** The results of the batches that have run so far. */
 interface Progress {
-  /** A list for each command, with a reply of each step that had a part of it. */
+  /** For each command, one reply from each batch that ran a part of it. */
   readonly replies: readonly Reply[][];
   hasChanged: boolean;
-  /** `null` after the first step. */
+  /** The watched keys to verify, or `null` once the first batch has verified them. */
   watched: WatchedKeys | null;
 }
 
-/** Ends a transaction before it has changed anything. */
+/** Thrown to abort a transaction before its first write, because a watched key has changed. */
 class WatchedKeyChanged extends Error {}
 
-/** Calls that are carried out in one step, and the names of their keys. */
+/** The calls that run in one map transaction, and the names of their keys. */
 interface Batch {
   readonly calls: Call[];
   readonly keys: Set<string>;
@@ -62,7 +68,7 @@ interface Batch {
 export class Multi {
   private readonly commands: { command: Command; readonly request: Request }[] = [];
   bytes = 0;
-  /** A command was refused, so `EXEC` carries out none. */
+  /** True if a command was rejected while being queued, so `EXEC` aborts the transaction. */
   hasFailed = false;
 
   get count(): number {
@@ -83,7 +89,8 @@ export class Multi {
   }
 
   /**
-   * Runs the commands for `EXEC`, unless watched keys have changed. Those about the connection take effect at once.
+   * Returns the task for `EXEC`, which runs the commands unless a watched key has changed.
+   * Connection commands take effect immediately.
    */
   exec(context: Omit<DatabaseContext, 'caller' | 'database'>, watched: WatchedKeys): Task {
     const { keyspace, client } = context;
@@ -104,7 +111,8 @@ export class Multi {
     };
     for (const [index, one] of this.commands.entries()) {
       try {
-        // By now a script is there that an earlier command has loaded.
+        // The command is looked up again, because an earlier command in the transaction may have
+        // loaded its script.
         one.command = findCommand(nameOf(one.request), one.request);
         plan(index, one.command, one.request);
       } catch (error) {
@@ -112,7 +120,7 @@ export class Multi {
       }
     }
     const isWatching = !watched.isEmpty;
-    // The first step looks at the watched keys.
+    // The first batch verifies the watched keys, so an empty one is added if necessary.
     if (isWatching && !(batches[0] && 'calls' in batches[0])) {
       batches.unshift({ calls: [], keys: new Set() });
     }
@@ -157,12 +165,12 @@ function changesKeys(command: Command): boolean {
   return command.kind === 'write' || (command.kind === 'database' && command.isWrite);
 }
 
-/** One reply for a command that had too many keys for a step. */
+/** Merges the replies of a command that was split across batches. */
 function mergeParts({ merge }: KeyCommand, parts: readonly Reply[]): Reply {
   return parts.find((part) => part instanceof ReplyError) ?? merge!(parts);
 }
 
-/** Adds a call to the last batch, or to another one if that would have too many keys. */
+/** Adds a call to the last batch, or starts a new batch if that would have too many keys. */
 function addCall(
   batches: (Batch | Call<DatabaseCommand>)[],
   call: Call,
@@ -202,7 +210,7 @@ async function runBatch(
     const found = await keyspace.change(names, withReplyReservation(decide, caller));
     progress.watched = null;
     for (const [index, reply] of found.entries()) {
-      // Writes go on for a client that has gone, and what they return need not be kept.
+      // Writes continue after the client disconnects, but their replies are discarded.
       replies[calls[index]!.index]!.push(caller.isDisconnected ? null : reply);
     }
     progress.hasChanged ||= calls.some(({ command }) => changesKeys(command));
@@ -213,8 +221,8 @@ async function runBatch(
       for (const { index } of calls) replies[index]!.push(asReplyError(error));
       return;
     }
-    // Large hashes have several items, and values may be large. What is too much for a step is
-    // carried out in two.
+    // Large hashes or large values made the batch too big for one transaction, so it runs as two
+    // halves.
     for (const half of halves) {
       const names = half.flatMap(({ command, request, database }) =>
         namesOf(command, request, database, keyspace),
@@ -224,7 +232,10 @@ async function runBatch(
   }
 }
 
-/** Divides calls in two, or the keys of a single one; `null` if that cannot be. */
+/**
+ * Splits a batch's calls, or the keys of its only call, into two halves. Returns `null` if that is
+ * impossible.
+ */
 function halvesOf(calls: Call[]): Call[][] | null {
   if (calls.length > 1) {
     const middle = calls.length >> 1;

@@ -1,15 +1,18 @@
-/** Channels: whoever has subscribed to one gets what is published there from then on. Nothing is kept. */
+/**
+ * The registry of Redis pub/sub subscriptions. A message is delivered to the current subscribers of
+ * its channel, and is not stored.
+ */
 import { matchesGlob } from './commands/glob.ts';
 import { type Reply, ReplyPush } from './reply.ts';
 
 /**
- * What `SUBSCRIBE` begins with: nothing for channels, `p` for patterns of their names, and `s` for channels that are apart
- * from the others. In a cluster of Redis these belong to a shard.
+ * The kind of a subscription, named by its command's prefix: '' for channels, `p` for patterns, and
+ * `s` for shard channels, which have a separate namespace.
  */
 export type Kind = '' | 'p' | 's';
 const kinds = ['', 'p', 's'] as const;
 
-/** By kind. Names are binary strings. */
+/** One value for each kind of subscription. Channel names are binary strings. */
 type ByKind<T> = Readonly<Record<Kind, T>>;
 
 export interface Subscriber {
@@ -40,7 +43,10 @@ export class PubSub {
     return new ReplyPush(messages);
   }
 
-  /** Without names it ends all of this kind. */
+  /**
+   * Removes the given subscriptions, or all of the subscriber's subscriptions of this kind if none
+   * is given.
+   */
   unsubscribe(kind: Kind, subscriber: Subscriber, given: readonly string[]): ReplyPush {
     const word = Buffer.from(`${kind}unsubscribe`);
     const names = given.length > 0 ? given : [...subscriber.names[kind]];
@@ -66,7 +72,10 @@ export class PubSub {
     }
   }
 
-  /** How many get what is published now. A client that has subscribed in several ways counts as often. */
+  /**
+   * Returns the number of deliveries that a message would cause now. A client counts once for each
+   * matching subscription.
+   */
   receiverCount({ kind, channel }: Message): number {
     const others = this.patternsFor(kind, channel).map(([, subscribers]) => subscribers.size);
     return others.reduce((sum, size) => sum + size, this.countOf(kind, channel));
@@ -94,7 +103,10 @@ export function isSubscribed({ names }: Subscriber): boolean {
   return kinds.some((kind) => names[kind].size > 0);
 }
 
-/** Channels and patterns count together. */
+/**
+ * Returns a client's subscription count. Channels and patterns are counted together, and shard
+ * channels separately.
+ */
 function countOf({ names }: Subscriber, kind: Kind): number {
   return kind === 's' ? names.s.size : names[''].size + names.p.size;
 }

@@ -1,17 +1,17 @@
 /**
- * Replies, and their form in both versions of Redis's protocol. What a client has sent comes back as
- * data: a line break in it ends no line.
+ * Redis replies and their encoding in RESP2 and RESP3. Line breaks in simple strings and errors are
+ * replaced, so echoed client input cannot inject protocol lines.
  */
 
 import { isRingletError } from '../../index.ts';
 import { formatNumber } from './lua/values.ts';
 
-/** Versions of the protocol. A connection begins with 2, and `HELLO` changes it. */
+/** The RESP version. A connection starts with 2, and `HELLO` changes it. */
 export type ProtocolVersion = 2 | 3;
 
 /**
- * A string is a short status such as `OK`, bytes are data. A {@link ReplyError} may also be an item of
- * a list, as in the answer of `EXEC`.
+ * A reply to a command. A string is a simple string such as `OK`, and bytes are a bulk string. A
+ * {@link ReplyError} can also be an array element, as in the reply to `EXEC`.
  */
 export type Reply =
   | string
@@ -30,15 +30,18 @@ export type Reply =
   | typeof NULL_ARRAY
   | readonly Reply[];
 
-/** Instead of a list, such as that of `EXEC`. Version 2 has another null for it. */
+/**
+ * The null array, which an aborted `EXEC` returns. RESP2 encodes it differently from the null bulk
+ * string.
+ */
 export const NULL_ARRAY: unique symbol = Symbol('no list');
 
-/** An error that a client shows or throws. Its text begins with a code, such as `ERR`. */
+/** An error reply. Its message starts with a code such as `ERR`. */
 export class ReplyError extends Error {
   override readonly name = 'ReplyError';
 }
 
-/** Names and values. In version 2 they are a list in which both alternate. */
+/** A RESP3 map. In RESP2 it is a flat array of alternating keys and values. */
 export class ReplyMap {
   readonly entries: readonly (readonly [Reply, Reply])[];
 
@@ -47,7 +50,7 @@ export class ReplyMap {
   }
 }
 
-/** Names and values. In version 2 they are a list in which both alternate, in version 3 one of pairs. */
+/** An array of pairs in RESP3. In RESP2 it is a flat array of alternating names and values. */
 export class ReplyPairs {
   readonly pairs: readonly (readonly [Uint8Array, Reply])[];
 
@@ -56,7 +59,7 @@ export class ReplyPairs {
   }
 }
 
-/** In version 2 a list. */
+/** A RESP3 set. In RESP2 it is an array. */
 export class ReplySet {
   readonly items: readonly Reply[];
 
@@ -65,7 +68,7 @@ export class ReplySet {
   }
 }
 
-/** Text for people, of several lines. */
+/** A RESP3 verbatim string, for multi-line text. In RESP2 it is a bulk string. */
 export class ReplyText {
   readonly text: string;
   readonly format: string;
@@ -76,7 +79,7 @@ export class ReplyText {
   }
 }
 
-/** What only version 3 has a form for, such as `#t`, and what version 2 has instead. */
+/** A RESP3-only value such as `#t` in its encoded form, together with its RESP2 replacement. */
 export class ReplyTyped {
   readonly form: string;
   readonly plain: Reply;
@@ -87,7 +90,7 @@ export class ReplyTyped {
   }
 }
 
-/** A score. In version 2 it is text. */
+/** A RESP3 double, such as a score. In RESP2 it is a bulk string. */
 export class ReplyDouble {
   readonly value: number;
 
@@ -96,7 +99,7 @@ export class ReplyDouble {
   }
 }
 
-/** Messages that a client has subscribed to. In version 2 they are lists. */
+/** RESP3 push messages for a subscriber. In RESP2 they are arrays. */
 export class ReplyPush {
   readonly messages: readonly (readonly Reply[])[];
 
@@ -105,7 +108,10 @@ export class ReplyPush {
   }
 }
 
-/** The items of a list, as version 2 has it. Other replies have none. */
+/**
+ * Returns the elements of an aggregate reply in its flat RESP2 form, or an empty array for other
+ * replies.
+ */
 export function itemsOf(reply: Reply): readonly Reply[] {
   if (reply instanceof ReplyMap) return reply.entries.flat();
   if (reply instanceof ReplyPairs) return reply.pairs.flat();
@@ -113,10 +119,10 @@ export function itemsOf(reply: Reply): readonly Reply[] {
   return Array.isArray(reply) ? reply : [];
 }
 
-/** The memory that an item of a list takes beside its bytes. */
+/** The estimated memory overhead of an array element in addition to its bytes. */
 const ITEM_OVERHEAD_BYTES = 128;
 
-/** The memory that a reply takes once it is written: data that is in it twice counts twice. */
+/** Estimates the memory of an encoded reply. A value that occurs twice is counted twice. */
 export function sizeOfReply(reply: Reply): number {
   if (reply instanceof Uint8Array) return reply.length;
   const items = itemsOf(reply);
@@ -129,7 +135,7 @@ export function sizeOfReply(reply: Reply): number {
 const LINE_END = Buffer.from('\r\n');
 const OK = Buffer.from('+OK\r\n');
 
-/** Appends a reply to the chunks of an answer. */
+/** Encodes a reply in RESP and appends it to `chunks`. */
 export function writeReply(chunks: Uint8Array[], reply: Reply, version: ProtocolVersion): void {
   if (reply === 'OK') chunks.push(OK);
   else if (reply === NULL_ARRAY) chunks.push(Buffer.from(version === 3 ? '_\r\n' : '*-1\r\n'));
@@ -182,10 +188,9 @@ export function oneLine(text: string): string {
 }
 
 /**
- * The reply when a request of the cluster fails. Redis has no word for a write that may have happened,
- * so that one has a code of its own.
- *
- * @param isPartial Other keys of the same command may have changed.
+ * Converts a failure into an error reply. A definite cluster error becomes `TRYAGAIN`. Redis has no
+ * code for an in-doubt write, so that gets Ringlet's own code `UNCERTAIN`.
+ * @param isPartial True if other keys of the same command may have changed.
  */
 export function replyOfFailure(error: unknown, isPartial: boolean): ReplyError {
   if (error instanceof ReplyError) return error;
@@ -195,7 +200,7 @@ export function replyOfFailure(error: unknown, isPartial: boolean): ReplyError {
   return new ReplyError(`${code} ${error.message}`);
 }
 
-/** Returns what a command throws to refuse its arguments. */
+/** Returns the error if it is a {@link ReplyError}, and rethrows any other error. */
 export function asReplyError(error: unknown): ReplyError {
   if (error instanceof ReplyError) return error;
   throw error;

@@ -1,24 +1,27 @@
 /**
- * Reads requests of Redis's protocol from bytes as they come: arrays of byte strings, which clients
- * send, and lines of text, which people type.
+ * An incremental parser for RESP requests. It accepts arrays of bulk strings, which clients send,
+ * and inline commands, which people type.
  *
  * Invariants:
- * 1. How the bytes are cut into chunks makes no difference.
- * 2. It holds at most one incomplete request, of limited size, beside what was pushed last.
+ * 1. The result does not depend on how the input is split into chunks.
+ * 2. Apart from the last chunk, the parser buffers at most one incomplete request of limited size.
  */
 
-/** The name of a command, and its arguments. It is never empty. */
+/** A command name followed by its arguments. The array is never empty. */
 export type Request = readonly Buffer[];
 
-/** The client does not speak the protocol. Nothing after this can be understood. */
+/** Thrown for input that is not valid RESP. The rest of the connection cannot be parsed. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
 }
 
-/** Bytes of a line: of an inline request, or of the length of what follows. Redis has the same limit. */
+/** The maximum size of an inline command or a length line, which is the same as in Redis. */
 const LINE_BYTES_MAX = 64 * 1024;
 
-/** The memory that an argument takes beside its bytes. It is counted, so that empty ones have a limit too. */
+/**
+ * The estimated memory overhead of an argument. Counting it also limits the number of empty
+ * arguments.
+ */
 const ARGUMENT_OVERHEAD_BYTES = 128;
 
 export function sizeOfRequest(request: Request): number {
@@ -29,7 +32,7 @@ export function sizeOfRequest(request: Request): number {
 
 const ARGUMENT_COUNT_MAX = 1024 * 1024;
 
-/** The most digits of a length. */
+/** The maximum number of digits in a length. */
 const DIGIT_COUNT_MAX = 10;
 
 const NEW_LINE = 10;
@@ -44,28 +47,28 @@ export class RequestParser {
   private readonly requestBytesMax: number;
   private chunks: Buffer[] = [];
   private chunksBytes = 0;
-  /** Bytes that must be there before it is worth looking at them again. */
+  /** The number of unread bytes that must be buffered before parsing can make progress. */
   private neededBytes = 1;
-  /** Where reading goes on in the first chunk. */
+  /** The read position in the first chunk. */
   private offset = 0;
-  /** The request that has begun. */
+  /** The arguments of the current request that have been parsed so far. */
   private args: Buffer[] = [];
   private argsBytes = 0;
-  /** Arguments that it still lacks; 0 between two requests. */
+  /** The number of arguments that the current request still needs, or 0 between requests. */
   private missingCount = 0;
-  /** Bytes of the next argument; -1 if its length was not read yet. */
+  /** The size of the next argument, or -1 if its length has not been parsed yet. */
   private argumentBytes = -1;
 
   constructor(requestBytesMax: number) {
     this.requestBytesMax = requestBytesMax;
   }
 
-  /** Bytes in memory that no complete request has taken. */
+  /** The buffered bytes that do not belong to a complete request yet. */
   get heldBytes(): number {
     return this.chunksBytes - this.offset + this.argsBytes;
   }
 
-  /** Drops what it holds. Nothing may follow. */
+  /** Drops all buffered data. The parser must not be used afterward. */
   clear(): void {
     this.chunks = [];
     this.args = [];
@@ -74,15 +77,14 @@ export class RequestParser {
     this.argsBytes = 0;
   }
 
-  /** Takes bytes, which must not change afterwards. */
+  /** Appends a chunk of input. It is not copied, so the caller must not modify it. */
   push(chunk: Buffer): void {
     this.chunks.push(chunk);
     this.chunksBytes += chunk.length;
   }
 
   /**
-   * Returns the next request; `null` if it is not complete yet.
-   *
+   * Returns the next request, or `null` if it is still incomplete.
    * @throws {ProtocolError}
    */
   next(): Request | null {
@@ -98,7 +100,7 @@ export class RequestParser {
     return null;
   }
 
-  /** Reads the length of an array, or an inline request. */
+  /** Parses an array header or an inline command. Returns false if more input is needed. */
   private readStart(): boolean {
     const end = this.findLineEnd('too big inline request');
     if (end < 0) return false;
@@ -137,7 +139,8 @@ export class RequestParser {
       this.argumentBytes = length;
       this.skipTo(end + 1);
     }
-    // A line ends after each argument. Redis does not look at these two bytes either.
+    // Each argument is followed by CRLF. Like Redis, the parser skips these two bytes without
+    // checking them.
     const neededBytes = this.argumentBytes + 2;
     if (this.chunksBytes - this.offset < neededBytes) {
       this.neededBytes = neededBytes;
@@ -154,9 +157,8 @@ export class RequestParser {
   }
 
   /**
-   * Joins the chunks, and finds the end of the line that begins at {@link offset}.
-   *
-   * @returns -1 if the line is not complete
+   * Concatenates the chunks, and returns the end of the line that starts at {@link offset}, or -1
+   * if it is incomplete.
    */
   private findLineEnd(problem: string): number {
     const buffer = this.joined();
@@ -167,7 +169,7 @@ export class RequestParser {
     return end;
   }
 
-  /** Drops the first chunk up to this position, once that was read. */
+  /** Advances the read position, and releases the chunk once it is fully consumed. */
   private skipTo(offset: number): void {
     this.offset = offset;
     this.neededBytes = 1;
@@ -177,7 +179,7 @@ export class RequestParser {
     this.offset = 0;
   }
 
-  /** All bytes in one buffer. Only what was not read yet is copied. */
+  /** Returns the buffered input as one buffer. Only unread bytes are copied. */
   private joined(): Buffer {
     if (this.chunks.length > 1) {
       const first = this.chunks[0]!;
@@ -190,7 +192,7 @@ export class RequestParser {
   }
 }
 
-/** The number in a line after its first character; `null` if there is none. */
+/** Parses the number after a line's type character. Returns `null` if it is invalid. */
 function lengthIn(buffer: Buffer, start: number, lineEnd: number): number | null {
   const end = buffer[lineEnd - 1] === RETURN ? lineEnd - 1 : lineEnd;
   const isNegative = buffer[start + 1] === MINUS;
@@ -207,14 +209,16 @@ function lengthIn(buffer: Buffer, start: number, lineEnd: number): number | null
 
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
-/** A word of an inline request, which may end with a part in quotes, and the space after it. */
+/**
+ * Matches one word of an inline command, with an optional quoted suffix and the whitespace after
+ * it.
+ */
 const WORD = /([^\s\0"']*)(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\'|\\(?!'))*)')?(?:[\s\0]+|$)/sy;
 const ESCAPE = /\\(?:x([0-9a-f]{2})|(.))/gis;
 
 /**
- * Splits a line into its words; none if it is empty.
- *
- * @throws {ProtocolError} if quotes are not closed, or a letter follows them
+ * Splits an inline command into its words. An empty line has none.
+ * @throws {ProtocolError} if a quote is unterminated, or is not followed by whitespace
  */
 function readInlineRequest(line: Buffer): Buffer[] {
   const text = line.toString('latin1').replace(/^[\s\0]+/, '');

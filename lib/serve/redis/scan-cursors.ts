@@ -1,23 +1,24 @@
 /**
- * The positions of scans. Clients know them as numbers.
+ * The server-side state of `SCAN` cursors, which clients see as numbers, and the cache of
+ * prefetched keys.
  *
- * Invariant: what was read ahead has a limit. A cursor whose keys were dropped goes on from the last key
- * that it has returned.
+ * Invariant: the cache is bounded. A cursor whose page was evicted resumes after the last key that
+ * it returned.
  */
 import { ReplyError } from './reply.ts';
 
-/** Cursors that are remembered, for all clients together. */
+/** The maximum number of cursors across all clients. The oldest is evicted first. */
 const CURSOR_COUNT_MAX = 4096;
 
-/** Bytes of keys that were read ahead, for all clients together. */
+/** The maximum size of the prefetched keys across all clients. */
 const READ_AHEAD_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Which keys a scan looks at. A client may change that between two calls. */
+/** The keys that a scan covers. A client can change them between two calls. */
 export interface Range {
   readonly database: number;
-  /** All keys begin with it. */
+  /** The prefix that all keys in the range have. */
   readonly start: string;
-  /** The types of the keys are known. */
+  /** True if the scan also fetches the type of each key. */
   readonly hasTypes: boolean;
 }
 
@@ -26,24 +27,24 @@ export interface FoundKey {
   readonly type: string | null;
 }
 
-/** Keys that were read together, in their order. */
+/** An ordered page of keys that were fetched together. */
 export interface Page {
   readonly range: Range;
-  /** Empty once they were dropped. */
+  /** The page's keys. The array is empty after the page was evicted. */
   keys: readonly FoundKey[];
   readonly bytes: number;
-  /** Nothing follows them. */
+  /** True if no keys follow this page. */
   readonly isLast: boolean;
 }
 
 export interface Position {
   readonly lastKey: Buffer;
   readonly page: Page;
-  /** The next key in the page. */
+  /** The index of the next key in the page. */
   readonly index: number;
 }
 
-/** Gives each position a number, because clients read a cursor as a number of 64 bits. */
+/** Assigns a number to each scan position, because clients parse a cursor as a 64-bit integer. */
 export class Cursors {
   private readonly positions = new Map<string, Position>();
   private readonly pages: Page[] = [];
@@ -59,7 +60,10 @@ export class Cursors {
     return cursor;
   }
 
-  /** @returns `undefined` at the beginning @throws {ReplyError} if it was forgotten or never given out */
+  /**
+   * Returns a cursor's position, or `undefined` for cursor 0.
+   * @throws {ReplyError} if the cursor was evicted or never issued
+   */
   find(cursor: string): Position | undefined {
     if (/^0*$/.test(cursor)) return undefined;
     const position = this.positions.get(cursor);
@@ -72,14 +76,14 @@ export class Cursors {
     );
   }
 
-  /** Keeps the keys of a page for the next calls, and drops those of older ones. */
+  /** Caches a page for later calls, and evicts the oldest pages if the cache is full. */
   keep(page: Page): void {
     this.pages.push(page);
     this.pagesBytes += page.bytes;
     while (this.pagesBytes > READ_AHEAD_BYTES_MAX) this.dropOldest();
   }
 
-  /** Forgets what was read ahead, since all of it may be gone. */
+  /** Evicts all prefetched keys, which may no longer exist after a flush. */
   dropPages(): void {
     while (this.pages.length > 0) this.dropOldest();
   }

@@ -1,8 +1,9 @@
 /**
- * Scripts in Lua: `EVAL` and its kin. Each is translated once, and is one step on the keys that it declares.
+ * Runs the Lua scripts of `EVAL` and `EVALSHA`. Each script is compiled once and cached, and runs
+ * as one atomic transaction on the keys that it declares.
  *
- * Invariant: a script may run again with other items, so it starts as if nothing had run before, and does nothing but
- * decide.
+ * Invariant: a transaction can restart, so every run starts from a clean state and has no side
+ * effects outside its snapshot.
  */
 import { createHash } from 'node:crypto';
 import type { Items } from './items.ts';
@@ -36,7 +37,10 @@ import {
 } from './reply.ts';
 import type { Request } from './request-parser.ts';
 
-/** Carries out a command of a script. @throws {ReplyError} */
+/**
+ * Executes a Redis command that a script calls.
+ * @throws {ReplyError}
+ */
 export type RunCommand = (request: Request, items: Items, call: ScriptCall) => Reply;
 
 const SCRIPT_COUNT_MAX = 1000;
@@ -49,11 +53,14 @@ export interface ScriptCall {
 }
 
 export interface Script {
-  /** The digest of its text. */
+  /** The SHA-1 digest of the script's source. */
   readonly name: string;
   readonly source: Buffer;
   run: LuaFunction;
-  /** It needed more stack than the engine has: see `compile`. */
+  /**
+   * True if the script overflowed the JavaScript stack and was recompiled in deep mode (see
+   * `lua/compile.ts`).
+   */
   isDeep: boolean;
   readonly effect: ReturnType<typeof readShebang>;
 }
@@ -64,9 +71,12 @@ export class Scripts {
   private readonly stringLibrary = new Table();
   private readonly operators = new Operators(this.stringLibrary);
   private readonly globals: Table;
-  /** The script that runs. */
+  /** The arguments and keys of the running script, or `null` between runs. */
   private running: { readonly call: ScriptCall; readonly items: Items } | null = null;
-  /** The version of the protocol whose forms the values of the script have. */
+  /**
+   * The RESP version that the script selected with `redis.setresp`, which determines how replies
+   * map to Lua values.
+   */
   private version: ProtocolVersion = 2;
 
   constructor(runCommand: RunCommand) {
@@ -84,11 +94,14 @@ export class Scripts {
     }
   }
 
-  /** Translates a script, unless it is known. @throws {ReplyError} */
+  /**
+   * Returns a script from the cache, or compiles it.
+   * @throws {ReplyError}
+   */
   load(source: Buffer): Script {
     const name = createHash('sha1').update(source).digest('hex');
     const script = this.scripts.get(name) ?? this.translate(name, source, false);
-    // The last one used is the last one to go.
+    // Reinserting the script keeps the cache in least-recently-used order.
     this.scripts.delete(name);
     this.scripts.set(name, script);
     if (this.scripts.size > SCRIPT_COUNT_MAX) {
@@ -119,7 +132,7 @@ export class Scripts {
       if (error instanceof LuaError) {
         throw new ReplyError(`ERR Error compiling script (new function): ${error.message}`);
       }
-      // The engine's own compiler has limits as well.
+      // The JavaScript compiler has its own nesting limits.
       if (error instanceof RangeError || error instanceof SyntaxError) {
         throw new ReplyError(
           'ERR Error compiling script (new function): the script is nested too deeply',
@@ -129,7 +142,10 @@ export class Scripts {
     }
   }
 
-  /** @returns a {@link ReplyError} if the script fails; what it has changed until then stays */
+  /**
+   * Runs a script, and reruns it in deep mode after a stack overflow. A failing script returns a
+   * {@link ReplyError}, and its earlier writes are kept.
+   */
   run(script: Script, call: ScriptCall, items: Items): Reply {
     const undo = items.snapshot.savepoint();
     try {
@@ -143,7 +159,7 @@ export class Scripts {
     }
   }
 
-  /** @throws {RangeError} if it needs more stack than there is */
+  /** @throws {RangeError} if the script overflows the JavaScript stack outside deep mode */
   private runOnce({ name, run, isDeep }: Script, call: ScriptCall, items: Items): Reply {
     const { operators, globals } = this;
     operators.isDeep = isDeep;
@@ -265,7 +281,10 @@ function toValue(reply: Reply, version: ProtocolVersion): Value {
   return Table.of({ map });
 }
 
-/** @param version That the script has chosen. It decides about truth values alone. */
+/**
+ * Converts a Lua value to a reply.
+ * @param version The RESP version that the script selected. It affects only booleans.
+ */
 function replyOf(value: Value, version: ProtocolVersion): Reply {
   const convert = (item: Value) => replyOf(item, version);
   if (typeof value === 'boolean' && version === 3) {
@@ -302,13 +321,13 @@ function errorReplyOf(thrown: Value, location: string): ReplyError {
   return new ReplyError(text + location);
 }
 
-// The first line of a script, which may say what it does: `#!lua flags=no-writes`.
+// The flags that a script's shebang line may have, as in `#!lua flags=no-writes`.
 
 const flags = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 
 /**
- * Whether a script writes. Without a first line of this kind that depends on the command which runs it.
- *
+ * Parses a script's shebang line, which declares whether it writes. Without that line, the calling
+ * command decides.
  * @throws {ReplyError}
  */
 function readShebang(source: string): 'reads' | 'writes' | 'unsaid' {

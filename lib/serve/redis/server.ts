@@ -1,6 +1,6 @@
 /**
- * A server that speaks Redis's protocol over a map of a cluster. By default only programs on the same
- * machine can connect.
+ * The TCP server that implements the Redis protocol (RESP) on a cluster's maps. By default, it
+ * accepts only local connections.
  */
 
 import { createServer, type Server, type Socket } from 'node:net';
@@ -16,40 +16,43 @@ import { PubSub } from './pub-sub.ts';
 import { Cursors } from './scan-cursors.ts';
 
 export interface RedisServerOptions {
-  /** 0 takes a free one. @default 6379 */
+  /** The port to listen on, or 0 for any free port. @default 6379 */
   readonly port?: number;
   /** The address to listen on. @default the loopback interface */
   readonly host?: string | undefined;
-  /** The map that has the keys of database 0. Those of others are in a second one beside it. @default 'redis' */
+  /**
+   * The name of the map that holds database 0. The other databases share a second map. @default
+   * 'redis'
+   */
   readonly map?: string;
   /**
-   * Bytes that all connections hold together, in requests and in replies. A command whose reply would
-   * exceed it is refused with the error `OOM`, and changes nothing. A connection whose requests exceed it is
-   * ended.
-   *
+   * The memory limit for the requests and replies of all connections, in bytes. A command whose
+   * reply would exceed it fails with `OOM` and changes nothing. A connection whose requests exceed
+   * it is closed.
    * @default 268435456
    */
   readonly memoryBytesMax?: number;
   /**
-   * The values that commands find that only read: the `last` value, or what `any` copy has, as from a replica of
-   * Redis. That may lack the last writes, and does where `faults` draws `staleReads`.
-   *
+   * The consistency of read-only commands. `last` returns the latest value. `any` reads one
+   * replica, like a read from a Redis replica, so it can be stale and is subject to the
+   * `staleReads` fault.
    * @default 'last'
    */
   readonly reads?: 'last' | 'any';
   /**
-   * The faults that requests meet; none without it. With `lostAnswers` a write takes place, and the connection
-   * ends without an answer: ioredis then sends the write again, node-redis rejects it. `throttled` and
-   * `partialBatches` do nothing, because no client of Redis expects them.
+   * The faults to inject into requests. By default there are none. With `lostAnswers`, a write is
+   * applied and the connection closes without a reply, after which ioredis retries the write and
+   * node-redis rejects it. `throttled` and `partialBatches` have no effect, because Redis clients
+   * do not expect them.
    */
   readonly faults?: FaultDraws;
 }
 
-/** For each address. */
+/** The maximum number of connections for each listening address. */
 const CONNECTION_COUNT_MAX = 10_000;
 
 export class RedisServer {
-  /** Such as `redis://127.0.0.1:6379`. */
+  /** The server's URL, such as `redis://127.0.0.1:6379`. */
   readonly url: string;
   private readonly state: ServerState;
   private readonly closing = new AbortController();
@@ -57,9 +60,8 @@ export class RedisServer {
   private readonly sockets: ReadonlySet<Socket>;
 
   /**
-   * Begins to listen. The cluster stays the caller's: close it after the server.
-   *
-   * @throws what `listen` of Node.js reports, such as EADDRINUSE
+   * Starts a server. The caller still owns the cluster, and must close it after the server.
+   * @throws the errors of `listen` in Node.js, such as EADDRINUSE
    */
   static async listen(cluster: MapSource, options: RedisServerOptions = {}): Promise<RedisServer> {
     const {
@@ -104,7 +106,7 @@ export class RedisServer {
     this.servers = servers;
     this.sockets = sockets;
     this.url = `redis://${authorityOf(servers[0])}`;
-    // Errors of a server that listens are about a connection that could not be accepted.
+    // An error of a listening server only means that one connection could not be accepted.
     for (const server of servers) server.on('error', () => {});
   }
 
@@ -114,7 +116,7 @@ export class RedisServer {
     this.state.cursors.dropPages();
   }
 
-  /** Ends all connections, idle or not, and frees the port. */
+  /** Closes all connections, including busy ones, and releases the port. */
   async close(): Promise<void> {
     this.closing.abort();
     const closed = this.servers.map(closeServer);
@@ -131,6 +133,7 @@ function chooseReplica(faults: FaultDraws, names: readonly string[]): ReplicaCho
   const keys = () => names.map((name) => keyIn(name).toString()).join(' ');
   const { draw, meet } = faults.isOn ? faults.begin('read', keys()) : undisturbed;
   if (draw('staleReads')) return { copy: 'oldest', onStale: () => meet('staleReads') };
-  // Copies are late on command, and only the reads that were drawn may notice.
+  // With `staleReads`, replicas lag deliberately, so reads that were not selected for the fault
+  // must be linearizable.
   return faults.options.staleReads ? linearizableRead : { ...linearizableRead, copy: 'any' };
 }

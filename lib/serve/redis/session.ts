@@ -1,6 +1,6 @@
 /**
- * The state of a client's connection, and the meaning of its next request: an answer, or a task that the
- * keyspace carries out.
+ * The command dispatcher of one Redis connection. It tracks `MULTI`, and turns each request into
+ * either an immediate reply or a task for the keyspace.
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -27,7 +27,10 @@ import { checkSize } from './stored-value.ts';
 import { type Caller, type Task, withReplyReservation } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
-/** The commands that a client of version 2 may send while it hears messages: it could not tell other replies from them. */
+/**
+ * The commands that a subscribed RESP2 client may send. It could not distinguish other replies from
+ * pub/sub messages.
+ */
 const SUBSCRIBED = /^(?:[ps]?(?:un)?subscribe|ping|quit)$/;
 
 type Outcome = { readonly reply: Reply } | Task;
@@ -36,7 +39,7 @@ export class Session {
   private readonly keyspace: Keyspace;
   private readonly cursors: Cursors;
   private readonly client: ClientState;
-  /** The commands since `MULTI`. */
+  /** The commands queued since `MULTI`, or `null` outside a transaction. */
   private multi: Multi | null = null;
 
   constructor(keyspace: Keyspace, cursors: Cursors, client: ClientState) {
@@ -45,7 +48,7 @@ export class Session {
     this.client = client;
   }
 
-  /** Bytes of the commands that wait for `EXEC`. */
+  /** The bytes held by the queued commands and the watched keys. */
   get heldBytes(): number {
     return (this.multi?.bytes ?? 0) + this.client.watched.bytes;
   }
@@ -56,8 +59,8 @@ export class Session {
   }
 
   /**
-   * @param name The name of the command, as {@link nameOf} returns it.
-   * @returns the reply, or what has to be done for it
+   * Handles one request, and returns its reply or the task that will produce it.
+   * @param name The command name, as {@link nameOf} returns it.
    */
   handle(name: string, request: Request): Outcome {
     const { client } = this;
@@ -112,7 +115,7 @@ export class Session {
 
   /** @throws {ReplyError} */
   private enqueue(multi: Multi, command: Command, request: Request): Reply {
-    // The transaction goes on.
+    // This error is returned instead of thrown, so it does not abort the transaction.
     if (nameOf(request) === 'watch') return new ReplyError('ERR WATCH inside MULTI is not allowed');
     if (/^(?:hello|[ps]?(?:un)?subscribe)$/.test(nameOf(request))) {
       throw new ReplyError('ERR Command not allowed inside a transaction');
@@ -147,7 +150,8 @@ export class Session {
     const keys = [...new Set(names)];
     const decide = (snapshot: Snapshot) => command.run(request, snapshot.in(database));
     if (!isWrite) {
-      // The writes of `EXEC` may rest on the reply, and an old value would not count as a change.
+      // After `WATCH`, reads must be linearizable. `EXEC` may depend on the result, and would not
+      // detect that it was stale.
       const run = (caller: Caller) =>
         keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : linearizableRead);
       return { keys, sharedAccess: 'read', isWrite, isPartial: false, run };
@@ -163,7 +167,10 @@ export class Session {
     };
   }
 
-  /** A command that treats each of its keys for itself. */
+  /**
+   * Returns the task for a multi-key write that handles each key independently, and is therefore
+   * not atomic.
+   */
   private mergedTask(command: KeyCommand, request: Request, names: readonly string[]): Task {
     const parts = partsOf(command, request, 1);
     if (parts === null) throw wrongArity(nameOf(request));

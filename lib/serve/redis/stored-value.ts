@@ -1,49 +1,52 @@
 /**
- * How a value of Redis is stored in a map. When it ends says its item.
+ * The binary format of a Redis value in a map. A value's expiry is normally that of its map item.
  *
- * | bytes | |
+ * | Bytes | Content |
  * | --- | --- |
- * | 1 | the sum of the flags below |
- * | 8, only with `INLINE_EXPIRY` | the end, in milliseconds since 1970 |
- * | the rest | the string; of a hash each name and each value, after its length in 4 bytes; the same of a sorted set, whose values are scores |
+ * | 1 | The sum of the flags below |
+ * | 8, only with `INLINE_EXPIRY` | The expiry as a Unix time in milliseconds |
+ * | The rest | The string, or the names and values of a hash, each preceded by a 4-byte length. A sorted set is stored like a hash, with scores as values. |
  *
- * Two kinds of values have their end themselves: those whose end is too late for a map, and all that
- * the releases up to 0.3.0 have written, whose items end at about the same time.
+ * Two kinds of values store their expiry inline: those that expire later than a map allows, and all
+ * that releases up to 0.3.0 wrote. The map items of the latter expire at about the same time.
  */
 import { ReplyError } from './reply.ts';
 
-/** Milliseconds since 1970, a bigint beyond 2^53; `Infinity` if the value stays. */
+/**
+ * An expiry as a Unix time in milliseconds. It is a bigint beyond 2^53, and `Infinity` if the value
+ * never expires.
+ */
 export type ExpiryMs = number | bigint;
 
-/** The end of a value that stays. */
+/** The expiry of a value that has no TTL. */
 export const NO_EXPIRY: number = Number.POSITIVE_INFINITY;
 
 export interface StoredValue {
   readonly bytes: Uint8Array;
   readonly endMs: ExpiryMs;
-  /** The bytes are those of {@link encodeFields}, unless the hash is divided. */
+  /** True for a hash. Its bytes come from {@link encodeFields}, unless `isDivided` is set. */
   readonly isHash?: true;
-  /** The bytes say where the fields are: see `hash-fields.ts`. */
+  /** True for a large hash, whose bytes identify its parts (see `hash-fields.ts`). */
   readonly isDivided?: true;
-  /** A sorted set: the bytes are fields, each with a score as its value. */
+  /** True for a sorted set. Its bytes are encoded fields whose values are scores. */
   readonly isSorted?: true;
 }
 
-/** Names, as binary strings, and values, in the order in which they were added. */
+/** The fields of a hash in insertion order. Names are binary strings. */
 export type Fields = Map<string, Uint8Array>;
 
 const INLINE_EXPIRY = 1;
 const HASH = 2;
-/** A hash whose fields are elsewhere. */
+/** The flag for a large hash, whose fields are stored in separate parts. */
 const DIVIDED = 4;
-/** The end of the value is stored as a whole number, not as a double. */
+/** The flag for an inline expiry that is a 64-bit integer instead of a double. */
 const BIGINT_EXPIRY = 8;
 /**
- * It ends with its item. Earlier releases refuse such a value. They would take it for one that stays, and
- * their next change of it would make it stay.
+ * The flag for a value that expires with its map item. It makes earlier releases reject the value,
+ * because they would otherwise drop its expiry on their next write.
  */
 const ITEM_EXPIRY = 16;
-/** Earlier releases refuse it. */
+/** The flag for a sorted set. Earlier releases reject such values. */
 const SORTED = 32;
 
 const FLAGS = [0, INLINE_EXPIRY, INLINE_EXPIRY + BIGINT_EXPIRY, ITEM_EXPIRY].flatMap((flags) => [
@@ -52,16 +55,16 @@ const FLAGS = [0, INLINE_EXPIRY, INLINE_EXPIRY + BIGINT_EXPIRY, ITEM_EXPIRY].fla
   flags + HASH + DIVIDED,
   flags + SORTED,
 ]);
-/** The greatest first byte of a value. */
+/** The highest possible first byte of an encoded value. */
 export const FIRST_BYTE_MAX: number = Math.max(...FLAGS);
 
 const INLINE_EXPIRY_BYTES = 8;
 const LENGTH_BYTES = 4;
 
-/** The last end that an item of a map can have. */
+/** The latest expiry time that a map item can have. */
 const ITEM_EXPIRY_MS_MAX = 8.64e15;
 
-/** When the item of a value ends; `null`: never. */
+/** Returns the expiry time for a value's map item, or `null` if the item must not expire. */
 export function expiresMsOf({ endMs }: StoredValue): number | null {
   return endMs <= ITEM_EXPIRY_MS_MAX ? Number(endMs) : null;
 }
@@ -83,10 +86,9 @@ export function encodeValue(value: StoredValue): Uint8Array {
 }
 
 /**
- * The inverse of {@link encodeValue}.
- *
- * @param expiresMs When the item ends.
- * @throws {ReplyError} if a later release has written it
+ * Decodes the result of {@link encodeValue}.
+ * @param expiresMs The expiry time of the map item.
+ * @throws {ReplyError} if the value has an unknown format from a later release
  */
 export function decodeValue(
   encoded: Uint8Array,
@@ -118,14 +120,17 @@ function readExpiry({ buffer, byteOffset }: Uint8Array, isBigint: boolean): Expi
   return isBigint ? view.getBigInt64(1) : view.getFloat64(1);
 }
 
-/** Refuses what the cluster would refuse. @throws {ReplyError} */
+/**
+ * Rejects a value that exceeds the cluster's size limit.
+ * @throws {ReplyError}
+ */
 export function checkSize(value: StoredValue, bytesMax: number): void {
   const length = headerBytesOf(value) + value.bytes.length;
   if (length > bytesMax)
     throw new ReplyError(`ERR value is too large: ${length} bytes, but the limit is ${bytesMax}`);
 }
 
-/** Bytes before those of the value. */
+/** Returns the size of a value's header: its flags and any inline expiry. */
 function headerBytesOf({ endMs }: StoredValue): number {
   return endMs === NO_EXPIRY || endMs <= ITEM_EXPIRY_MS_MAX ? 1 : 1 + INLINE_EXPIRY_BYTES;
 }

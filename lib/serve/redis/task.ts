@@ -1,51 +1,57 @@
-/** A command that is under way: its work, the client that waits for it, and the memory that its reply takes. */
+/**
+ * The interface between a Redis connection and its commands in flight: the task to run, the client
+ * that waits for it, and the memory reserved for its reply.
+ */
 import { type Reply, ReplyError, sizeOfReply } from './reply.ts';
 
 /** The work of a command that reads or changes keys. */
 export interface Task {
-  /** Names of the keys, each of them once; `null` means all keys. */
+  /** The distinct names of the task's keys, or `null` for the whole keyspace. */
   readonly keys: readonly string[] | null;
   /**
-   * The tasks of its connection that may use its keys at the same time. Reads run beside reads, and writes of one key beside
-   * others of it, which the keyspace carries out in the order of the calls. `null`: none.
+   * The access mode that the task can share with other tasks of its connection on the same keys, or
+   * `null` for exclusive access. Reads can overlap reads. Single-key writes can overlap each other,
+   * because the keyspace applies them in order.
    */
   readonly sharedAccess: 'read' | 'write' | null;
   /** True if the task may change keys. */
   readonly isWrite: boolean;
-  /** The next request is read only when the task has ended, because the task may change its meaning. */
+  /**
+   * True if the next request must not be parsed until this task finishes, because the task can
+   * change that request's meaning.
+   */
   readonly isBarrier?: boolean;
-  /** If it fails, some of its keys may have changed. */
+  /** True if a failure can leave some of the task's keys changed. */
   readonly isPartial: boolean;
   run(caller: Caller): Promise<Reply> | Reply;
 }
 
 export interface Caller {
-  /** Nobody will read the reply. */
+  /** True if the client has disconnected and will not read the reply. */
   readonly isDisconnected: boolean;
   /**
-   * Counts bytes that the reply will have.
-   *
-   * @throws {ReplyError} if there is no room for them
+   * Reserves memory for the reply.
+   * @throws {ReplyError} if the memory budget is exhausted
    * @throws {DisconnectedError} see {@link throwIfDisconnected}
    */
   hold(bytes: number): void;
-  /** @throws {DisconnectedError} if nobody waits for the reply, and the command only reads */
+  /** @throws {DisconnectedError} if the client has disconnected and the command is read-only */
   throwIfDisconnected(): void;
 }
 
-/** Thrown to end the work for a client that has gone. */
+/** Thrown to cancel a read for a client that has disconnected. */
 export class DisconnectedError extends Error {
   override readonly name = 'DisconnectedError';
 }
 
-/** For calls of the server's own. */
+/** The caller for the server's own requests, which never disconnects and has no memory limit. */
 export const internalCaller: Caller = {
   isDisconnected: false,
   hold() {},
   throwIfDisconnected() {},
 };
 
-/** Begins with the code that Redis has for a full memory. */
+/** Returns the error for an exhausted memory budget, with Redis's code `OOM`. */
 export function outOfMemory(): ReplyError {
   return new ReplyError(
     'OOM the server has reached its memory limit for requests and replies, so it cannot run this command. Read pending replies sooner, or request less data at once',
@@ -53,10 +59,9 @@ export function outOfMemory(): ReplyError {
 }
 
 /**
- * Holds the bytes of a reply as soon as it is known, which is before anything changes. So a write is
- * refused if there is no room for its reply, and never takes effect without it.
- *
- * @param decide May be called again. Then its last reply counts.
+ * Wraps a command so that it reserves memory for its reply before the transaction commits. A write
+ * whose reply does not fit is therefore rejected without taking effect.
+ * @param decide May be called again, in which case only its last reply stays reserved.
  */
 export function withReplyReservation<Items, R extends Reply>(
   decide: (items: Items) => R,

@@ -1,18 +1,22 @@
 /**
- * The keys that a client watches: `EXEC` changes nothing if one of them has changed since `WATCH`. Their items in the map
- * have versions, so it does not matter who has changed them. All keys that are missing have the same one.
+ * Optimistic locking with `WATCH`: `EXEC` aborts if a watched key has changed. The check compares
+ * the versions of map items, so it detects changes from any writer. All missing keys have the same
+ * version.
  */
 import { itemNamesOf } from './hash-fields.ts';
 import type { Snapshot } from './items.ts';
 import type { Keyspace } from './keyspace.ts';
 import { ReplyError } from './reply.ts';
 
-/** The step of `EXEC` needs these items beside its own. */
+/**
+ * The maximum number of watched items. They count toward the item limit of the transaction that
+ * runs `EXEC`.
+ */
 const ITEM_COUNT_MAX = 150;
 
 export class WatchedKeys {
   private readonly versions = new Map<string, string>();
-  /** Some key could not be watched, so nobody knows whether it has changed. */
+  /** True if a `WATCH` failed, so `EXEC` must assume that a key has changed. */
   private hasFailed = false;
 
   get isEmpty(): boolean {
@@ -25,7 +29,7 @@ export class WatchedKeys {
     return bytes;
   }
 
-  /** The items that {@link areSame} looks at. */
+  /** The names of the items that {@link areSame} compares. */
   get names(): readonly string[] {
     return [...this.versions.keys()];
   }
@@ -45,7 +49,8 @@ export class WatchedKeys {
         `ERR a client can watch at most ${ITEM_COUNT_MAX} keys, where each part of a large hash counts as one key`,
       );
     }
-    // What has changed since the first `WATCH` of a key stays changed.
+    // Watching a key again keeps its first version, so changes since the first `WATCH` are still
+    // detected.
     for (const [name, version] of added) versions.set(name, version);
     this.hasFailed = hasFailed;
   }

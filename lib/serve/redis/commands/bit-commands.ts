@@ -1,4 +1,7 @@
-/** Commands on the bits of a string. The first is the highest of the first byte. */
+/**
+ * The Redis bitmap commands, which treat a string as an array of bits. Bit 0 is the most
+ * significant bit of the first byte.
+ */
 import { NO_BYTES } from '../../../core/base/bytes.ts';
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
@@ -23,14 +26,14 @@ function readWithin(argument: Buffer, max: bigint, name: string): number {
     const value = readInteger(argument);
     if (value >= 0n && value <= max) return Number(value);
   } catch {
-    // The message is the same.
+    // A non-integer gets the same error as an integer that is out of range.
   }
   throw new ReplyError(`ERR ${name} is not an integer or out of range`);
 }
 
-/** Zeros follow a string. */
+/** Returns the bit at an offset. Bits past the end of the string are 0. */
 function bitAt(bytes: Uint8Array, offset: number): number {
-  // An offset may have more than 31 bits.
+  // The offset can exceed 31 bits, so it is divided instead of shifted.
   return ((bytes[Math.floor(offset / 8)] ?? 0) >> (7 - (offset & 7))) & 1;
 }
 
@@ -56,10 +59,13 @@ function runGetbit([, key, position]: Request, items: Items): Reply {
   return bitAt(items.getString(key!)?.bytes ?? NO_BYTES, offset);
 }
 
-/** Bits from the first to just before the last. */
+/** A range of bit offsets, whose end is exclusive. */
 type Range = readonly [start: number, end: number];
 
-/** True if a range counts in bits, not in bytes. @throws {ReplyError} */
+/**
+ * True if a range's unit is BIT instead of BYTE.
+ * @throws {ReplyError}
+ */
 function isInBits(unit: Request[number] | undefined): boolean {
   if (unit === undefined || wordOf(unit) === 'BYTE') return false;
   if (wordOf(unit) !== 'BIT') throw syntaxError();
@@ -67,9 +73,8 @@ function isInBits(unit: Request[number] | undefined): boolean {
 }
 
 /**
- * The bits of a range, whose ends count from the end of the string if they are negative.
- *
- * @returns `null` if it is empty
+ * Converts an inclusive range to bit offsets. Negative indexes count from the end of the string.
+ * @returns `null` if the range is empty
  * @throws {ReplyError}
  */
 function rangeOf(
@@ -105,7 +110,8 @@ function runBitcount([, key, ...range]: Request, items: Items): Reply {
   if (range.length === 1 || range.length > 3) throw syntaxError();
   const [from, to, unit] = range;
   const [start, end] = [readInteger(from!), readInteger(to!)];
-  // As in Redis, the unit of a reversed range may be wrong. `BITPOS` reads on.
+  // As in Redis, `BITCOUNT` returns 0 for a reversed negative range without validating the unit.
+  // `BITPOS` does validate it.
   if (start < 0n && end < 0n && start > end) return 0;
   const found = rangeOf(bytes.length, start, end, unit);
   return found === null ? 0 : countOnes(bytes, found);
@@ -122,7 +128,10 @@ function firstOf(bytes: Uint8Array, bit: number, [start, end]: Range): number {
   return -1;
 }
 
-/** Unlike `BITCOUNT`, Redis checks the unit of `BITPOS` before it reads the end. */
+/**
+ * Parses the range of `BITPOS`. Unlike for `BITCOUNT`, Redis validates the unit before it parses
+ * the end.
+ */
 function bitposRange(length: number, [from, to, unit]: Request): Range | null {
   if (from === undefined) return length === 0 ? null : [0, 8 * length];
   const start = readInteger(from);
@@ -139,7 +148,7 @@ function runBitpos([, key, given, ...range]: Request, items: Items): Reply {
   const found = bitposRange(bytes.length, range);
   if (found === null) return -1;
   const position = firstOf(bytes, Number(bit), found);
-  // Zeros follow a string, unless the range has an end.
+  // Without an explicit end, the string counts as padded with zeros.
   return position < 0 && bit === 0n && range.length < 2 ? 8 * bytes.length : position;
 }
 
@@ -171,27 +180,31 @@ function runBitop([, name, key, ...sources]: Request, items: Items): Reply {
   return length;
 }
 
-// `BITFIELD`: whole numbers of up to 64 bits, at any bit of a string. The highest bit comes first.
+// `BITFIELD` and `BITFIELD_RO`, which access integers of up to 64 bits at any bit offset of a
+// string. The most significant bit comes first.
 
-/** A number that is too large or too small loses its highest bits, becomes the nearest that fits, or is not written. */
+/**
+ * The overflow behavior: WRAP drops the high bits, SAT clamps to the nearest valid value, and FAIL
+ * skips the write.
+ */
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
 
 interface Field {
   readonly isSigned: boolean;
   readonly bitCount: number;
-  /** Its first bit. */
+  /** The offset of the field's first bit. */
   readonly start: number;
 }
 
 interface Operation {
   readonly name: 'GET' | 'SET' | 'INCRBY';
   readonly field: Field;
-  /** The new number, or what is added to the old one. */
+  /** The new value for SET, or the increment for INCRBY. */
   readonly operand: bigint;
   readonly overflow: Overflow;
 }
 
-/** Words of each operation, with its name. */
+/** The number of arguments of each operation, including its name. */
 const wordCounts: Readonly<Record<Operation['name'], number>> = { GET: 3, SET: 4, INCRBY: 4 };
 
 /** @throws {ReplyError} */
@@ -203,7 +216,7 @@ function readField(type: Buffer, position: Buffer): Field {
     const expected = 'Use something like i16 u8. Note that u64 is not supported but i64 is.';
     throw new ReplyError(`ERR Invalid bitfield type. ${expected}`);
   }
-  // `#3` is the fourth field of this size.
+  // An offset such as `#3` is a multiple of the field's width.
   const isIndex = position[0] === 0x23;
   const size = isIndex ? BigInt(bitCount) : 1n;
   const given = isIndex ? position.subarray(1) : position;
@@ -255,7 +268,7 @@ function writeNumber(bytes: Uint8Array, { bitCount, start }: Field, value: bigin
   }
 }
 
-/** The number as the field can hold it; `null` if it must not be written. */
+/** Applies the overflow behavior to a value. Returns `null` if the write must be skipped. */
 function fit(value: bigint, { isSigned, bitCount }: Field, overflow: Overflow): bigint | null {
   const max = (1n << BigInt(isSigned ? bitCount - 1 : bitCount)) - 1n;
   const min = isSigned ? -max - 1n : 0n;
@@ -265,11 +278,11 @@ function fit(value: bigint, { isSigned, bitCount }: Field, overflow: Overflow): 
   return isSigned ? BigInt.asIntN(bitCount, value) : BigInt.asUintN(bitCount, value);
 }
 
-/** Carries out an operation on bytes that are long enough for what it writes. */
+/** Executes one operation. The buffer must already be long enough for a write. */
 function apply({ name, field, operand, overflow }: Operation, bytes: Uint8Array): Reply {
   const old = readNumber(bytes, field);
   if (name === 'GET') return old;
-  // Redis takes a negative number for a field without a sign as a very large one.
+  // For an unsigned field, Redis interprets a negative operand as a large 64-bit number.
   const given = field.isSigned ? operand : BigInt.asUintN(64, operand);
   const next = fit(name === 'SET' ? given : old + operand, field, overflow);
   if (next === null) return null;
@@ -289,7 +302,7 @@ function runBitfield([, key, ...words]: Request, items: Items): Reply {
     ends.reduce((longest, end) => Math.max(longest, end)),
   );
   const replies = operations.map((operation) => apply(operation, bytes));
-  // As in Redis, the string grows even if no number could be written.
+  // As in Redis, the string grows even if every write failed.
   items.set(key!, { bytes, endMs: old?.endMs ?? NO_EXPIRY });
   return replies;
 }

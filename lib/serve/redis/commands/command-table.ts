@@ -1,9 +1,9 @@
 /**
- * The table of all commands, and `COMMAND`, which shows it to clients.
+ * The table of all Redis commands, and `COMMAND`, which describes them to clients.
  *
- * Each answers what Redis answers. These are carried out in several steps, and others may see what is
- * between them: `MSET` and `DEL` of several keys, `FLUSHALL`, and `MULTI` with more than 100 keys or
- * with a command on all keys. `MULTI` of up to 100 keys is one step.
+ * Each command replies as Redis does, and most are atomic. The exceptions, whose intermediate
+ * states other clients can see, are `MSET` and `DEL` with several keys, `FLUSHALL`, and a `MULTI`
+ * that has more than 100 keys or a command on the whole keyspace.
  */
 
 import { type Reply, ReplyError, ReplyMap, ReplySet } from '../reply.ts';
@@ -29,7 +29,9 @@ import { scriptCommands } from './script-commands.ts';
 import { sortedSetCommands } from './sorted-set-commands.ts';
 import { stringCommands } from './string-commands.ts';
 
-/** The entry of a command in the reply to `COMMAND`: its words, its flags, and where its keys are. */
+/**
+ * Returns a command's entry in the reply to `COMMAND`: its name, arity, flags and key positions.
+ */
 function describe(name: string): Reply {
   const command = commands.get(name);
   if (command === undefined) return null;
@@ -60,7 +62,7 @@ const parts = subcommands('command', {
   info: about(-2, (wanted) => (wanted.length === 0 ? names() : wanted).map(describe)),
   count: about(2, () => names().length),
   list: about(-2, () => names().map((name) => Buffer.from(name))),
-  // The documents of Redis are the documents of these commands.
+  // `COMMAND DOCS` is empty, because the Redis documentation applies.
   docs: about(-2, () => new ReplyMap([])),
 });
 
@@ -87,7 +89,10 @@ const commands: ReadonlyMap<string, Command | CommandFamily> = new Map(
   tables.flatMap(Object.entries<Command | CommandFamily>),
 );
 
-/** Checks the name of a command and how many words it has. @throws {ReplyError} */
+/**
+ * Looks up a command by name and checks its arity.
+ * @throws {ReplyError}
+ */
 export function findCommand(name: string, request: Request): Command {
   const command = commands.get(name);
   if (command === undefined) throw unknownCommand(request);

@@ -1,4 +1,4 @@
-/** The definition of a command, and the ways to read its arguments. */
+/** The types that define a Redis command, and helpers that parse command arguments. */
 
 import type { Items } from '../items.ts';
 import { DATABASE_COUNT, keyName } from '../key-names.ts';
@@ -12,36 +12,46 @@ import type { Caller } from '../task.ts';
 import type { WatchedKeys } from '../watched-keys.ts';
 
 interface CommandBase {
-  /** Words of a request, the name included; negative if there may be more. */
+  /** The number of arguments, including the command name. A negative arity is a minimum. */
   readonly arity: number;
 }
 
-/** A command on keys that it names. */
+/** A command that accesses the keys named in its arguments. */
 export interface KeyCommand extends CommandBase {
   readonly kind: 'read' | 'write';
-  /** Where its keys are: the first, the last (negative: from the end), and how far each is from the next. */
+  /**
+   * The positions of the key arguments: the first, the last (negative counts from the end), and the
+   * step between them.
+   */
   readonly keys: readonly [first: number, last: number, distance: number];
-  /** May be called again with other items. @throws {ReplyError} and then it has changed nothing */
+  /**
+   * Executes the command on a snapshot. It may be called again with a newer snapshot.
+   * @throws {ReplyError} before it has changed anything
+   */
   readonly run: (request: Request, items: Items) => Reply;
   /**
-   * The command treats each key for itself, and this makes one reply of theirs. Outside of `MULTI`
-   * it is no single step.
+   * Combines the per-key replies of a command that handles each key independently. Outside `MULTI`,
+   * such a command is not atomic.
    */
   readonly merge?: (replies: readonly Reply[]) => Reply;
   /**
-   * The value that a request writes whatever its key holds; `null` if {@link run} has to look at the old
-   * one. If nobody else writes the key, the value is stored without a call of `run`, and the reply is `OK`.
-   * Otherwise, and within `MULTI`, `run` is called. It must do the same and reply `OK` too.
+   * Returns the value of a blind write, or `null` if the request needs the old value. If no other
+   * write to the key is in flight, the value is stored without calling {@link run}, and the reply
+   * is `OK`. Otherwise, and inside `MULTI`, `run` is called, which must have the same effect and
+   * reply.
    */
   readonly overwrite?: (request: Request, nowMs: number) => StoredValue | null;
-  /** The command concerns more than its keys: those of other databases, or who listens to a channel. */
+  /**
+   * True if the command affects more than its key arguments, such as another database or a
+   * channel's subscribers.
+   */
   readonly reachesBeyondKeys?: true;
 }
 
-/** A command on all keys. */
+/** A command that may access the whole keyspace, and therefore runs alone on its connection. */
 export interface DatabaseCommand extends CommandBase {
   readonly kind: 'database';
-  /** If it fails, some keys may have changed. */
+  /** True if the command modifies keys. If it fails, some keys may already have changed. */
   readonly isWrite: boolean;
   readonly run: (request: Request, context: DatabaseContext) => Promise<Reply> | Reply;
 }
@@ -50,12 +60,12 @@ export interface DatabaseContext {
   readonly keyspace: Keyspace;
   readonly cursors: Cursors;
   readonly client: ClientState;
-  /** The database that the client had chosen when it sent the command. */
+  /** The database that was selected when the client sent the command. */
   readonly database: number;
   readonly caller: Caller;
 }
 
-/** A command about the connection or the server. */
+/** A command that concerns only the connection or the server, and replies synchronously. */
 export interface ConnectionCommand extends CommandBase {
   readonly kind: 'connection';
   readonly run: (request: Request, client: ClientState) => Reply;
@@ -63,12 +73,12 @@ export interface ConnectionCommand extends CommandBase {
 
 export type Command = KeyCommand | DatabaseCommand | ConnectionCommand;
 
-/** The `keys` of a command that has none. */
+/** The `keys` value of a command without key arguments. */
 export const NO_KEYS = [1, 0, 1] as const;
 
 type KeyCommandOptions = Partial<Omit<KeyCommand, 'kind' | 'arity' | 'run'>>;
 
-/** A command that only reads. Without `keys` it has one, its first argument. */
+/** Defines a read-only command. By default, its first argument is its only key. */
 export function reading(
   arity: number,
   run: KeyCommand['run'],
@@ -77,7 +87,7 @@ export function reading(
   return { kind: 'read', arity, keys: [1, 1, 1], run, ...options };
 }
 
-/** A command that may change its keys. Without `keys` it has one, its first argument. */
+/** Defines a command that may modify its keys. By default, its first argument is its only key. */
 export function writing(
   arity: number,
   run: KeyCommand['run'],
@@ -98,10 +108,13 @@ export function onConnection(arity: number, run: ConnectionCommand['run']): Conn
   return { kind: 'connection', arity, run };
 }
 
-/** A command whose other words decide what it is, such as `CLIENT LIST`. */
+/** A command whose arguments select the implementation, such as `CLIENT` with its subcommands. */
 export interface CommandFamily extends CommandBase {
   readonly kind: 'family';
-  /** @throws {ReplyError} if there is no such command */
+  /**
+   * Returns the implementation for a request.
+   * @throws {ReplyError} if the subcommand is unknown
+   */
   readonly find: (request: Request) => Command;
 }
 
@@ -109,47 +122,52 @@ export type CommandTable<T extends Command | CommandFamily = Command | CommandFa
   Record<string, T>
 >;
 
-/** What a server has counted since it began, under the names that `INFO` has for it. */
+/** The server's counters since startup, under their names in `INFO`. */
 export interface Totals {
   total_connections_received: number;
   total_commands_processed: number;
 }
 
-/** The state of a connection that commands read and change. */
+/** The connection state that commands can read and modify. */
 export interface ClientState {
   readonly id: number;
-  /** Such as `127.0.0.1:50000`. */
+  /** The client's address, such as `127.0.0.1:50000`. */
   readonly address: string;
-  /** The server's address, as the client reaches it. */
+  /** The server address that the client connected to. */
   readonly localAddress: string;
   readonly beganMs: number;
-  /** All clients of the server. */
+  /** All clients that are connected to the server. */
   readonly all: Iterable<ClientState>;
   readonly totals: Totals;
   database: number;
   version: 2 | 3;
   name: Buffer;
-  /** The last request, and when it came. */
+  /** The name of the client's most recent command, which arrived at `lastMs`. */
   lastCommand: string;
   lastMs: number;
-  /** Commands since `MULTI`; -1 outside of it. */
+  /** The number of commands queued since `MULTI`, or -1 outside a transaction. */
   queuedCount: number;
-  /** No further request is read. */
+  /** True if the connection is closing, so no further requests are read. */
   isClosing: boolean;
-  /** The names of the keys of the last write. */
+  /** The key names of the client's most recent write, for `WAIT`. */
   writtenKeys: readonly string[];
-  /** Another one after `UNWATCH`, `EXEC` and `DISCARD`. */
+  /** The watched keys. `UNWATCH`, `EXEC` and `DISCARD` replace this object with an empty one. */
   watched: WatchedKeys;
   readonly pubSub: PubSub;
   readonly subscriber: Subscriber;
 }
 
-/** The name of the command, as tables and errors have it. */
+/**
+ * Returns a request's command name in lowercase, as the command table and error messages use it.
+ */
 export function nameOf([name]: Request): string {
   return name!.toString('latin1', 0, 64).toLowerCase();
 }
 
-/** The names of the keys in a request. @throws {ReplyError} if the cluster cannot have such a key */
+/**
+ * Returns the item names of a request's keys.
+ * @throws {ReplyError} if a key exceeds the cluster's size limit
+ */
 export function namesOf(
   { keys: [first, last, distance] }: Pick<KeyCommand, 'keys'>,
   request: Request,
@@ -171,9 +189,8 @@ export function namesOf(
 }
 
 /**
- * Splits a request that treats each key for itself into requests of this many keys.
- *
- * @returns `null` if it is not complete
+ * Splits a request whose keys are independent into requests of at most `keyCount` keys.
+ * @returns `null` if the last key is missing its value
  */
 export function partsOf(command: KeyCommand, request: Request, keyCount: number): Request[] | null {
   const [first, , distance] = command.keys;
@@ -186,7 +203,7 @@ export function partsOf(command: KeyCommand, request: Request, keyCount: number)
   return parts;
 }
 
-/** The reply to `TYPE`. */
+/** Returns a value's type as `TYPE` reports it. */
 export function typeOf({ isHash, isSorted }: StoredValue): 'string' | 'hash' | 'zset' {
   return isHash ? 'hash' : isSorted ? 'zset' : 'string';
 }
@@ -199,7 +216,11 @@ export function wrongArity(name: string): ReplyError {
   return new ReplyError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** Commands by their second word; `HELP` lists them. @param name Of all of them. */
+/**
+ * Defines a command with subcommands, which its first argument selects. A `HELP` subcommand is
+ * added.
+ * @param name The name of the parent command.
+ */
 export function subcommands(name: string, others: CommandTable<Command>): CommandFamily {
   const start = `${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
   const help = onConnection(2, () => [
@@ -226,12 +247,15 @@ export function checkArity(name: string, { arity }: CommandBase, { length }: Req
   if (arity < 0 ? length < -arity : length !== arity) throw wrongArity(name);
 }
 
-/** An argument as a word of a command, such as an option: in capitals. */
+/** Returns an argument in uppercase, for comparison with an option name. */
 export function wordOf(argument: Buffer): string {
   return argument.toString('latin1', 0, 64).toUpperCase();
 }
 
-/** Reads the number of a database. @throws {ReplyError} */
+/**
+ * Parses a database index.
+ * @throws {ReplyError}
+ */
 export function readDatabase(argument: Buffer): number {
   const database = readInteger(argument);
   if (database >= 0n && database < DATABASE_COUNT) return Number(database);
@@ -245,7 +269,10 @@ export function isInteger(value: bigint): boolean {
   return INTEGER_MIN <= value && value <= INTEGER_MAX;
 }
 
-/** Reads a number of 64 bits in the only spelling that Redis accepts. @throws {ReplyError} */
+/**
+ * Parses a signed 64-bit integer. Like Redis, it accepts only the canonical spelling.
+ * @throws {ReplyError}
+ */
 export function readInteger(argument: Uint8Array): bigint {
   const text = argument.length > 20 ? '' : Buffer.from(argument).toString('latin1');
   const value = /^(?:0|-?[1-9]\d*)$/.test(text) ? BigInt(text) : INTEGER_MAX + 1n;
@@ -253,10 +280,16 @@ export function readInteger(argument: Uint8Array): bigint {
   throw new ReplyError('ERR value is not an integer or out of range');
 }
 
-/** Longest string that a command may make. The limit of the cluster is usually lower. */
+/**
+ * The maximum size of a string that a command may create. The cluster's value limit is usually
+ * lower.
+ */
 const STRING_BYTES_MAX = 16 * 1024 * 1024;
 
-/** A copy of a string, with zeros after it up to this length. @throws {ReplyError} if that is too long */
+/**
+ * Returns a copy of a string, padded with zeros to at least this length.
+ * @throws {ReplyError} if the length exceeds the limit
+ */
 export function grown(present: Uint8Array, length: number): Buffer {
   if (length > STRING_BYTES_MAX) {
     throw new ReplyError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
@@ -266,7 +299,10 @@ export function grown(present: Uint8Array, length: number): Buffer {
   return bytes;
 }
 
-/** How a command says when a value ends: the unit, and whether it counts from now. */
+/**
+ * The expiry options of `SET`, each with its unit in milliseconds and whether it is relative to
+ * now.
+ */
 export const timeUnits: Readonly<
   Record<string, { readonly ms: number; readonly isRelative: boolean }>
 > = {
@@ -276,7 +312,10 @@ export const timeUnits: Readonly<
   PXAT: { ms: 1, isRelative: false },
 };
 
-/** Reads when a value ends. @throws {ReplyError} */
+/**
+ * Parses an expiry argument into a Unix time in milliseconds.
+ * @throws {ReplyError}
+ */
 export function readExpiry(
   argument: Buffer,
   unit: string,

@@ -1,4 +1,7 @@
-/** Commands about the connection and the server. They answer at once. */
+/**
+ * The Redis commands that concern the connection or the server. They reply synchronously, without
+ * accessing the cluster.
+ */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { DATABASE_COUNT } from '../key-names.ts';
@@ -21,10 +24,13 @@ import {
 } from './command.ts';
 import { matchesGlob } from './glob.ts';
 
-/** Clients look here for what a server can do. These commands behave as this release documents them. */
+/**
+ * The Redis version that the server reports, from which clients infer its features. The commands
+ * follow that version's documentation.
+ */
 export const REDIS_VERSION = '7.0.15';
 
-/** The settings that `CONFIG GET` returns. None can be changed. */
+/** The settings that `CONFIG GET` returns. They are read-only. */
 const settings: Readonly<Record<string, string>> = {
   appendonly: 'no',
   databases: String(DATABASE_COUNT),
@@ -43,7 +49,7 @@ function runHello([, version, ...options]: Request, client: ClientState): Reply 
   let { name } = client;
   for (let index = 0; index < options.length; index++) {
     const word = wordOf(options[index]!);
-    // Any user and password will do.
+    // Any user name and password are accepted.
     if (word === 'AUTH' && index + 2 < options.length) index += 2;
     else if (word === 'SETNAME' && index + 1 < options.length) name = checkName(options[++index]!);
     else throw new ReplyError(`ERR Syntax error in HELLO option '${options[index]!.toString()}'`);
@@ -67,7 +73,7 @@ function checkName(name: Buffer): Buffer {
   throw new ReplyError('ERR Client names cannot contain spaces, newlines or special characters.');
 }
 
-/** The line of a client in `CLIENT LIST`. */
+/** Formats a client's line in `CLIENT LIST`. */
 function describe(client: ClientState): string {
   const nowMs = hostTime.wallMs;
   const secondsSince = (ms: number) => Math.max(0, Math.floor((nowMs - ms) / 1000));
@@ -127,7 +133,10 @@ function runConfigGet([, , ...patterns]: Request): Reply {
   return new ReplyMap(found.map(([name, value]) => [name, Buffer.from(value)]));
 }
 
-/** The time in seconds since 1970, and the microseconds of the present one. */
+/**
+ * Implements `TIME`, which returns the Unix time in seconds and the microseconds within that
+ * second.
+ */
 function runTime(): Reply {
   const nowMs = hostTime.wallMs;
   const parts = [Math.floor(nowMs / 1000), (nowMs % 1000) * 1000];
@@ -137,7 +146,7 @@ function runTime(): Reply {
 export const connectionCommands: CommandTable<ConnectionCommand | CommandFamily> = {
   ping: onConnection(-1, ([, message, ...rest], client) => {
     if (rest.length > 0) throw wrongArity('ping');
-    // A script has no client.
+    // `client` is undefined when a script calls `PING`.
     if (client?.version === 2 && isSubscribed(client.subscriber))
       return [Buffer.from('pong'), message ?? Buffer.alloc(0)];
     return message ?? 'PONG';

@@ -1,4 +1,7 @@
-/** Commands on all keys. */
+/**
+ * The Redis commands on a whole database, such as `KEYS` and `FLUSHDB`, together with `WAIT` and
+ * `WATCH`.
+ */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type Reply, ReplyError } from '../reply.ts';
@@ -16,10 +19,13 @@ import {
 import { literalStart } from './glob.ts';
 import { boundsOf, holdKey, matches, runScan } from './scan.ts';
 
-/** Keys of which `RANDOMKEY` takes one. */
+/** The number of keys from which `RANDOMKEY` picks one. */
 const RANDOM_KEY_COUNT = 1000;
 
-/** Looks of `WAIT` at the copies. Those that are late after them cannot be reached. */
+/**
+ * The maximum number of times that `WAIT` polls the replicas. Replicas that still lag after that
+ * are unreachable.
+ */
 const WAIT_POLL_COUNT = 100;
 
 async function runKeys([, argument]: Request, context: DatabaseContext): Promise<Reply> {
@@ -34,7 +40,7 @@ async function runKeys([, argument]: Request, context: DatabaseContext): Promise
   return found;
 }
 
-/** Takes one of the first keys, so that it need not read all. */
+/** Implements `RANDOMKEY`. It picks from the first keys only, to avoid a full scan. */
 async function runRandomkey(_: Request, context: DatabaseContext): Promise<Reply> {
   const { keyspace, database, caller } = context;
   const keys: Buffer[] = [];
@@ -44,8 +50,8 @@ async function runRandomkey(_: Request, context: DatabaseContext): Promise<Reply
 }
 
 /**
- * Looks until this many copies, beside a first one, have the last write of this client. Reads bring late
- * copies up to date, so there is no need to wait between two looks.
+ * Implements `WAIT`, which polls until enough additional replicas have the client's last write.
+ * Each poll triggers read repair, so no delay is needed between polls.
  */
 async function runWait([, wanted, timeout]: Request, context: DatabaseContext): Promise<Reply> {
   const { keyspace, client } = context;
@@ -66,7 +72,7 @@ async function runWatch(request: Request, context: DatabaseContext): Promise<Rep
   return 'OK';
 }
 
-/** `FLUSHDB` and `FLUSHALL`. */
+/** Defines `FLUSHDB` or `FLUSHALL`. */
 function removal(isOfAll: boolean): DatabaseCommand {
   const run: DatabaseCommand['run'] = async ([, ...options], { keyspace, cursors, database }) => {
     const isKnown = options.length === 0 || /^(?:A?SYNC)$/.test(wordOf(options[0]!));

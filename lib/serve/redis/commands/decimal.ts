@@ -1,18 +1,21 @@
 /**
- * Sums of decimal numbers, for `INCRBYFLOAT`. The last digits of Redis's sums depend on the processor, and it keeps 17
- * decimal places. Here sums are exact, so who adds a number and takes it away again has what there was.
+ * Decimal addition for `INCRBYFLOAT` and `HINCRBYFLOAT`. Redis keeps 17 decimal places, and its
+ * last digits depend on the CPU. Sums are exact here, so adding and then subtracting a number
+ * restores the original value.
  */
 import { ReplyError } from '../reply.ts';
 
-/** Enough for each number that JavaScript has. What exceeds it is rounded. */
+/**
+ * The maximum number of decimal places, which is enough for any double. Further places are rounded.
+ */
 const PLACES_MAX = 340;
-/** The greatest exponent that Redis reads. */
+/** The largest exponent that Redis accepts. */
 const EXPONENT_MAX = 4932;
 const LENGTH_MAX = 5000;
 
 export const ZERO: Decimal = { digits: 0n, places: 0 };
 
-/** A number is its digits, divided by 10 to the power of its places. */
+/** The number `digits` / 10^`places`. */
 export interface Decimal {
   readonly digits: bigint;
   readonly places: number;
@@ -20,7 +23,11 @@ export interface Decimal {
 
 const INFINITE: Decimal = { digits: 0n, places: Number.POSITIVE_INFINITY };
 
-/** @param problem What is said of a text that is no number. @throws {ReplyError} */
+/**
+ * Parses a decimal or hexadecimal float.
+ * @param problem The error message for invalid input.
+ * @throws {ReplyError}
+ */
 export function readDecimal(bytes: Uint8Array, problem = 'value is not a valid float'): Decimal {
   const text = bytes.length > LENGTH_MAX ? '' : Buffer.from(bytes).toString('latin1');
   const [, sign, size = ''] = /^([+-]?)(.*)$/s.exec(text)!;
@@ -36,7 +43,7 @@ function readPlain(text: string): Decimal | null {
   return { digits: BigInt(whole + fraction), places: fraction.length - Number(exponent) };
 }
 
-/** Numbers such as `0x1.8p3`, whose exponent is one of 2. */
+/** Parses a hexadecimal float such as `0x1.8p3`, whose exponent is a power of two. */
 function readHex(text: string): Decimal | null {
   const found = /^0x([\da-f]*)\.?([\da-f]*)(?:p([+-]?\d{1,5}))?$/i.exec(text);
   const [, whole = '', fraction = '', exponent = '0'] = found ?? [];
@@ -44,7 +51,7 @@ function readHex(text: string): Decimal | null {
   const digits = BigInt(`0x${whole}${fraction}`);
   const halvings = 4 * fraction.length - Number(exponent);
   if (halvings <= 0) return { digits: digits << BigInt(-halvings), places: 0 };
-  // A half is 5 tenths.
+  // Dividing by 2^n equals multiplying by 5^n and dividing by 10^n.
   return { digits: digits * 5n ** BigInt(halvings), places: halvings };
 }
 
@@ -52,7 +59,10 @@ export function isInfinite({ places }: Decimal): boolean {
   return places === INFINITE.places;
 }
 
-/** The sum of two numbers, as Redis shows it. @throws {ReplyError} if it is infinite */
+/**
+ * Adds two numbers and formats the sum as Redis does.
+ * @throws {ReplyError} if an operand is infinite
+ */
 export function addDecimals(a: Decimal, b: Decimal): Buffer {
   if (isInfinite(a) || isInfinite(b)) {
     throw new ReplyError('ERR increment would produce NaN or Infinity');

@@ -1,16 +1,16 @@
 /**
- * Patterns of keys, as Redis has them: `*`, `?`, `[a-c]`, `[^a]`, and `\` before a character that
- * stands for itself. Bytes are compared, in binary strings.
+ * Redis's glob patterns, with `*`, `?`, `[a-c]`, `[^a]`, and `\` as the escape character. Patterns
+ * and keys are binary strings, so they are compared byte by byte.
  */
 
-/** The characters that all matching keys begin with. */
+/** Returns a pattern's literal prefix, with which all matching keys start. */
 export function literalStart(pattern: string): string {
   return /^[^*?[\\]*/.exec(pattern)![0];
 }
 
 /**
- * Tells whether a key matches. If a part does not fit, only the last `*` takes one character more, so
- * that the time is at most the product of both lengths.
+ * True if a key matches a pattern. It backtracks only to the last `*`, so the time is at most the
+ * product of the two lengths.
  */
 export function matchesGlob(pattern: string, key: string): boolean {
   let [at, position] = [0, 0];
@@ -35,7 +35,9 @@ export function matchesGlob(pattern: string, key: string): boolean {
   return at >= pattern.length;
 }
 
-/** Returns where the pattern goes on after one character; -1 if that does not match. */
+/**
+ * Matches one character, and returns the next position in the pattern, or -1 if it does not match.
+ */
 function matchOne(pattern: string, at: number, character: string): number {
   if (pattern[at] === '?') return at + 1;
   if (pattern[at] === '[') return matchClass(pattern, at + 1, character);
@@ -47,7 +49,7 @@ function matchClass(pattern: string, start: number, character: string): number {
   const isNegated = pattern[start] === '^';
   let at = isNegated ? start + 1 : start;
   let isIn = false;
-  // Redis takes the end of the pattern for the missing bracket.
+  // As in Redis, the end of the pattern closes an unterminated character class.
   while (at < pattern.length && pattern[at] !== ']') {
     if (pattern[at] === '\\' && at + 1 < pattern.length) {
       isIn ||= pattern[at + 1] === character;

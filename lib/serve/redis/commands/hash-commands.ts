@@ -1,4 +1,4 @@
-/** Commands on hashes: names and values that one key holds. */
+/** The Redis hash commands. `hash-fields.ts` describes how hashes are stored. */
 import {
   DividedFields,
   fieldsOf,
@@ -37,7 +37,11 @@ function reader(
   });
 }
 
-/** @param prepare Reads the arguments, whatever the key holds, and returns the change. */
+/**
+ * Defines a command that modifies a hash.
+ * @param prepare Parses the arguments before the key is read, and returns the function that
+ * modifies the fields.
+ */
 function writer(
   arity: number,
   prepare: (request: Request) => (fields: HashFields) => Reply,
@@ -60,7 +64,11 @@ function bytesOf(name: string): Buffer {
   return Buffer.from(name, 'latin1');
 }
 
-/** Sets fields. The change returns how many there were not. @throws {ReplyError} */
+/**
+ * Parses field-value pairs, and returns a function that sets them and returns the number of new
+ * fields.
+ * @throws {ReplyError}
+ */
 function setAll(request: Request): (fields: HashFields) => number {
   if (request.length % 2 !== 0) throw wrongArity(nameOf(request));
   const names = request.filter((_, index) => index > 0 && index % 2 === 0).map(textOf);
@@ -75,15 +83,21 @@ function setAll(request: Request): (fields: HashFields) => number {
   };
 }
 
-/** Fields that a step of `HSCAN` expects in a part of a hash. */
+/**
+ * The assumed number of fields in a part of a large hash, which converts the `COUNT` of `HSCAN`
+ * into parts.
+ */
 const PART_FIELD_COUNT = 128;
 
-/** A small hash comes at once, as in Redis. The cursor of a large one is a position in it. */
+/**
+ * Implements `HSCAN`. As in Redis, a small hash is returned in one call. For a large hash, the
+ * cursor is a position among its parts.
+ */
 function runHscan([, key, cursor, ...options]: Request, items: Items): Reply {
   const given = cursor!.toString('latin1');
   if (!/^\d{0,20}$/.test(given)) throw new ReplyError('ERR invalid cursor');
   const all = fieldsOf(items, key!);
-  // Redis does not look at the options then.
+  // Redis does not validate the options if the key is missing.
   if (items.get(key!) === undefined) return [Buffer.from('0'), []];
   const { pattern, count } = readScanOptions(options, ['MATCH', 'COUNT']);
   const { fields, next } =
@@ -97,7 +111,7 @@ function runHscan([, key, cursor, ...options]: Request, items: Items): Reply {
   ];
 }
 
-/** Fields that `HRANDFIELD` returns at most. */
+/** The maximum number of fields that `HRANDFIELD` returns for a negative count. */
 const RANDOM_COUNT_MAX = 2 ** 20;
 
 function runHrandfield([, key, given, ...options]: Request, items: Items): Reply {

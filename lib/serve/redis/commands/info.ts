@@ -1,4 +1,6 @@
-/** `INFO`: what monitors and user interfaces want to know of a server. */
+/**
+ * The `INFO` command, with the server statistics that monitoring tools and user interfaces expect.
+ */
 
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { databaseOf } from '../key-names.ts';
@@ -17,7 +19,7 @@ import { REDIS_VERSION } from './connection-commands.ts';
 type Section = Readonly<Record<string, string | number>>;
 type Sections = Readonly<Record<string, Section>>;
 
-/** Words for all sections. */
+/** The arguments that select all sections. */
 const allWords = ['ALL', 'EVERYTHING'];
 
 function sectionsOf(client: ClientState): Sections {
@@ -55,7 +57,10 @@ function textOf(sections: Sections, [, ...wanted]: Request): Reply {
   return new ReplyText(texts.join('\r\n'));
 }
 
-/** The keys of each database that has any, how many of them expire, and when on the average. */
+/**
+ * Builds the Keyspace section: for each non-empty database, the number of keys, the number with an
+ * expiry, and their average TTL.
+ */
 async function countKeys({ keyspace, caller }: DatabaseContext): Promise<Section> {
   const counts = new Map<number, { keys: number; expires: number; restMs: number }>();
   const nowMs = hostTime.wallMs;
@@ -83,7 +88,10 @@ const withKeys = onDatabase(-1, async (request, context) =>
   textOf({ ...sectionsOf(context.client), Keyspace: await countKeys(context) }, request),
 );
 
-/** Clients ask for it when they connect, and to count keys takes time. So that is only done on request. */
+/**
+ * `INFO` counts keys only if the Keyspace section is requested explicitly, because counting is slow
+ * and clients send `INFO` when they connect.
+ */
 export const info: CommandFamily = {
   kind: 'family',
   arity: -1,

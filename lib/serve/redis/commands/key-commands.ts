@@ -1,4 +1,7 @@
-/** Commands on keys, whatever they hold: whether they exist, until when, and how their values are kept. */
+/**
+ * The generic Redis commands, which work on keys of any type: existence, deletion, renaming, expiry
+ * and introspection.
+ */
 import { copyOf, wholeOf } from '../hash-fields.ts';
 import type { Items, Snapshot } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
@@ -24,14 +27,17 @@ import {
   writing,
 } from './command.ts';
 
-/** Redis keeps a string of this many bytes beside its key. */
+/** The maximum size of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_BYTES_MAX = 44;
 
-/** Redis keeps a hash in one piece up to this many fields, and this many bytes in each name and value. */
+/**
+ * Redis uses the `listpack` encoding up to this number of fields, and up to `LISTPACK_BYTES_MAX`
+ * for each name and value.
+ */
 const LISTPACK_COUNT_MAX = 128;
 const LISTPACK_BYTES_MAX = 64;
 
-/** For commands that count their keys. */
+/** The options for multi-key commands whose reply is a count of keys. */
 const counting = {
   keys: [1, -1, 1],
   merge: (counts) => (counts as number[]).reduce((total, count) => total + count, 0),
@@ -47,12 +53,15 @@ function runDel([, ...keys]: Request, items: Items): Reply {
   return count;
 }
 
-/** `EXISTS` and `TOUCH`: when a key was read last is not kept. */
+/** Implements `EXISTS` and `TOUCH`, which are the same because access times are not tracked. */
 function runExists([, ...keys]: Request, items: Items): Reply {
   return keys.filter((key) => items.get(key) !== undefined).length;
 }
 
-/** `EXPIRE` and its kin. @param unit As `SET` has them. */
+/**
+ * Defines `EXPIRE`, `PEXPIRE`, `EXPIREAT` or `PEXPIREAT`.
+ * @param unit The equivalent expiry option of `SET`.
+ */
 function expireCommand(name: string, unit: 'EX' | 'PX' | 'EXAT' | 'PXAT'): KeyCommand {
   const run = (request: Request, items: Items): Reply => {
     const [, key, span, ...options] = request as [Buffer, Buffer, Buffer, ...Buffer[]];
@@ -92,13 +101,13 @@ function meetsAll(conditions: ReadonlySet<string>, endMs: ExpiryMs, oldEndMs: Ex
   return !conditions.has('LT') || endMs < oldEndMs;
 }
 
-/** Milliseconds in another unit, rounded. */
+/** Converts milliseconds to another unit, rounding to the nearest integer. */
 function inUnits(ms: ExpiryMs, unitMs: number): Reply {
   if (typeof ms === 'number') return Math.round(ms / unitMs);
   return (ms + BigInt(unitMs >> 1)) / BigInt(unitMs);
 }
 
-/** `TTL` and `PTTL`, `EXPIRETIME` and `PEXPIRETIME`. */
+/** Defines `TTL`, `PTTL`, `EXPIRETIME` or `PEXPIRETIME`. */
 function ttlCommand(unitMs: number, isRelative: boolean): KeyCommand {
   const run = ([, key]: Request, items: Items): Reply => {
     const endMs = items.get(key!)?.endMs;
@@ -111,7 +120,7 @@ function ttlCommand(unitMs: number, isRelative: boolean): KeyCommand {
   return reading(2, run);
 }
 
-/** `RENAME` and `RENAMENX`. */
+/** Defines `RENAME` or `RENAMENX`. */
 function renaming(isOnlyIfFree: boolean): KeyCommand {
   const run = ([, from, to]: Request, items: Items): Reply => {
     const value = items.get(from!);
@@ -128,7 +137,7 @@ function sameObjects(): ReplyError {
   return new ReplyError('ERR source and destination objects are the same');
 }
 
-/** Whether no value is in the way of a key that moves or is copied. */
+/** True if the destination key of a `MOVE` or `COPY` does not exist. */
 function isFree(items: Items, database: number, key: Buffer): boolean {
   return items.in(database).get(key) === undefined;
 }
@@ -167,7 +176,7 @@ function fitsListpack({ bytes, isDivided }: StoredValue): boolean {
   return fields.length <= LISTPACK_COUNT_MAX && fields.every(isShort);
 }
 
-/** The name that Redis has for the way in which it would keep a value. */
+/** Returns the encoding that Redis would use for a value, for `OBJECT ENCODING`. */
 function encodingOf(value: StoredValue): string {
   if (value.isHash) return fitsListpack(value) ? 'listpack' : 'hashtable';
   if (value.isSorted) return fitsListpack(value) ? 'listpack' : 'skiplist';
@@ -179,7 +188,10 @@ function encodingOf(value: StoredValue): string {
   }
 }
 
-/** @param toReply What is said of a value. */
+/**
+ * Defines a subcommand of `OBJECT` or `MEMORY`.
+ * @param toReply Computes the reply for an existing value.
+ */
 function about(
   arity: number,
   toReply: (value: StoredValue, key: Buffer, snapshot: Snapshot) => Reply,
@@ -228,7 +240,7 @@ export const keyCommands: CommandTable = {
     items.set(key!, { ...value, endMs: NO_EXPIRY });
     return 1;
   }),
-  // Tools for people ask these.
+  // Graphical Redis clients call `OBJECT` and `MEMORY`.
   object: subcommands('object', {
     encoding: about(3, (value) => Buffer.from(encodingOf(value))),
     refcount: about(3, () => 1),
@@ -236,7 +248,7 @@ export const keyCommands: CommandTable = {
     freq: about(3, untracked('access frequencies')),
   }),
   memory: subcommands('memory', {
-    // Bytes of one copy in a store.
+    // `MEMORY USAGE` reports the stored size of one replica, in bytes.
     usage: about(
       -3,
       (value, key, snapshot) => key.length + encodeValue(wholeOf(snapshot, value)).length,

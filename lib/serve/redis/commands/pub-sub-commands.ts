@@ -1,4 +1,4 @@
-/** `SUBSCRIBE`, `PUBLISH` and their kin. */
+/** The Redis pub/sub commands, such as `SUBSCRIBE` and `PUBLISH`. */
 import type { Kind } from '../pub-sub.ts';
 import {
   type CommandTable,
@@ -12,8 +12,8 @@ import {
 const textOf = (bytes: Buffer) => bytes.toString('latin1');
 
 /**
- * These wait for the commands that the client has sent before, which may publish something. Their replies are known at
- * once, so no message comes before them.
+ * Defines a subscribe command. It waits for the client's earlier commands, which may publish. It
+ * then replies synchronously, so no message can overtake its reply.
  */
 const subscribe = (kind: Kind) =>
   onDatabase(-2, ([, ...names], { client: { pubSub, subscriber } }) =>
@@ -26,8 +26,8 @@ const unsubscribe = (kind: Kind) =>
   );
 
 /**
- * It waits for the commands that the client has sent before: subscribers may look at what they wrote. Like a write it has
- * an effect, so its answer can get lost.
+ * Defines a publish command. It waits for the client's earlier commands, because subscribers may
+ * read what those wrote. It counts as a write, so the `lostAnswers` fault applies to it.
  */
 const publish = (kind: '' | 's') =>
   writing(

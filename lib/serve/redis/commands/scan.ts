@@ -1,8 +1,8 @@
 /**
- * `SCAN`: all keys, in parts. To read the next keys costs the same for 10 as for 1000, so a call reads
- * ahead, and the following ones have their keys from memory.
+ * The `SCAN` command. Listing 1,000 keys costs about as much as listing 10, so a call prefetches a
+ * page of keys, and later calls are served from memory.
  *
- * Invariant: a key that is there from the first call to the last is returned.
+ * Invariant: a key that exists from the first call to the last is returned.
  */
 
 import type { KeyBounds } from '../databases.ts';
@@ -14,23 +14,27 @@ import { type DatabaseContext, readInteger, syntaxError, typeOf, wordOf } from '
 import { literalStart, matchesGlob } from './glob.ts';
 
 const SCAN_COUNT_DEFAULT = 10;
-/** Keys that one `SCAN` looks at, whatever `COUNT` says. */
+/** The maximum number of keys that one `SCAN` examines, regardless of `COUNT`. */
 const SCAN_COUNT_MAX = 10_000;
 
-/** Keys that are read at once. */
+/** The minimum number of keys that are fetched from the cluster at a time. */
 const READ_AHEAD_COUNT = 1000;
 
-/** Memory of a key besides its bytes. */
+/** The estimated memory overhead of a key in addition to its bytes. */
 const KEY_OVERHEAD_BYTES = 128;
 
 interface ScanOptions {
   readonly pattern: string;
   readonly count: number;
-  /** `null` for all. */
+  /** The value of the `TYPE` option, or `null` for all types. */
   readonly type: string | null;
 }
 
-/** @param names Of the options that the command has. @throws {ReplyError} */
+/**
+ * Parses the options of `SCAN` or `HSCAN`.
+ * @param names The options that the command accepts.
+ * @throws {ReplyError}
+ */
 export function readScanOptions(options: Request, names: readonly string[]): ScanOptions {
   let [pattern, count] = ['*', SCAN_COUNT_DEFAULT];
   let type: string | null = null;
@@ -63,7 +67,7 @@ export async function runScan(request: Request, context: DatabaseContext): Promi
   const following =
     isOver || lastKey === undefined ? '0' : cursors.add({ lastKey, page: next.page, index: end });
   if (next.isNew) {
-    // Its other keys are for the next calls.
+    // The rest of the page is cached for the following calls.
     if (end < next.page.keys.length) cursors.keep(next.page);
     else next.page.keys = [];
   }
@@ -73,7 +77,9 @@ export async function runScan(request: Request, context: DatabaseContext): Promi
   return [Buffer.from(following), matching.map(({ key }) => key)];
 }
 
-/** Finds the page in which a call begins, and where in it. */
+/**
+ * Returns the cached or newly fetched page at which a call starts, and the index within that page.
+ */
 async function readFrom(
   position: Position | undefined,
   range: Range,
@@ -114,14 +120,14 @@ async function readPage(
   return { range, keys, bytes, isLast: keys.length < count };
 }
 
-/** Counts a key that a client gets. */
+/** Charges a key to the caller's memory budget, and returns the number of bytes charged. */
 export function holdKey(caller: Caller, key: Buffer): number {
   const bytes = key.length + KEY_OVERHEAD_BYTES;
   caller.hold(bytes);
   return bytes;
 }
 
-/** The keys that begin with this. */
+/** Returns the bounds that select the keys with this prefix. */
 export function boundsOf(start: string): KeyBounds {
   return { prefix: start === '' ? undefined : Buffer.from(start, 'latin1') };
 }

@@ -1,4 +1,7 @@
-/** `EVAL`, `EVALSHA` and `SCRIPT`. */
+/**
+ * The Redis scripting commands `EVAL`, `EVALSHA` and `SCRIPT`, and the dispatch of the commands
+ * that scripts call.
+ */
 import type { Items } from '../items.ts';
 import { keyIn } from '../key-names.ts';
 import { type Reply, ReplyError } from '../reply.ts';
@@ -18,7 +21,7 @@ import {
   writing,
 } from './command.ts';
 
-/** Commands about the server that scripts may call. */
+/** The connection commands that scripts may call. */
 const harmless = ['time', 'ping', 'echo'];
 
 type FindCommand = (name: string, request: Request) => Command;
@@ -45,14 +48,15 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
         const run = (_: Request, items: Items) => scripts.run(script, call, items);
         const keySpec = { keys: [3, 2 + keys.length, 1] } as const;
         if (isReadonly) return reading(-3, run, keySpec);
-        // Without keys it may still publish something.
+        // A script without keys can still publish messages.
         return writing(
           -3,
           run,
           keys.length === 0 ? { ...keySpec, reachesBeyondKeys: true } : keySpec,
         );
       } catch (error) {
-        // Within `MULTI` it is the reply of this command, and the others are carried out.
+        // The error is deferred to execution, so that inside `MULTI` it fails only this command and
+        // not the transaction.
         const fail = () => {
           throw error;
         };
@@ -87,7 +91,7 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
   };
 }
 
-/** Scripts get shorter errors than clients. */
+/** Wraps the command lookup with the shorter error messages that Redis gives to scripts. */
 function findFor(findCommand: FindCommand): FindCommand {
   return (name, request) => {
     try {

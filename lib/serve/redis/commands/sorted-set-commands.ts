@@ -1,6 +1,6 @@
 /**
- * Commands on sorted sets, which limits and semaphores use. A set is one value, so it should have some thousands of members
- * at most.
+ * The Redis sorted set commands, which rate limiters and semaphores use. A sorted set is stored as
+ * a single value, so it should have at most a few thousand members.
  */
 import type { Items } from '../items.ts';
 import { itemsOf, type Reply, ReplyDouble, ReplyError, ReplyPairs } from '../reply.ts';
@@ -21,10 +21,10 @@ interface Member {
   readonly score: number;
 }
 
-/** Names are binary strings. */
+/** The scores of a sorted set by member name. Names are binary strings. */
 type Scores = Map<string, number>;
 
-/** @throws {ReplyError} if the key holds something else */
+/** @throws {ReplyError} if the key holds a different type */
 function scoresOf(items: Items, key: Buffer): Scores {
   const value = items.getSorted(key);
   const fields = value === undefined ? [] : decodeFields(value.bytes);
@@ -52,13 +52,16 @@ function inOrder(scores: Scores): Member[] {
 const nameOf = (bytes: Buffer) => bytes.toString('latin1');
 const bytesOf = ({ name }: Member) => Buffer.from(name, 'latin1');
 
-/** A score to store, which has to have a place among the numbers. @throws {ReplyError} */
+/**
+ * Parses a score to be stored. It rejects numbers that overflow or underflow a double.
+ * @throws {ReplyError}
+ */
 function readScore(argument: Buffer): number {
   const score = readBound(argument, 'value is not a valid float');
   const text = nameOf(argument);
   const isLost =
     score === 0 ? /^[^e]*[1-9]/i.test(text) : !Number.isFinite(score) && /\d/.test(text);
-  // There is no -0.
+  // Adding 0 turns -0 into 0.
   if (!isLost) return score + 0;
   throw new ReplyError('ERR value is not a valid float');
 }
@@ -75,12 +78,15 @@ function readBound(argument: Buffer, problem: string): number {
 
 type IsWithin = (member: Member) => boolean;
 
-/** Bounds such as `(5`, which leaves out 5, and `+inf`. @throws {ReplyError} */
+/**
+ * Parses a score range, whose bounds can be exclusive, as in `(5`, or infinite, as in `+inf`.
+ * @throws {ReplyError}
+ */
 function readBounds(low: Buffer, high: Buffer): IsWithin {
   const [from, to] = [low, high].map((bound) => {
     const isOpen = bound[0] === 0x28;
     const text = isOpen ? bound.subarray(1) : bound;
-    // Redis takes a bracket alone for 0.
+    // Redis treats a lone `(` as an exclusive bound of 0.
     const isZero = isOpen && text.length === 0;
     const value = isZero ? 0 : readBound(text, 'min or max is not a float');
     return { isOpen, value };
@@ -90,10 +96,16 @@ function readBounds(low: Buffer, high: Buffer): IsWithin {
     (to.isOpen ? score < to.value : score <= to.value);
 }
 
-/** Chooses from all members, in their order. Arguments are read first, whatever the key holds. */
+/**
+ * Selects from the ordered members of a set. It is built from the arguments before the key is read,
+ * so argument errors come first.
+ */
 type Choose = (members: readonly Member[]) => readonly Member[];
 
-/** The part from one rank to another; negative ones count from the end. @throws {ReplyError} */
+/**
+ * Parses an inclusive range of ranks. Negative ranks count from the end.
+ * @throws {ReplyError}
+ */
 function readRanks(first: Buffer, last: Buffer): Choose {
   const ranks = [Number(readInteger(first)), Number(readInteger(last))];
   return (members) => {
@@ -117,12 +129,15 @@ function withLimit(isWithin: IsWithin, limit: readonly [number, number] | null):
 }
 
 interface RangeForm {
-  /** Bounds are scores; `null`: the options say so. */
+  /**
+   * True if the bounds are scores, false if they are ranks, or `null` if the command's options
+   * decide.
+   */
   readonly isByScore: boolean | null;
   readonly isReverse: boolean | null;
 }
 
-/** `ZRANGE` and the older commands that it replaces. */
+/** Defines `ZRANGE`, or one of the deprecated commands that it replaces. */
 function range({ isByScore, isReverse }: RangeForm): KeyCommand {
   return reading(-4, ([, key, first, last, ...options], items) => {
     const words = new Set<string>();
@@ -196,7 +211,7 @@ function runZadd([, key, ...given]: Request, items: Items): Reply {
 
 type ToReply = (removed: readonly Member[], given: Request) => Reply;
 
-/** Removes the members that a request names. */
+/** Defines a command that removes the members selected by its arguments. */
 function removal(
   arity: number,
   read: (given: Request) => Choose,
@@ -212,7 +227,7 @@ function removal(
   });
 }
 
-/** `ZPOPMIN` and `ZPOPMAX`. */
+/** Defines `ZPOPMIN` or `ZPOPMAX`. */
 function pop(isLast: boolean): KeyCommand {
   const read = ([count]: Request): Choose => {
     const wanted = Number(count?.toString('latin1') ?? 1);
@@ -221,7 +236,8 @@ function pop(isLast: boolean): KeyCommand {
     }
     return (members) => (isLast ? members.toReversed() : members).slice(0, wanted);
   };
-  // Only with a count are there pairs, even if it is 1.
+  // The reply is a list of pairs only if a count was given, even a count of 1. Otherwise it is
+  // flat.
   return removal(-2, read, (found, { length }) => {
     const shown = show(found, true);
     return length > 0 ? shown : itemsOf(shown);

@@ -1,4 +1,4 @@
-/** Commands on the strings that keys hold. */
+/** The Redis string commands, including the counters. */
 
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
@@ -22,19 +22,18 @@ import {
 import { addDecimals, readDecimal, ZERO } from './decimal.ts';
 
 interface Options {
-  /** The options without an argument. */
+  /** The options that take no argument, such as `NX`. */
   readonly words: ReadonlySet<string>;
-  /** When the value ends. */
+  /** The expiry option and its argument, or `null` if there is none. */
   readonly end: { readonly unit: string; readonly argument: Buffer } | null;
 }
 
-/** Options that exclude each other. Each excludes a time too, if it is about the end. */
+/** The options that are mutually exclusive. */
 const opposites: Readonly<Record<string, string>> = { NX: 'XX', XX: 'NX' };
 const ttlWords = ['KEEPTTL', 'PERSIST'];
 
 /**
- * Reads the options of `SET` and `GETEX`. As in Redis an option may be repeated.
- *
+ * Parses the options of `SET` and `GETEX`. As in Redis, an option may be repeated.
  * @throws {ReplyError}
  */
 function readOptions(given: Request, names: readonly string[]): Options {
@@ -57,7 +56,10 @@ function readOptions(given: Request, names: readonly string[]): Options {
   return { words, end };
 }
 
-/** When a value ends that is written with its end. That must be after 1970. @throws {ReplyError} */
+/**
+ * Parses the expiry argument of a write, which must be positive.
+ * @throws {ReplyError}
+ */
 function readPositiveExpiry(
   argument: Buffer,
   unit: string,
@@ -68,7 +70,10 @@ function readPositiveExpiry(
   return readExpiry(argument, unit, nowMs, command);
 }
 
-/** Reads a `SET`: its options, and the value unless one of them changes it. @throws {ReplyError} */
+/**
+ * Parses a `SET` into its options and its value. `KEEPTTL` is not yet applied to the value.
+ * @throws {ReplyError}
+ */
 function readSet([, , bytes, ...given]: Request, nowMs: number) {
   const { words, end } = readOptions(given, ['NX', 'XX', 'GET', 'KEEPTTL']);
   const endMs = end === null ? NO_EXPIRY : readPositiveExpiry(end.argument, end.unit, nowMs, 'set');
@@ -99,7 +104,7 @@ function counter(arity: number, stepOf: (request: Request) => bigint): KeyComman
   return writing(arity, run);
 }
 
-/** `SETEX` and `PSETEX`. */
+/** Defines `SETEX` or `PSETEX`. */
 function setWithTtl(name: string, unit: 'EX' | 'PX'): KeyCommand {
   const run = (request: Request, items: Items): Reply => {
     const [, key, span, bytes] = request as [Buffer, Buffer, Buffer, Buffer];
@@ -186,7 +191,7 @@ export const stringCommands: CommandTable<KeyCommand> = {
   set: writing(-3, runSet, {
     overwrite(request, nowMs) {
       const { words, value } = readSet(request, nowMs);
-      // An end that has passed deletes the key, and that is no write of a value.
+      // An expiry in the past deletes the key, so it cannot use the blind write.
       return words.size === 0 && value.endMs > nowMs ? value : null;
     },
   }),

@@ -1,19 +1,26 @@
 /**
- * Translates a Lua script to JavaScript.
+ * A single-pass compiler from Lua 5.1 to JavaScript.
  *
- * Invariant: no text of the script reaches the code. Variables have numbers, and all names and texts are constants in a
- * list. So the code consists of what this file writes, and can reach only what `operators.ts` and `library.ts` offer.
+ * Invariant: no text of the script appears in the generated code, which prevents code injection.
+ * Variables are numbered, and all names and strings are entries in a constant table. The code can
+ * therefore reach only what `operators.ts` and `library.ts` provide.
  */
 import { type Token, Tokens } from './tokens.ts';
 import { LuaError, type Value } from './values.ts';
 
-/** An expression as code. One that is `many` gives a list of values. */
+/**
+ * The generated code of an expression. If `isMultiValue` is set, it evaluates to an array of
+ * values.
+ */
 interface Expression {
   readonly code: string;
   readonly isMultiValue?: true;
-  /** Of a call in deep code: what makes it without waiting for it. */
+  /**
+   * For a call in deep mode, the code that creates the call without yielding it. Tail calls return
+   * this.
+   */
   readonly later?: string;
-  /** What an assignment changes: a variable, or a member of an object. */
+  /** The assignment target, if the expression is assignable: a variable, or a table and a key. */
   readonly target?: string | readonly [object: string, key: string];
 }
 
@@ -26,7 +33,7 @@ const binary: Readonly<Record<string, readonly [left: number, right: number, nam
   '>=': [3, 3, 'greaterOrEqual'],
   '~=': [3, 3, 'differ'],
   '==': [3, 3, 'equal'],
-  // These two bind to the right.
+  // Concatenation and exponentiation are right-associative.
   '..': [5, 4, 'concat'],
   '^': [10, 9, 'power'],
   '+': [6, 6, 'add'],
@@ -37,27 +44,31 @@ const binary: Readonly<Record<string, readonly [left: number, right: number, nam
 };
 const UNARY_PRIORITY = 8;
 
-/** As many levels as Lua allows. */
+/** The maximum nesting depth of blocks and expressions, as in Lua. */
 const DEPTH_MAX = 200;
 const LOCAL_COUNT_MAX = 200;
 
-/** A function that is being translated. */
+/** The state of the function that is being compiled. */
 interface Frame {
   readonly hasVarargs: boolean;
-  /** Variables that its code declares first. */
+  /** The temporary variables that the function's code declares at its start. */
   readonly temporaries: string[];
   localCount: number;
 }
 
 export interface Compiled {
-  /** The body of a function of `o`, the operators, `k`, the constants, and `g`, the global variables. */
+  /**
+   * The body of a function with the parameters `o` (operators), `k` (constants) and `g` (globals).
+   */
   readonly code: string;
   readonly constants: readonly Value[];
 }
 
 /**
- * @param isDeep Makes code whose functions can call each other thousands of times, as in Lua. It takes more time.
- * @throws {LuaError} that names the line
+ * Compiles a script.
+ * @param isDeep Selects deep mode, which compiles functions to generators. It is slower, but allows
+ * recursion as deep as in Lua.
+ * @throws {LuaError} with the line number of a syntax error
  */
 export function compile(source: string, isDeep = false): Compiled {
   return new Compiler(source, isDeep).run();
@@ -68,7 +79,7 @@ class Compiler {
   private readonly isDeep: boolean;
   private readonly constants: Value[] = [];
   private readonly numbers = new Map<string, number>();
-  /** The variables of each block that can be seen, by their names. */
+  /** The visible block scopes, each of which maps Lua names to JavaScript variables. */
   private scopes: Map<string, string>[] = [];
   private frame: Frame = { hasVarargs: true, temporaries: [], localCount: 0 };
   private variableCount = 0;
@@ -90,7 +101,10 @@ class Compiler {
     return this.isDeep ? `o.deep(function*(...w){${body}})` : `((...w)=>{${body}})`;
   }
 
-  /** @param name Of the operator that calls. */
+  /**
+   * Generates a call.
+   * @param name The method of `Operators` that performs the call.
+   */
   private call(name: 'call' | 'callMethod', args: string): Expression {
     if (!this.isDeep) return { code: `o.${name}(${args})`, isMultiValue: true };
     const later = `o.${name === 'call' ? 'later' : 'laterMethod'}(${args})`;
@@ -155,7 +169,7 @@ class Compiler {
 
   // ------------------------------------------------------------------------------- statements
 
-  /** The code of a function after its parameters. */
+  /** Compiles a function body, including the code that binds its parameters. */
   private body(frame: Frame, parameters: readonly string[]): string {
     const { frame: outer, loopDepth } = this;
     this.frame = frame;
@@ -172,7 +186,10 @@ class Compiler {
     return `o.step();${taken}${rest}${temporaries}${code}return o.none;`;
   }
 
-  /** Statements up to the end of their block. @param last Adds code that sees the variables of the block. */
+  /**
+   * Compiles the statements up to the end of a block.
+   * @param last Generates trailing code in the block's scope, such as the condition of `repeat`.
+   */
   private block(last: () => string = () => ''): string {
     if (++this.depth > DEPTH_MAX) this.tokens.fail('chunk has too many syntax levels');
     const { localCount } = this.frame;
@@ -265,7 +282,10 @@ class Compiler {
     return `{${start}while(${condition})${this.loopWith(names, found!, true)}}`;
   }
 
-  /** The body of a loop, whose variables are new each time: functions keep those that they have seen. */
+  /**
+   * Compiles a loop body. Each iteration gets fresh loop variables, so closures capture that
+   * iteration's values.
+   */
   private loopWith(names: readonly string[], value: string, isList: boolean): string {
     this.expect('do');
     this.scopes.push(new Map());
@@ -295,7 +315,7 @@ class Compiler {
     while (this.accept(',')) names.push(this.name());
     if (!this.accept('=')) return `let ${names.map((name) => this.define(name)).join()};`;
     const values = this.expressions();
-    // The values do not see the new variables.
+    // The variables are defined after the values are compiled, so they are not in scope there.
     const variables = names.map((name) => this.define(name));
     if (names.length === 1 && values.length === 1) return `let ${variables[0]}=${one(values[0]!)};`;
     return `let [${variables.join()}]=${listOf(values)};`;
@@ -314,7 +334,7 @@ class Compiler {
     const values = this.expressions();
     if (targets.length === 1 && values.length === 1) return assign(first, one(values[0]!));
     const temporary = this.temporary();
-    // Which members these are is decided before anything changes.
+    // In a multiple assignment, all tables and keys are evaluated before anything is assigned.
     let targetCode = '';
     const assignments = targets.map(({ code, target }, index) => {
       if (typeof target === 'string') return assign({ code, target }, `${temporary}[${index}]`);
@@ -345,7 +365,10 @@ class Compiler {
     return found;
   }
 
-  /** @param priority Operators that bind less are left to the caller. */
+  /**
+   * Compiles an expression by precedence climbing.
+   * @param priority Operators with this or a lower precedence are left to the caller.
+   */
   private expression(priority = 0): Expression {
     if (++this.depth > DEPTH_MAX) this.tokens.fail('chunk has too many syntax levels');
     let left = this.unary();
@@ -395,7 +418,7 @@ class Compiler {
     return this.is('{') ? this.table() : this.suffixed();
   }
 
-  /** A variable or an expression in brackets, with what follows: members and calls. */
+  /** Compiles a variable or a parenthesized expression, followed by any index and call suffixes. */
   private suffixed(): Expression {
     let found: Expression;
     if (this.accept('(')) {
@@ -419,7 +442,7 @@ class Compiler {
     }
   }
 
-  /** The arguments of a call. */
+  /** Compiles the arguments of a call. */
   private args(): string {
     if (this.tokens.next.kind === 'text') return `[${this.constant(this.tokens.take().text)}]`;
     if (this.is('{')) return `[${this.table().code}]`;
@@ -474,7 +497,9 @@ function operatorOf(text: string) {
   return Object.hasOwn(binary, text) ? binary[text] : undefined;
 }
 
-/** Digits alone: a number of JavaScript. */
+/**
+ * Compiles a numeric literal. It is reformatted, so that no source text reaches the generated code.
+ */
 function numberOf({ text, line }: Token): string {
   const value = Number(text);
   if (Number.isNaN(value))
@@ -486,7 +511,7 @@ function one({ code, isMultiValue }: Expression): string {
   return isMultiValue ? `${code}[0]` : code;
 }
 
-/** A list of values, to which the last expression adds all that it gives. */
+/** Compiles an expression list. As in Lua, only the last expression expands to multiple values. */
 function listOf(expressions: readonly Expression[]): string {
   const last = expressions.length - 1;
   if (last === 0 && expressions[0]!.isMultiValue) return expressions[0]!.code;

@@ -1,4 +1,7 @@
-/** `cjson` of Redis's scripts. Its texts are UTF-8 in binary strings, as all texts of scripts. */
+/**
+ * The `cjson` library for Redis scripts. Like all Lua strings here, its strings are binary strings
+ * that hold UTF-8.
+ */
 import type { Operators } from './operators.ts';
 import {
   formatNumber,
@@ -12,7 +15,7 @@ import {
 } from './values.ts';
 
 const DEPTH_MAX = 1000;
-/** A longer list is refused if more than half of it is missing. */
+/** A longer array is rejected as too sparse if more than half of its elements are missing. */
 const SPARSE_LENGTH_MAX = 10;
 
 export function jsonFunctions(operators: Operators): Table {
@@ -67,18 +70,24 @@ export function jsonFunctions(operators: Operators): Table {
   });
 }
 
-/** The last place of a list, which may have holes; 0 if some key is no place. */
+/**
+ * Returns the highest index of a table that is an array, possibly with holes. Returns 0 if any key
+ * is not a positive integer.
+ */
 function lengthOf(keys: readonly Value[]): number {
   const isList = keys.every((key) => Number.isInteger(key) && (key as number) > 0);
   return isList ? keys.reduce<number>((last, key) => Math.max(last, key as number), 0) : 0;
 }
 
-/** Unlike JavaScript, it escapes a slash and the sign 127. */
+/** Quotes a string as `cjson` does, which also escapes `/` and the DEL character. */
 function quote(text: string): string {
   return JSON.stringify(text).replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f');
 }
 
-/** Reads JSON as `cjson` does: texts may have control characters, and numbers the forms that C knows. */
+/**
+ * A JSON parser that is as lenient as `cjson`: strings may contain control characters, and numbers
+ * may use any C syntax.
+ */
 class JsonReader {
   private readonly text: string;
   private at = 0;
@@ -104,7 +113,7 @@ class JsonReader {
     return found;
   }
 
-  /** The next sign after spaces. */
+  /** Skips whitespace and returns the next character, or '' at the end. */
   private get next(): string {
     this.match(/[ \t\r\n]*/y);
     return this.text[this.at] ?? '';
@@ -150,7 +159,7 @@ class JsonReader {
     if (!this.accept(end)) this.fail(`comma or ${end}`);
   }
 
-  /** The rest of a text. Escapes such as `\\u00e9` become UTF-8, as the rest is. */
+  /** Parses a string after its opening quote. Escapes such as `\\u00e9` are converted to UTF-8. */
   private quoted(): string {
     let text = '';
     for (;;) {

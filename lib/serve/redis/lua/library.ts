@@ -1,4 +1,6 @@
-/** The functions that scripts have, as in Lua 5.1: those of its base, and `string`, `table` and `math`. */
+/**
+ * The Lua 5.1 standard library for scripts: the base functions, and `string`, `table` and `math`.
+ */
 import type { Operators } from './operators.ts';
 import { Matcher } from './patterns.ts';
 import {
@@ -17,10 +19,11 @@ import {
 
 type Functions = Readonly<Record<string, LuaFunction>>;
 
-/** Reads the arguments of a function, and names it in errors. */
+/**
+ * Reads and type-checks the arguments of a library function. Errors include the function's name.
+ */
 class Arguments {
   private readonly name: string;
-  /** All arguments. */
   readonly all: readonly Value[];
   private readonly operators: Operators;
 
@@ -65,7 +68,7 @@ class Arguments {
   }
 }
 
-/** Values that a call may return. */
+/** The maximum number of values that a call may return. */
 const STACK_COUNT_MAX = 8000;
 
 type Define = (args: Arguments, ...values: readonly Value[]) => Value | readonly Value[];
@@ -106,7 +109,8 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       return [true, ...run()];
     } catch (error) {
       if (error instanceof LuaError) return [false, ...onError(error.value)];
-      // Otherwise the script begins again with a deeper stack.
+      // Outside deep mode, a stack overflow must propagate, so that the script restarts in deep
+      // mode.
       if (error instanceof RangeError && operators.isDeep) {
         return [false, ...onError('stack overflow')];
       }
@@ -126,7 +130,7 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       const isValid = [...own].every((digit) => Number.parseInt(digit, 36) < radix);
       if (!isValid || own === '') return undefined;
       const size = Number.parseInt(own, radix);
-      // C reads a number without a sign.
+      // Lua parses this as an unsigned C integer, so a negative number wraps around.
       return sign === '-' && size > 0 ? 2 ** 64 - size : size;
     },
     assert(args) {
@@ -141,7 +145,8 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       args.any(0);
       return protect(
         () => operators.call(target, values),
-        // Redis 7 throws tables, and hands on their texts to the scripts that were written for Redis 6.
+        // Redis 7 throws error tables, but `pcall` returns their message for compatibility with
+        // Redis 6 scripts.
         (value) => [(value instanceof Table && toText(value.get('err'))) || value],
       );
     },
@@ -152,7 +157,7 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       ),
     select(args, which, ...values) {
       if (which === '#') return values.length;
-      // C has 32 bits for it.
+      // Lua truncates the index to a 32-bit C integer.
       const index = args.integer(0) | 0;
       if (index === 0 || index < -values.length) return args.fail(0, 'index out of range');
       return values.slice(index < 0 ? index : index - 1);
@@ -251,7 +256,7 @@ function mathFunctions(operators: Operators): Readonly<Record<string, Define>> {
 }
 
 function tableFunctions(operators: Operators): Readonly<Record<string, Define>> {
-  /** Calls a function for each entry, until it returns something. */
+  /** Calls a function for each entry, until it returns a value other than `nil`. */
   const forEach = (entries: Iterable<readonly [Value, Value]>, call: Value): readonly Value[] => {
     for (const entry of entries) {
       const [found] = operators.call(call, entry);
@@ -326,12 +331,12 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
 
 function stringFunctions(operators: Operators): Readonly<Record<string, Define>> {
   const step = () => operators.step();
-  /** A position from 1 on; negative ones count from the end. */
+  /** Resolves a 1-based string position. Negative positions count from the end. */
   const absolutePosition = (position: number, { length }: string) =>
     position < 0 ? Math.max(0, length + position + 1) : position;
   const part = (text: string, from: number, to: number) =>
     text.slice(Math.max(0, from - 1), Math.max(0, to));
-  /** Where a search begins, from 0 on. */
+  /** Returns the 0-based offset at which a search starts. */
   const startOf = (args: Arguments, text: string) =>
     Math.min(text.length, Math.max(0, absolutePosition(args.integer(2, 1), text) - 1));
   const made = (text: string) => {
@@ -546,7 +551,7 @@ function formatAll(args: Arguments, operators: Operators): string {
   );
 }
 
-/** `toFixed` leaves large numbers in another form. */
+/** Formats a number like `%f` in C. `toFixed` alone would use exponential notation from 1e21 on. */
 function fixed(value: number, digits: number): string {
   if (Math.abs(value) >= 1e21) {
     return BigInt(value) + (digits > 0 ? `.${'0'.repeat(digits)}` : '');

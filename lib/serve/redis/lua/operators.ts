@@ -1,4 +1,7 @@
-/** What translated scripts do with values. It counts their steps and the memory that they ask for. */
+/**
+ * The runtime of compiled Lua scripts: operators, table access, calls and metamethods. It also
+ * enforces each script's limits on execution steps and allocated memory.
+ */
 import {
   formatNumber,
   isTrue,
@@ -13,17 +16,22 @@ import {
   type Value,
 } from './values.ts';
 
-/** Calls and turns of loops: some tenths of a second. */
+/**
+ * The maximum number of calls and loop iterations in a script, which take a few tenths of a second.
+ */
 const STEP_COUNT_MAX = 10_000_000;
-/** Characters and items that a script makes, whether it keeps them or not. */
+/**
+ * The maximum number of characters and table entries that a script may allocate, including those it
+ * discards.
+ */
 const ALLOCATION_MAX = 256 * 1024 * 1024;
 
-/** Lua's own limit, nearly. */
+/** The maximum call depth, which is close to Lua's own limit. */
 const DEPTH_MAX = 16_000;
 
 type Order = (a: number | string, b: number | string) => boolean;
 
-/** A call that {@link Operators.deep} carries out for a function. */
+/** A pending call that a function yields to the trampoline in {@link Operators.deep}. */
 class Call {
   readonly target: Value;
   readonly args: readonly Value[];
@@ -34,29 +42,32 @@ class Call {
   }
 }
 
-/** The body of a function, which yields its calls. One that it returns instead has no need of it any more. */
+/**
+ * A function body in deep mode. It yields its calls, and returns a tail call so that its frame can
+ * be dropped.
+ */
 type Body = (...args: Value[]) => Generator<Call, Call | readonly Value[], readonly Value[]>;
 
 export class Operators {
   readonly isTrue = isTrue;
   readonly none: readonly Value[] = Object.freeze([]);
-  /** The line of the statement that runs. */
+  /** The line number of the current statement, for error messages. */
   line = 0;
-  /** Of `math.random`. */
+  /** The state of the generator behind `math.random`. */
   randomState = 0x330en;
-  /** Functions can call each other as deeply as in Lua: see `compile`. */
+  /** True if the current script was compiled in deep mode (see `compile.ts`). */
   isDeep = false;
   private readonly bodies = new WeakMap<LuaFunction, Body>();
   private readonly stringLibrary: Table;
   private remainingSteps = STEP_COUNT_MAX;
   private remainingAllocation = ALLOCATION_MAX;
 
-  /** @param stringLibrary The functions that texts have as methods. */
+  /** @param stringLibrary The `string` table, whose functions are also the methods of strings. */
   constructor(stringLibrary: Table) {
     this.stringLibrary = stringLibrary;
   }
 
-  /** Another script runs, which knows nothing of those before. */
+  /** Resets the line number and the limits for a new script run. */
   begin(): void {
     this.line = 1;
     this.remainingSteps = STEP_COUNT_MAX;
@@ -77,7 +88,10 @@ export class Operators {
       throw new LimitError("the script exceeded Ringlet's memory limit");
   }
 
-  /** Counts the steps of a function that reads a text from one end to the other. @throws {LimitError} */
+  /**
+   * Counts the execution steps for scanning a string once.
+   * @throws {LimitError}
+   */
   countScan({ length }: string): void {
     this.step(length >> 4);
   }
@@ -153,7 +167,10 @@ export class Operators {
     return new Call(this.index(object, name), [object, ...args]);
   }
 
-  /** Makes a function of a body. Those that it calls wait in a list, since the engine's stack is short. */
+  /**
+   * Wraps a generator body in a trampoline. Nested calls use an explicit stack, because
+   * JavaScript's stack is smaller than Lua's.
+   */
   deep(body: Body): LuaFunction {
     const run: LuaFunction = (...values) => {
       const stack = [body(...values)];
@@ -180,7 +197,7 @@ export class Operators {
     return value instanceof Table ? value.meta?.get(name) : undefined;
   }
 
-  /** The result of a function of a table that stands for an operator; `null` if there is none. */
+  /** Calls the metamethod for a binary operator. Returns `null` if neither operand has one. */
   private overload(name: string, a: Value, b: Value): readonly Value[] | null {
     const handler = this.handler(a, name) ?? this.handler(b, name);
     return handler === undefined ? null : this.call(handler, [a, b]);

@@ -1,7 +1,10 @@
-/** The patterns of Lua, such as `^%s*(%d+)`. They are no regular expressions: `%b()` finds balanced brackets. */
+/**
+ * A backtracking matcher for Lua patterns such as `^%s*(%d+)`. They cannot be translated to regular
+ * expressions, because `%b()` matches balanced brackets.
+ */
 import { LuaError, type Value } from './values.ts';
 
-/** A capture that is a position. */
+/** The `length` that marks a position capture, which is written `()`. */
 const POSITION = -2;
 const OPEN = -1;
 const CAPTURE_COUNT_MAX = 32;
@@ -43,7 +46,10 @@ export class Matcher {
     this.step = step;
   }
 
-  /** The first match at a position or after it. @throws {LuaError} */
+  /**
+   * Returns the first match at or after a position, or `null`.
+   * @throws {LuaError}
+   */
   find(from: number): Match | null {
     for (let start = from; start <= this.text.length; start++) {
       this.captures = [];
@@ -65,7 +71,10 @@ export class Matcher {
     });
   }
 
-  /** @returns where the match ends; -1 if there is none */
+  /**
+   * Matches the pattern from index `from` against the text at `start`. Returns the end of the
+   * match, or -1.
+   */
   private match(start: number, from: number): number {
     if (++this.depth > DEPTH_MAX) throw new LuaError('pattern too complex');
     try {
@@ -180,7 +189,10 @@ export class Matcher {
     return -1;
   }
 
-  /** Where a character, a class such as `%a`, or a set such as `[^a-z]` ends. */
+  /**
+   * Returns the pattern index after a single character, a class such as `%a`, or a set such as
+   * `[^a-z]`.
+   */
   private endOfClass(start: number): number {
     const { pattern } = this;
     if (pattern[start] === '%') {
@@ -203,7 +215,7 @@ export class Matcher {
     return sign === '[' ? this.isInSet(character, start, end - 1) : sign === character;
   }
 
-  /** @param end The place of the closing bracket. */
+  /** @param end The index of the set's closing bracket in the pattern. */
   private isInSet(character: string, start: number, end: number): boolean {
     const { pattern } = this;
     const isNegated = pattern[start + 1] === '^';

@@ -1,4 +1,7 @@
-/** Reads the words and signs of a Lua script. Texts are binary strings here, with a character for each byte. */
+/**
+ * The lexer for Lua scripts. Its input and its string tokens are binary strings, with one character
+ * per byte.
+ */
 import { LuaError } from './values.ts';
 
 export interface Token {
@@ -35,9 +38,9 @@ export class Tokens {
   private readonly source: string;
   private at = 0;
   private line = 1;
-  /** How many tokens were taken. */
+  /** The number of tokens consumed so far. */
   count = 0;
-  /** The next token. */
+  /** The lookahead token, which has not been consumed yet. */
   next: Token;
 
   constructor(source: string) {
@@ -96,7 +99,7 @@ export class Tokens {
     return this.match(COMMENT) !== null;
   }
 
-  /** A text between brackets such as `[==[` and `]==]`. */
+  /** Reads a long string such as `[==[…]==]`. Returns `null` if none starts here. */
   private readLong(): string | null {
     const { line } = this;
     const opening = this.match(LONG);

@@ -1,14 +1,14 @@
 /**
- * The values of Lua, and what its operators do with them. Text is a binary string, `nil` is `undefined`, and a function
- * takes and returns lists.
+ * The JavaScript representation of Lua values, and the conversions between them. A string is a
+ * binary string, `nil` is `undefined`, and a function returns an array of values.
  */
 export type LuaFunction = (...args: Value[]) => readonly Value[];
 export type Value = undefined | boolean | number | string | Table | LuaFunction | typeof NULL;
 
-/** `cjson.null`, which stands for what a table could not hold as `nil`. */
+/** `cjson.null`, which represents JSON's null because a table cannot hold `nil`. */
 export const NULL: unique symbol = Symbol('null');
 
-/** What a script throws, or what stops it. Any value may be thrown. */
+/** An error in a script, which `pcall` can catch. Lua can throw any value. */
 export class LuaError extends Error {
   override readonly name = 'LuaError';
   readonly value: Value;
@@ -19,17 +19,17 @@ export class LuaError extends Error {
   }
 }
 
-/** The script has no time or no memory left. It cannot catch this. */
+/** Thrown when a script exceeds its step or memory limit. `pcall` cannot catch it. */
 export class LimitError extends Error {
   override readonly name = 'LimitError';
 }
 
 export class Table {
-  /** The values of 1, 2 and so on. */
+  /** The table's array part, with the values of the keys 1, 2 and so on. */
   readonly list: Value[] = [];
   private map: Map<Value, Value> | null = null;
   meta: Table | undefined;
-  /** The last walk by single steps, and the key that it has reached. */
+  /** The iterator of the latest traversal with `next`, and the key that it has reached. */
   private walk: { readonly entries: Iterator<[Value, Value]>; key: Value } | null = null;
   isReadonly = false;
 
@@ -45,7 +45,7 @@ export class Table {
     while (this.list.length > 0 && this.list.at(-1) === undefined) this.list.pop();
   }
 
-  /** Values by all other keys. */
+  /** The table's hash part, with all keys outside the array part. */
   get others(): Map<Value, Value> {
     this.map ??= new Map();
     return this.map;
@@ -81,9 +81,8 @@ export class Table {
   }
 
   /**
-   * The entry after that of a key; `undefined` after the last one. A script may remove each entry that it gets, so the walk
-   * that led to the key goes on.
-   *
+   * Implements `next`: returns the entry after a key, or `undefined` after the last entry. It
+   * resumes the cached iterator, so a script may delete entries during a traversal.
    * @throws {LuaError}
    */
   after(key: Value, onStep: () => void): readonly [Value, Value] | undefined {
@@ -122,7 +121,10 @@ export function isTrue(value: Value): boolean {
 const NUMBER =
   /^[ \t\n\v\f\r]*([-+]?)(0x[\da-f]+|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan)[ \t\n\v\f\r]*$/i;
 
-/** Reads a number as C does. */
+/**
+ * Converts a value to a number, parsing strings as C does. Returns `undefined` if that is not
+ * possible.
+ */
 export function toNumber(value: Value): number | undefined {
   if (typeof value === 'number') return value;
   const [, sign, digits] = (typeof value === 'string' && NUMBER.exec(value)) || [];
@@ -135,7 +137,7 @@ export function toNumber(value: Value): number | undefined {
   return sign === '-' ? -size : size;
 }
 
-/** Like these methods of numbers, which round a half up where C takes the even digit. */
+/** Formats a number like `toFixed` or `toExponential`, but rounds ties to even as C does. */
 export function formatPlaces(
   value: number,
   digits: number,
@@ -149,7 +151,7 @@ export function formatPlaces(
   return exponent === undefined ? kept : `${kept}e${exponent}`;
 }
 
-/** A number with this many digits, as `%g` of C has it. */
+/** Formats a number with this many significant digits, like `%g` in C. */
 export function formatNumber(value: number, digits = 14): string {
   if (Number.isNaN(value)) return Object.is(value, -value) ? '-nan' : 'nan';
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
@@ -164,7 +166,7 @@ export function formatNumber(value: number, digits = 14): string {
   return `${trim(size)}e${power < 0 ? '-' : '+'}${shown}`;
 }
 
-/** Text, or a number as text; `undefined` for others. */
+/** Converts a string or a number to a string. Returns `undefined` for other types. */
 export function toText(value: Value): string | undefined {
   return typeof value === 'number'
     ? formatNumber(value)
@@ -173,7 +175,10 @@ export function toText(value: Value): string | undefined {
       : undefined;
 }
 
-/** A whole number of 64 bits, as processors make it: what has no place there becomes the least one. */
+/**
+ * Truncates a number to a 64-bit integer. As on x86, a value that is out of range becomes the
+ * minimum integer.
+ */
 export function toInteger(value: number): bigint {
   return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : -(2n ** 63n);
 }
