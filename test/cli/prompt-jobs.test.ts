@@ -1,4 +1,4 @@
-/** The commands of the prompt for job queues, and how queues are found and read for them. */
+/** The REPL's commands for job queues, and the queue discovery and summaries that they use. */
 import path from 'node:path';
 import test from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
@@ -12,7 +12,7 @@ import { askUntil } from '../helpers/runner/ask-until.ts';
 import { sharedOptions } from '../helpers/shared/shared-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
-test.serial('jobs are shown and changed at the prompt, also from another process', async (t) => {
+test.serial('the REPL shows and changes jobs, also from another process', async (t) => {
   const dataDir = path.join(quickFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const shell = openShell({ queues: cluster });
@@ -66,7 +66,7 @@ test.serial('jobs are shown and changed at the prompt, also from another process
   t.like(await queue.stats(), { waiting: 3, dead: 0 });
 });
 
-test.serial('only queues are taken for queues, and a look at one has limits', async (t) => {
+test.serial('other maps are not mistaken for queues, and a queue summary is bounded', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, threads: 1, durability: 'memory' });
   const job = { task: 1, state: 'waiting', dueMs: 0, attempts: 0 };
   await cluster.map('plain').set('a', job);

@@ -1,4 +1,6 @@
-/** `ringlet try`, with the shop of the guide and with programs that cannot be tried. */
+/**
+ * `ringlet try`, with the example shop from the guide and with test commands that it must reject.
+ */
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
@@ -52,7 +54,7 @@ function lineOf(file: string, text: string): string {
   return `${path.relative(process.cwd(), file)}:${line + 1}`;
 }
 
-test('the five bugs of the shop are found in their lines, also where tests have a server of their own [slow]', async (t) => {
+test('the five bugs of the shop are found at their call sites, also if tests use their own server [slow]', async (t) => {
   const logs = openFolder(t);
   const command = [execPath, '--import', testing, '--test', shopTests];
   const { status, stdout, stderr } = await runCommand([
@@ -94,7 +96,7 @@ test('the five bugs of the shop are found in their lines, also where tests have 
   );
 });
 
-test('the mended shop bears all faults at a time [slow]', async (t) => {
+test('the fixed shop tolerates all faults at once [slow]', async (t) => {
   const options = ['--only', 'stale-reads,lost-answers,conflicts,mixed', '--mixed', '2'];
   const { status, stdout } = await runCommand(
     [
@@ -131,7 +133,7 @@ test('the mended shop bears all faults at a time [slow]', async (t) => {
   }
 });
 
-test('the bugs of a limit and a lock in Redis are found, and mended [slow]', async (t) => {
+test('the bugs in a Redis rate limiter and lock are found, and the fixed versions pass [slow]', async (t) => {
   const file = fileURLToPath(new URL('../../examples/limits/limits.test.ts', import.meta.url));
   const limits = fileURLToPath(new URL('../../examples/limits/limits.ts', import.meta.url));
   const command = ['try', '--logs', openFolder(t), '--', execPath, '--test', file];
@@ -198,7 +200,7 @@ const mistakes: [name: string, options: string[], program: string, message: RegE
 ];
 
 for (const [name, options, program, message] of mistakes) {
-  test(`a program ${name} cannot be tried [slow]`, async (t) => {
+  test(`ringlet try rejects a program ${name} [slow]`, async (t) => {
     const given = ['try', '--logs', openFolder(t), ...options, '--'];
     const { status, stderr } = await runCommand([
       ...[...given, execPath, '--input-type=module', '--eval', program],
@@ -208,7 +210,7 @@ for (const [name, options, program, message] of mistakes) {
   });
 }
 
-test('a port that is in use is named', async (t) => {
+test('a port that is in use is reported', async (t) => {
   await using server = net.createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as net.AddressInfo;
@@ -218,7 +220,7 @@ test('a port that is in use is named', async (t) => {
   t.is(stderr, `ringlet: Port ${port} is in use. Choose another port with --port.\n`);
 });
 
-test('a fault that no request could meet is named [slow]', async (t) => {
+test('a fault that applies to no request is reported as untested [slow]', async (t) => {
   const options = ['--only', 'conflicts', '--logs', openFolder(t)];
   const program = [execPath, '--input-type=module', '--eval', asking('')];
   const { status, stdout } = await runCommand(['try', ...options, '--', ...program]);
@@ -226,7 +228,7 @@ test('a fault that no request could meet is named [slow]', async (t) => {
   t.regex(stdout, /^Faults not tested, because they applied to no request: conflicts\.$/m);
 });
 
-test('what requests met is known of tests whose process is killed after them, as by Vitest [slow]', async (t) => {
+test('injected faults are reported even if the test process is killed afterwards, as Vitest does [slow]', async (t) => {
   const logs = openFolder(t);
   const program = `
     import { server } from ${JSON.stringify(testing)};
@@ -244,7 +246,7 @@ test('what requests met is known of tests whose process is killed after them, as
   t.deepEqual(left.toSorted(), files);
 });
 
-test('each test meets the faults, also if the one before it has sent the same [slow]', async (t) => {
+test('faults are injected into each test, even if the previous test sent the same requests [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/impatient-tests.ts', import.meta.url));
   const options = ['--json', '--only', 'lost-answers', '--logs', openFolder(t)];
   const { stdout } = await runCommand([
@@ -254,7 +256,7 @@ test('each test meets the faults, also if the one before it has sent the same [s
   t.like(runs, [{ fault: 'lost-answers', metCount: 2, failed: ['one', 'other'] }]);
 });
 
-test('tests that fail by themselves or by chance are not blamed on a fault [slow]', async (t) => {
+test('tests that always fail or are flaky are not blamed on a fault [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/unsteady-tests.ts', import.meta.url));
   const folder = openFolder(t);
   process.env.UNSTEADY_FOLDER = folder;
@@ -270,7 +272,7 @@ test('tests that fail by themselves or by chance are not blamed on a fault [slow
   );
 });
 
-test('tests that end their process hide no failure, and new items meet no transactions [slow]', async (t) => {
+test('tests that exit their process hide no failure, and new items get no transaction conflicts [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/ending-tests.ts', import.meta.url));
   const command = ['try', '--json', '--logs', openFolder(t), '--', execPath, file];
   const { status, stdout, stderr } = await runCommand(command);
@@ -286,7 +288,7 @@ test('tests that end their process hide no failure, and new items meet no transa
   );
 });
 
-test('a program that would ask AWS asks the server, and older JavaScript also tells its lines', async (t) => {
+test('requests for AWS are redirected to the server, and call sites are found in older JavaScript too', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/leading-away.ts', import.meta.url));
   const program = fileURLToPath(new URL('../helpers/serve/older-program.ts', import.meta.url));
   const options = ['--only', 'lost-answers', '--port', '0', '--logs', openFolder(t)];
@@ -303,7 +305,7 @@ test('a program that would ask AWS asks the server, and older JavaScript also te
   );
 });
 
-test('a server that the tests leave behind is ended before the next run [slow]', async (t) => {
+test('a server that the tests leave running is killed before the next run [slow]', async (t) => {
   await using free = net.createServer();
   await once(free.listen(0, '127.0.0.1'), 'listening');
   const { port } = free.address() as net.AddressInfo;
@@ -317,7 +319,7 @@ test('a server that the tests leave behind is ended before the next run [slow]',
 });
 
 // Alone: beside the other tests of this file even a sound run may take longer than the limit.
-test('a run that hangs or ends the process under a fault names the request [slow]', async (t) => {
+test('a hang or a process exit under a fault is traced to its request [slow]', async (t) => {
   const file = fileURLToPath(new URL('../helpers/serve/fragile-program.ts', import.meta.url));
   const run = (end: string) => {
     process.env.FRAGILE_END = end;

@@ -51,7 +51,7 @@ test('replacing a delayed job restarts its delay, and result() waits for the las
   t.deepEqual([jobs.begun, Math.floor(jobs.begunMs[0]! / 1000)], [[3], 5]);
 });
 
-test('a due job keeps its turn when it is replaced, also in a batch or a transaction', async (t) => {
+test('a due job keeps its position when it is replaced, also in a batch or a transaction', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { queue } = jobs;
   await jobs.add('old', { id: 'a' });

@@ -1,4 +1,7 @@
-/** Looking at a queue, waiting for it, and changing its jobs. In virtual time. */
+/**
+ * Inspecting a queue, waiting for jobs, and changing them as an operator. These tests use virtual
+ * time.
+ */
 import test from 'ava';
 import { JobQueue, type JobState, jobMetrics } from '../../../lib/adapters/jobs.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
@@ -23,7 +26,7 @@ async function statesOf(jobs: SimulatedJobs<string>, state?: JobState): Promise<
   return found.map(({ id, state }) => (id === state ? id : `${id} is ${state}`));
 }
 
-test('jobs are listed and counted by their states, with their ages', async (t) => {
+test('jobs are listed and counted by state, with their ages', async (t) => {
   const jobs = await openAllStates();
   const { queue } = jobs;
   t.deepEqual(await statesOf(jobs), ['delayed', 'failed', 'running', 'waiting', 'dead', 'done']);
@@ -40,7 +43,7 @@ test('jobs are listed and counted by their states, with their ages', async (t) =
   t.regex(text, /^ringlet_job_running_seconds\{queue="jobs"\} (9\.9|10\.)/m);
 });
 
-test('jobs are tried again, cancelled and removed: one, several, or all of a state', async (t) => {
+test('jobs can be retried, canceled and removed by ID, by several IDs or by state', async (t) => {
   const jobs = await openAllStates();
   const { queue } = jobs;
   t.is(await jobs.settle(queue.retry(['failed', 'delayed', 'running', 'done', 'none'])), 2);
@@ -70,7 +73,7 @@ test('jobs are tried again, cancelled and removed: one, several, or all of a sta
   }
 });
 
-test('a job that is cancelled while it runs is told, stays dead, and frees its key', async (t) => {
+test('a job that is canceled while running is aborted, stays dead, and releases its concurrency key', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const reasons: string[] = [];
   jobs.work(async (task, { signal }) => {
@@ -85,7 +88,7 @@ test('a job that is cancelled while it runs is told, stays dead, and frees its k
   t.deepEqual(await statesOf(jobs), ['a is dead']);
 });
 
-test('a dead job does not replace one that was added under its id since', async (t) => {
+test('reviving a dead job does not replace a newer job with the same ID', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.add('old', { id: 'a' });
   await jobs.settle(jobs.queue.cancel('a'));
@@ -96,7 +99,7 @@ test('a dead job does not replace one that was added under its id since', async 
   t.like(await jobs.get('a'), { task: 'new', state: 'waiting' });
 });
 
-test('a result is waited for, and kept for its time', async (t) => {
+test('result() waits for a job, whose result is kept for keepMs', async (t) => {
   const jobs = new SimulatedJobs<string>({ attemptsMax: 2 });
   const { queue } = jobs;
   const result = (id: string) => jobs.settle(queue.result(id));
@@ -128,7 +131,7 @@ test('a result is waited for, and kept for its time', async (t) => {
   t.is(await jobs.settle(queue.done.count()), 0);
 });
 
-test('waits go on through an outage, and end with their signals', async (t) => {
+test('result() and drain() survive an outage, and reject when their signal is aborted', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.add('a', { id: 'a', keepMs: 60_000 });
   const stop = new AbortController();
@@ -142,7 +145,7 @@ test('waits go on through an outage, and end with their signals', async (t) => {
   t.deepEqual(await jobs.settle(waits), [5, undefined]);
 });
 
-test('drain waits for jobs that jobs have added', async (t) => {
+test('drain() also waits for jobs that handlers have added', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.add(0);
   jobs.work((task) => task < 60 && jobs.queue.add(task + 1, { id: `${1000 - task}` }));
@@ -199,7 +202,7 @@ test('a queue option that is passed to a method is reported as an option of the 
   }
 });
 
-test('options of job queues are checked', async (t) => {
+test('the options of job queues are validated', async (t) => {
   const { cluster, queue } = new SimulatedJobs<string>();
   const open = (given: object) => () => new JobQueue(cluster, 'jobs', given);
   t.throws(open({ attemptsMax: 0 }), {
@@ -244,7 +247,7 @@ test('options of job queues are checked', async (t) => {
   });
 });
 
-test('a job that has left a state is not changed with those in it', async (t) => {
+test('a selection by state skips a job that has since left that state', async (t) => {
   for (const change of ['remove', 'cancel'] as const) {
     const jobs = new SimulatedJobs<number>();
     await jobs.settle(Promise.all(range(100).map((task) => jobs.queue.add(task))));

@@ -3,7 +3,7 @@ import test from 'ava';
 import { describeFailure } from '../../../lib/simulator.ts';
 import { sweepJobs } from '../../helpers/jobs/job-sweep.ts';
 
-test('each job is done, and by one sound worker at a time, whatever fails [slow]', async (t) => {
+test('under any faults, every job completes and runs on one healthy worker at a time [slow]', async (t) => {
   const { failures, faults } = await sweepJobs(0, 4);
   t.deepEqual(failures.map(describeFailure), []);
   t.true(Object.keys(faults).length >= 5);

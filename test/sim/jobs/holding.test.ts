@@ -1,4 +1,7 @@
-/** A job stays with its worker as long as that lives, and no longer. In virtual time. */
+/**
+ * Job leases: a worker owns its jobs for as long as it is alive, and no longer. These tests use
+ * virtual time.
+ */
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
@@ -9,7 +12,7 @@ const fail = () => {
   throw new Error('no');
 };
 
-test('a job that takes many leases is done once', async (t) => {
+test('a job that runs for many lease periods runs only once', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 400 });
   for (const _ of range(2)) jobs.work(() => jobs.cluster.sleep(10_000), { concurrency: 2 });
   await jobs.add('long');
@@ -18,7 +21,7 @@ test('a job that takes many leases is done once', async (t) => {
   t.like(await jobs.settle(jobs.queue.stats()), { dead: 0, workers: 2 });
 });
 
-test('the jobs of a killed worker go on at once, also behind limits', async (t) => {
+test('the jobs of a killed worker are reassigned immediately, also under concurrency limits', async (t) => {
   const jobs = new SimulatedJobs<string>({ runningMax: 1 });
   const first = jobs.work(never);
   await jobs.add('a', { key: 'k' });
@@ -33,7 +36,7 @@ test('the jobs of a killed worker go on at once, also behind limits', async (t) 
   t.deepEqual(attempts, [2, 1]);
 });
 
-test('the job of a worker that was killed with its keeper goes on, whenever a node fails [slow]', async (t) => {
+test('the job of a worker that was killed with its sequencer is reassigned, whenever a node fails [slow]', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const jobs = new SimulatedJobs<string>({ leaseMs: 600_000 });
     const { process } = jobs.work(never);
@@ -52,7 +55,7 @@ test('the job of a worker that was killed with its keeper goes on, whenever a no
   });
 });
 
-test('a job that kills each of its workers is dead in the end', async (t) => {
+test('a job that kills each of its workers ends up in the dead-letter queue', async (t) => {
   const jobs = new SimulatedJobs<string>({ attemptsMax: 2 });
   for (const _ of range(3)) jobs.work((_, __, process) => process.kill());
   await jobs.add('poison', { id: 'a' });
@@ -65,7 +68,7 @@ test('a job that kills each of its workers is dead in the end', async (t) => {
   });
 });
 
-test('a silent worker loses its job after its lease, is told, and works on', async (t) => {
+test('an unresponsive worker loses its job when its lease expires, aborts the attempt, and keeps working', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 8000 });
   const signals: AbortSignal[] = [];
   const first = jobs.work((task, { signal }) => signals.push(signal) && task === 'a' && never());
@@ -87,7 +90,7 @@ test('a silent worker loses its job after its lease, is told, and works on', asy
   t.like(await jobs.get('a'), { state: 'running', attempts: 2 });
 });
 
-test('a job that succeeds after it was given up is done', async (t) => {
+test('a job that succeeds after its attempt was abandoned counts as completed', async (t) => {
   for (const attemptsMax of [1, 2]) {
     const jobs = new SimulatedJobs<string>({ timeoutMs: 1000, retryMs: 60_000, attemptsMax });
     jobs.work(() => jobs.cluster.sleep(9000).then(() => 'late'));
@@ -102,7 +105,7 @@ test('a job that succeeds after it was given up is done', async (t) => {
   }
 });
 
-test('a late success leaves a later job of the same id alone', async (t) => {
+test('a late success does not affect a newer job with the same ID', async (t) => {
   const jobs = new SimulatedJobs<string>({});
   jobs.work(() => jobs.cluster.sleep(8000));
   await jobs.add('old', { id: 'a' });
@@ -113,7 +116,7 @@ test('a late success leaves a later job of the same id alone', async (t) => {
   t.like(await jobs.get('a'), { task: 'new', state: 'delayed' });
 });
 
-test('a late success leaves a later dead job of the same id alone', async (t) => {
+test('a late success does not affect a newer dead job with the same ID', async (t) => {
   const jobs = new SimulatedJobs<string>();
   jobs.work(() => jobs.cluster.sleep(3000));
   await jobs.add('old', { id: 'a', keepMs: 60_000 });
@@ -125,7 +128,7 @@ test('a late success leaves a later dead job of the same id alone', async (t) =>
   t.like(await jobs.get('a'), { task: 'new', state: 'dead' });
 });
 
-test('a handler that returns because of its signal has not done its job', async (t) => {
+test('a handler that returns after its signal was aborted has not completed its job', async (t) => {
   const jobs = new SimulatedJobs<string>({ timeoutMs: 1000, attemptsMax: 2 });
   jobs.work((_, { signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)));
   await jobs.add('slow', { id: 'a' });
@@ -133,7 +136,7 @@ test('a handler that returns because of its signal has not done its job', async 
   t.like(await jobs.get('a'), { state: 'dead', attempts: 2 });
 });
 
-test('a job that never ends does not keep its worker from others', async (t) => {
+test('a handler that hangs does not keep its worker from running other jobs', async (t) => {
   const jobs = new SimulatedJobs<string>({ timeoutMs: 1000, attemptsMax: 1 });
   jobs.work((task) => task === 'hangs' && never());
   await jobs.add('hangs');
@@ -142,7 +145,7 @@ test('a job that never ends does not keep its worker from others', async (t) => 
   t.deepEqual(jobs.begun, ['hangs', 'ends']);
 });
 
-test('progress is stored, and keeps a job from its timeout', async (t) => {
+test('progress is stored, and restarts the timeout of the attempt', async (t) => {
   const jobs = new SimulatedJobs<string>({ timeoutMs: 1000 });
   jobs.work(async (_, { progress }) => {
     t.throws(() => progress('x'.repeat(5000)), { message: /at most 4096 bytes/ });
@@ -170,7 +173,7 @@ test('a job succeeds even if its progress cannot be stored', async (t) => {
   t.like(await jobs.get('a'), { state: 'done', attempts: 1 });
 });
 
-test('the largest task that is taken can fail and die', async (t) => {
+test('a job with the largest accepted task can fail and move to the dead-letter queue', async (t) => {
   const jobs = new SimulatedJobs<string>({ attemptsMax: 2 }, { limits: { valueBytesMax: 2000 } });
   let length = 2000;
   const add = () => jobs.add('x'.repeat(length), { id: 'a' }).catch(({ code }) => code);
@@ -181,7 +184,7 @@ test('the largest task that is taken can fail and die', async (t) => {
   t.true(length > 1400);
 });
 
-test('an outage longer than the lease takes no job from its worker, and its end is stored afterwards', async (t) => {
+test('a worker keeps its job through an outage longer than its lease, and stores the outcome afterwards', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 2000 });
   for (const _ of range(2))
     jobs.work((task) => jobs.cluster.sleep(task === 'long' ? 60_000 : 3000), { concurrency: 3 });
@@ -194,7 +197,7 @@ test('an outage longer than the lease takes no job from its worker, and its end 
   t.deepEqual(jobs.begun.toSorted(), ['due meanwhile', 'long', 'short']);
 });
 
-test('a worker that starts during an outage works after it', async (t) => {
+test('a worker that starts during an outage processes jobs after it', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.add('a', { priority: 1 });
   await jobs.add('b');
@@ -204,7 +207,7 @@ test('a worker that starts during an outage works after it', async (t) => {
   t.deepEqual(jobs.begun, ['a', 'b']);
 });
 
-test('a worker that an outage interrupts while it looks for jobs finds them afterwards', async (t) => {
+test('a worker whose prefetch is interrupted by an outage finds the jobs afterwards', async (t) => {
   await atEachMoment(async (interrupt, moment) => {
     const jobs = new SimulatedJobs<string>({}, { links: { latencyMs: 1 } });
     await jobs.add('a');
@@ -215,7 +218,7 @@ test('a worker that an outage interrupts while it looks for jobs finds them afte
   });
 });
 
-test('a worker finds all jobs of a burst that was more than a watch holds', async (t) => {
+test('a worker finds all jobs of a burst that overflowed its watch', async (t) => {
   const jobs = new SimulatedJobs<number>({}, { limits: { watchBytesMax: 4096 } });
   jobs.work();
   await jobs.run(500);
@@ -224,7 +227,7 @@ test('a worker finds all jobs of a burst that was more than a watch holds', asyn
   t.deepEqual(jobs.begun, range(100));
 });
 
-test('a worker whose answers get lost does each job once', async (t) => {
+test('a worker whose responses are lost runs each job once', async (t) => {
   const jobs = new SimulatedJobs<number>({ runningMax: 1, attemptsMax: 1 });
   const { process } = jobs.work();
   let count = 0;
@@ -237,7 +240,7 @@ test('a worker whose answers get lost does each job once', async (t) => {
   t.is((await jobs.settle(jobs.queue.counts())).dead, 0);
 });
 
-test('a worker that is told to end finishes what it can, and gives the rest back', async (t) => {
+test('a stopping worker finishes jobs within the grace period, and releases the rest', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const handle = (task: string, { signal }: { signal: AbortSignal }) =>
     task === 'short'
@@ -254,7 +257,7 @@ test('a worker that is told to end finishes what it can, and gives the rest back
   t.like(await jobs.settle(jobs.queue.stats()), { waiting: 2, running: 0, workers: 0 });
 });
 
-test('a worker ends although the nodes are away', async (t) => {
+test('a worker can stop while the nodes are down', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { stop } = jobs.work(() => jobs.cluster.sleep(1000), { graceMs: 1000 });
   await jobs.add('a');
@@ -264,7 +267,7 @@ test('a worker ends although the nodes are away', async (t) => {
   t.true(jobs.cluster.nowMs < 30_000);
 });
 
-test('a job goes on whatever room its error leaves it', async (t) => {
+test('a failed job is retried however little room its stored error leaves', async (t) => {
   const jobs = new SimulatedJobs<number>({ retryMs: 0 }, { limits: { valueBytesMax: 1000 } });
   jobs.work((task, { attempt }) => attempt === 1 && Promise.reject('x'.repeat(task)), {
     concurrency: 20,
@@ -274,7 +277,7 @@ test('a job goes on whatever room its error leaves it', async (t) => {
   t.is(jobs.begun.length, 40);
 });
 
-test('a job that kills its workers does not use up the attempts of those beside it', async (t) => {
+test('a job that kills its workers does not use up the attempts of concurrent jobs', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.settle(Promise.all(['a', 'poison', 'b', 'c'].map((id) => jobs.queue.add(id, { id }))));
   for (const _ of range(6)) {
@@ -291,7 +294,7 @@ test('a job that kills its workers does not use up the attempts of those beside 
   t.deepEqual(await jobs.settle(listed(jobs.queue.dead.keys())), ['poison']);
 });
 
-test('a worker that is back after a silence still has the key of its job', async (t) => {
+test('a worker that regains an expired lease still holds the concurrency key of its job', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 1000 });
   const busy = jobs.work((task) => task === 'busy' && jobs.cluster.sleep(6000));
   await jobs.add('busy');
@@ -307,7 +310,7 @@ test('a worker that is back after a silence still has the key of its job', async
   t.deepEqual(jobs.begun, ['busy', 'first']);
 });
 
-test('a job that is given back stays before the others of its key', async (t) => {
+test('a released job stays ahead of the other jobs with its concurrency key', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const leaving = jobs.work(
     (_, { signal }) => new Promise((end) => signal.addEventListener('abort', end)),
@@ -327,7 +330,7 @@ test('a job that is given back stays before the others of its key', async (t) =>
   t.deepEqual(jobs.begun, ['first', 'first', 'second']);
 });
 
-test('a worker keeps its job when it leaves a keeper that is closing', async (t) => {
+test('a worker keeps its job when it disconnects from a sequencer that is closing', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { process } = jobs.work(never);
   await jobs.add('a');

@@ -57,7 +57,7 @@ test('the record of a rate limit does not grow with the rate', (t) => {
   t.true(gate.starts.length <= 61);
 });
 
-test('a worker that cannot store outcomes stops taking jobs, and retries every second', async (t) => {
+test('a worker that cannot store outcomes stops claiming jobs, and retries every second', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(Promise.all(range(10).map((task) => jobs.queue.add(task))));
   let isFailing = true;

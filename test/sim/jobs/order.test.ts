@@ -1,4 +1,7 @@
-/** Which job comes next: order, priorities and limits, in virtual time. */
+/**
+ * The order in which jobs run, with priorities, concurrency limits and rate limits. These tests use
+ * virtual time.
+ */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
@@ -6,7 +9,7 @@ import { JobStore } from '../../../lib/jobs/job-store.ts';
 import { Worker } from '../../../lib/jobs/worker.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
-test('jobs that are added together come in their order, to a worker that waits elsewhere [slow]', async (t) => {
+test('jobs that are added together run in order on an idle worker in another process [slow]', async (t) => {
   const jobs = new SimulatedJobs<number>();
   jobs.work(() => {}, { concurrency: 8 });
   await jobs.run(500);
@@ -16,7 +19,7 @@ test('jobs that are added together come in their order, to a worker that waits e
   t.deepEqual(jobs.begun, range(300));
 });
 
-test('of jobs that are added together under one id the first one stays', async (t) => {
+test('if several jobs are added together with one ID, the first one is kept', async (t) => {
   const jobs = new SimulatedJobs<object>();
   await jobs.add({ n: 0 }, { id: 'a' });
   const task = { n: 1 };
@@ -33,7 +36,7 @@ test('of jobs that are added together under one id the first one stays', async (
   t.deepEqual(jobs.begun, [{ n: 0 }, { n: 1 }]);
 });
 
-test('jobs come by priority, then by when they were due', async (t) => {
+test('jobs run in order of priority, then of due time', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.add('low', { priority: -1 });
   await jobs.add('third', { delayMs: 1000 });
@@ -76,7 +79,7 @@ function workInSmall<Task>(
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`a worker that knows few of the jobs keeps their order (seed ${seed}) [slow]`, async (t) => {
+  test(`a worker with a small prefetch queue runs jobs in order (seed ${seed}) [slow]`, async (t) => {
     const jobs = new SimulatedJobs<[number, number]>({}, { seed });
     const random = new Prng(seed);
     const waiting: [number, number][] = [];
@@ -108,7 +111,7 @@ for (const seed of [1, 2, 3]) {
   });
 }
 
-test('a worker finds the jobs behind many that are delayed, or wait for their key', async (t) => {
+test('a worker finds due jobs behind many that are delayed or blocked by their concurrency key', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const delayed = range(30).map((n) =>
     jobs.queue.add(`later ${n}`, { delayMs: 9000 - 100 * n, priority: 1 }),
@@ -144,7 +147,7 @@ async function mostAtOnce(jobs: SimulatedJobs<[string, number]>): Promise<Record
   return most;
 }
 
-test('jobs of a key run one at a time and in their order, beside those of other keys', async (t) => {
+test('jobs with one concurrency key run one at a time and in order, alongside those of other keys', async (t) => {
   const jobs = new SimulatedJobs<[string, number]>();
   for (const key of ['ann', 'bob']) for (const n of range(8)) await jobs.add([key, n], { key });
   t.deepEqual(await mostAtOnce(jobs), { ann: 1, bob: 1, all: 2 });
@@ -155,13 +158,13 @@ test('jobs of a key run one at a time and in their order, beside those of other 
   t.is(await jobs.settle(jobs.cluster.map('jobs: held').count({ group: 'all', prefix: 'key' })), 0);
 });
 
-test('all workers together keep to keyRunningMax and runningMax', async (t) => {
+test('keyRunningMax and runningMax apply across all workers', async (t) => {
   const jobs = new SimulatedJobs<[string, number]>({ keyRunningMax: 2, runningMax: 3 });
   for (const key of ['ann', 'bob']) for (const n of range(10)) await jobs.add([key, n], { key });
   t.deepEqual(await mostAtOnce(jobs), { ann: 2, bob: 2, all: 3 });
 });
 
-test('a key goes on when the job that was next is removed', async (t) => {
+test('a concurrency key is not blocked when its next job is removed', async (t) => {
   const jobs = new SimulatedJobs<string>();
   for (const id of ['a', 'b', 'c']) await jobs.add(id, { id, key: 'k' });
   jobs.work(() => jobs.cluster.sleep(1000), { concurrency: 3 });
@@ -171,7 +174,7 @@ test('a key goes on when the job that was next is removed', async (t) => {
   t.deepEqual(jobs.begun, ['a', 'c']);
 });
 
-test('all workers together begin no more than rateMax within any minute, and not much less', async (t) => {
+test('all workers together start at most rateMax attempts in any minute, and not many fewer', async (t) => {
   const jobs = new SimulatedJobs<number>({ rateMax: 5 });
   for (const _ of range(2)) jobs.work(() => {}, { concurrency: 3 });
   await jobs.add(0);
@@ -186,7 +189,7 @@ test('all workers together begin no more than rateMax within any minute, and not
   );
 });
 
-test('a worker runs as many jobs at the same time as it has room for', async (t) => {
+test('a worker runs as many jobs at once as its concurrency allows', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(Promise.all(range(8).map((task) => jobs.queue.add(task))));
   jobs.work(never, { concurrency: 3 });
@@ -194,7 +197,7 @@ test('a worker runs as many jobs at the same time as it has room for', async (t)
   t.deepEqual(jobs.begun, [0, 1, 2]);
 });
 
-test('a job and the items of its transaction are stored together, or not at all', async (t) => {
+test('a job and the other items of its transaction are stored atomically', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const orders = jobs.producer.map<string>('orders');
   const order = (key: string, task: unknown, id?: string) => {
@@ -216,7 +219,7 @@ test('a job and the items of its transaction are stored together, or not at all'
   t.is(await jobs.settle(orders.count()), 3);
 });
 
-test('jobs of release 0.3.0 go on in their order, and so do those written to the map', async (t) => {
+test('jobs from release 0.3.0 and jobs written directly to the map run in order', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const old = jobs.cluster.map('jobs', { indexes: { due: ['state', 'dueMs'] } });
   const { wallMs } = jobs.cluster;
@@ -257,7 +260,7 @@ test('jobs run even if the index of release 0.3.0 cannot be removed', async (t) 
   t.deepEqual(jobs.begun, ['old']);
 });
 
-test('a worker leaves alone what is no job', async (t) => {
+test('a worker ignores items that are not jobs', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const map = jobs.cluster.map('jobs');
   const others = [{ state: 'waiting', priority: 1, place: 'Bonn' }, { name: 'Ann' }, null];
@@ -271,7 +274,7 @@ test('a worker leaves alone what is no job', async (t) => {
   t.deepEqual(jobs.begun, ['job']);
 });
 
-test('workers that reach for the same jobs share them out', async (t) => {
+test('workers that contend for the same jobs shard them', async (t) => {
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(Promise.all(range(200).map((task) => jobs.queue.add(task))));
   let stepCount = 0;

@@ -1,4 +1,4 @@
-/** Jobs that wait for a moment or come again, and clocks that are set. In virtual time. */
+/** Delayed and recurring jobs, and changes of the wall clock. These tests use virtual time. */
 
 import test from 'ava';
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
@@ -8,7 +8,7 @@ import { nextWarning } from '../../helpers/runner/next-warning.ts';
 
 const HOUR_MS = 3_600_000;
 
-test('a clock that is set forward makes jobs due, and takes none from its worker', async (t) => {
+test('setting the clock forward makes jobs due, but expires no lease', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 4000 });
   const workers = range(2).map(() =>
     jobs.work((task) => task === 'long' && never(), { concurrency: 2 }),
@@ -23,7 +23,7 @@ test('a clock that is set forward makes jobs due, and takes none from its worker
   t.like(await jobs.get('long'), { state: 'running', attempts: 1 });
 });
 
-test('a sleep of all processes is neither silence nor a timeout', async (t) => {
+test('suspending all processes neither expires leases nor times out attempts', async (t) => {
   const jobs = new SimulatedJobs<string>({ leaseMs: 4000, timeoutMs: 20_000 });
   const workers = range(2).map(() => jobs.work(never));
   await jobs.add('long', { id: 'long' });
@@ -38,7 +38,7 @@ test('a sleep of all processes is neither silence nor a timeout', async (t) => {
   t.like(await jobs.get('long'), { state: 'running', attempts: 1 });
 });
 
-test('a clock that is set back neither holds up jobs nor changes their order', async (t) => {
+test('setting the clock back neither delays jobs nor changes their order', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.add('before');
   await jobs.add('delayed', { delayMs: 5000 });
@@ -52,7 +52,7 @@ test('a clock that is set back neither holds up jobs nor changes their order', a
   t.deepEqual(jobs.begun, ['before', 'after', 'delayed']);
 });
 
-test('a job that waits when the clock is set back waits its delay once more at most', async (t) => {
+test('after the clock is set back, a delayed job waits for at most its delay again', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const { process } = jobs.work();
   await jobs.add('delayed', { delayMs: 5000 });
@@ -62,7 +62,7 @@ test('a job that waits when the clock is set back waits its delay once more at m
   t.deepEqual(jobs.begun, ['delayed']);
 });
 
-test('a rate goes on after the clock was set back', async (t) => {
+test('a rate limit still admits jobs after the clock is set back', async (t) => {
   const jobs = new SimulatedJobs<number>({ rateMax: 1, rateMs: 5000 });
   const { process } = jobs.work();
   for (const task of range(2)) await jobs.add(task);
@@ -72,7 +72,7 @@ test('a rate goes on after the clock was set back', async (t) => {
   t.deepEqual(jobs.begun, [0, 1]);
 });
 
-test('a job comes at its interval, once after a pause, and until it is removed', async (t) => {
+test('a recurring job runs at its interval, only once after downtime, and until it is removed', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const repeat = (task: string) => jobs.settle(jobs.queue.repeat('a', task, { everyMs: 10_000 }));
   await repeat('old');
@@ -94,7 +94,7 @@ test('a job comes at its interval, once after a pause, and until it is removed',
   );
 });
 
-test('a job that comes again does so after it has died, and takes new times', async (t) => {
+test('a recurring job runs again after its last attempt has failed, and accepts a new schedule', async (t) => {
   const jobs = new SimulatedJobs<string>({ attemptsMax: 1 });
   await jobs.settle(jobs.queue.repeat('a', 'task', { everyMs: HOUR_MS }));
   await jobs.settle(jobs.queue.repeat('a', 'task', { cron: '*/10 * * * * *', timeZone: 'UTC' }));
@@ -105,7 +105,7 @@ test('a job that comes again does so after it has died, and takes new times', as
   t.like(await jobs.get('a'), { state: 'delayed', attempts: 0, problem: undefined });
 });
 
-test('a cron line goes on when a clock that was far ahead is put right', async (t) => {
+test('a cron schedule continues after a clock that was far ahead is corrected', async (t) => {
   const jobs = new SimulatedJobs<string>();
   await jobs.settle(jobs.queue.repeat('a', 'task', { cron: '* * * * *', timeZone: 'UTC' }));
   const { process } = jobs.work();
@@ -119,7 +119,7 @@ test('a cron line goes on when a clock that was far ahead is put right', async (
   );
 });
 
-test('a cron line comes once a day through both changes of summer time', (t) => {
+test('a daily cron schedule runs once a day across both daylight saving transitions', (t) => {
   const times = (cron: string, from: string) => {
     let timeMs = Date.parse(from);
     return range(3).map(() => {
@@ -170,7 +170,7 @@ test('a cron line comes once a day through both changes of summer time', (t) => 
   );
 });
 
-test('a handler adds the next job under its own id, and nobody else does', async (t) => {
+test('only the handler of a running job can add a follow-up job under its ID', async (t) => {
   const jobs = new SimulatedJobs<number>();
   const added: boolean[] = [];
   const worker = jobs.work(async (task) => {
@@ -190,7 +190,7 @@ test('a handler adds the next job under its own id, and nobody else does', async
   );
 });
 
-test('wrong times are refused with their reasons', async (t) => {
+test('invalid times and schedules are rejected with a reason', async (t) => {
   const { queue, cluster } = new SimulatedJobs<string>();
   const refusals: readonly (readonly [object, RegExp])[] = [
     [{}, /exactly one of the options `everyMs` and `cron`/],
@@ -219,7 +219,7 @@ test('wrong times are refused with their reasons', async (t) => {
   t.throws(() => new JobQueue(cluster, 'jobs', { rateMs: 0 }), { message: /^Invalid rateMs/ });
 });
 
-test('a handler that is late still adds the next job, and one that is cancelled does not', async (t) => {
+test('a late handler can still add its follow-up job, but a canceled one cannot', async (t) => {
   for (const attemptsMax of [1, 5]) {
     const jobs = new SimulatedJobs<number>({ timeoutMs: 1000, retryMs: 60_000, attemptsMax });
     const worker = jobs.work(async (task) => {
@@ -235,7 +235,7 @@ test('a handler that is late still adds the next job, and one that is cancelled 
   }
 });
 
-test('a job that comes again is revived when it is dead, also if it was cancelled while it ran', async (t) => {
+test('a dead recurring job can be revived, even if it was canceled while running', async (t) => {
   const jobs = new SimulatedJobs<string>({ attemptsMax: 1 });
   const { queue } = jobs;
   await jobs.settle(queue.repeat('a', 'task', { everyMs: HOUR_MS }));

@@ -1,4 +1,4 @@
-/** `ringlet/jobs`, which rests on maps alone. */
+/** `ringlet/jobs` on every kind of store. The job queue uses only maps and transactions. */
 import { type JobHandler, JobQueue, NonRetryableError } from '../../../lib/adapters/jobs.ts';
 import type { RingletError } from '../../../lib/core/errors.ts';
 import { askUntil, within } from '../../helpers/runner/ask-until.ts';
@@ -26,7 +26,7 @@ async function workUntil<Task, Result>(
 export function testJobs(suite: Suite): void {
   const test = suite.needing('transactions');
 
-  test('workers of two stores do each job once', async (t, { one, other, name }) => {
+  test('workers of two stores run each job once', async (t, { one, other, name }) => {
     const queues = [one, other].map((store) => new JobQueue<number>(store, name));
     const done: number[] = [];
     await Promise.all(upTo(8).map((task) => queues[task % 2]!.add(task)));
@@ -38,7 +38,7 @@ export function testJobs(suite: Suite): void {
     t.deepEqual(done.sort(), upTo(8));
   });
 
-  test('a job is added in one step with an item, and its result is kept', async (t, stores) => {
+  test('a job is added atomically with an item, and its result is kept', async (t, stores) => {
     const { one, other, name } = stores;
     const [mine, theirs] = [new JobQueue<string>(one, name), new JobQueue<string>(other, name)];
     const orders = one.map<string>(`${name}orders`);
@@ -52,7 +52,7 @@ export function testJobs(suite: Suite): void {
     );
   });
 
-  test('a job that fails is tried again, and is dead in the end', async (t, stores) => {
+  test('a failing job is retried, and ends up in the dead-letter queue', async (t, stores) => {
     const options = { attemptsMax: 2, retryMs: 1 };
     const queue = new JobQueue<string>(stores.one, stores.name, options);
     const attempts: number[] = [];

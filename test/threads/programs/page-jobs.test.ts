@@ -1,4 +1,4 @@
-/** The panel "Jobs" in a real browser: a person looks at a queue, and changes its jobs. */
+/** The Jobs panel of the web UI in a real browser: inspecting a queue and changing its jobs. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { PageServer } from '../../../lib/page/server.ts';
@@ -9,7 +9,7 @@ import { needing } from '../../helpers/runner/wanting.ts';
 const command = findBrowser();
 const testWithBrowser = needing('chromium', command !== null, test.serial);
 
-testWithBrowser('a person looks at jobs, tries them again, cancels and removes them', async (t) => {
+testWithBrowser('a user can inspect, retry, cancel and remove jobs', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, threads: 1, durability: 'memory' });
   await using page = await PageServer.open(cluster);
   const browser = await TestBrowser.open(command!);

@@ -1,4 +1,7 @@
-/** Job queues with real threads and processes, which end in every way. The rest is in `test/sim/jobs/`. */
+/**
+ * Job queues on real threads and processes that exit, crash or are killed. The other tests of jobs
+ * are in `test/sim/jobs/`.
+ */
 import { once } from 'node:events';
 import path from 'node:path';
 import { Worker } from 'node:worker_threads';
@@ -45,7 +48,7 @@ function work(cluster: Cluster) {
   return { queue, begun, ended };
 }
 
-test('workers in two threads do each job once [slow]', async (t) => {
+test('workers in two threads run each job once [slow]', async (t) => {
   await using cluster = await Cluster.open(inMemory);
   using client = await connect(await cluster.client());
   const done: number[] = [];
@@ -65,7 +68,7 @@ test('workers in two threads do each job once [slow]', async (t) => {
   );
 });
 
-test('the job of a thread that has died goes on at once [slow]', async (t) => {
+test('the job of a thread that has died is reassigned immediately [slow]', async (t) => {
   await using cluster = await Cluster.open(inMemory);
   const port = await cluster.client();
   const program = `const { workerData, parentPort } = require('node:worker_threads');
@@ -82,7 +85,7 @@ test('the job of a thread that has died goes on at once [slow]', async (t) => {
   t.is(await begun.next(Boolean), 'a 2');
 });
 
-test('a worker ends with its cluster, and its job goes on at once when that opens again', async (t) => {
+test('a worker stops when its cluster closes, and its job runs immediately after the cluster is reopened', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await Cluster.open({ dataDir, nodes: 3, threads: 1 });
   const queue = new JobQueue<string>(first, 'jobs', options);
@@ -104,7 +107,7 @@ test('a worker ends with its cluster, and its job goes on at once when that open
   t.is(await work(cluster).begun.next(Boolean), 'a 2');
 });
 
-test('jobs of killed processes go on at once, and those of living ones stay through takeovers [slow]', async (t) => {
+test('jobs of killed processes are reassigned immediately, and live workers keep theirs across failovers [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await startHolder(t, dataDir, 'of the host');
   const alone = await startHolder(t, dataDir, 'killed alone');

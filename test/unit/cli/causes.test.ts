@@ -1,4 +1,7 @@
-/** Which faults make tests fail, found out by runs in which they meet only some of them. */
+/**
+ * The search that isolates the faults that make tests fail, by rerunning them with subsets of the
+ * faults.
+ */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import {
@@ -87,13 +90,13 @@ for (const isBlind of [false, true]) {
   );
 }
 
-test('a test with one bug is done after two steps, however many others there are', (t) => {
+test('the cause of a test with one bug is confirmed in two steps, however many other tests fail', (t) => {
   const bugs = Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`test ${at} end`, [9]]));
   // The request that came last is the likeliest.
   t.is(search(bugs, 10, false).stepCount, 2);
 });
 
-test('a test that fails by chance has no cause', (t) => {
+test('no cause is confirmed for a flaky test', (t) => {
   const found = new CauseSearch(['a'], askedIn('a', [suspectAt(1), suspectAt(2)]), [], () => false);
   for (let rounds = found.next(); rounds !== null; rounds = found.next()) {
     found.note(rounds.map(() => new Set()));
@@ -101,7 +104,7 @@ test('a test that fails by chance has no cause', (t) => {
   t.deepEqual(found.causes, []);
 });
 
-test('a request belongs to the test that its runner prints', (t) => {
+test('a request is matched to the test name that its runner prints', (t) => {
   const printed = {
     Vitest: 'test/a.test.ts > carts > shows a book',
     Jest: 'carts › shows a book',
@@ -118,7 +121,7 @@ test('a request belongs to the test that its runner prints', (t) => {
   t.false(isSameTest('carts', printed.Jest));
 });
 
-test('a fault that a line met for several tables is met alone', (t) => {
+test('a fault at one call site counts as a single fault even if it affects several tables', (t) => {
   const [first, other] = [suspectAt(1), suspectAt(2)];
   const asked = askedIn('saves', [first, { ...first, request: 'PutItem orders' }]);
   const cause = { suspect: first, tests: ['saves'] };

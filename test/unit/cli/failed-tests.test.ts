@@ -1,4 +1,4 @@
-/** The names of failed tests, in what the usual runners print. */
+/** Parsing the names and errors of failed tests from the output of common test runners. */
 import test from 'ava';
 import { failedTests, lastLines, reasonOf } from '../../../lib/try/failed-tests.ts';
 
@@ -86,23 +86,23 @@ FAIL`,
 };
 
 for (const [runner, [output, ...names]] of Object.entries(outputs)) {
-  test(`failed tests of ${runner}`, (t) => {
+  test(`the failed tests are found in the output of ${runner}`, (t) => {
     t.deepEqual(failedTests(output), names);
     t.deepEqual(failedTests(output.replaceAll('\n', '\r\n')), names);
   });
 }
 
-test('a file that fails as a whole is named if nothing else is', (t) => {
+test('a failed test file is reported only if no failed test is named', (t) => {
   t.deepEqual(failedTests('✖ /tests/a.test.js (5ms)'), ['/tests/a.test.js']);
 });
 
-test('output without names has last lines', (t) => {
+test('the last lines are used if the output names no failed test', (t) => {
   t.deepEqual(failedTests('all is lost\n'), []);
   t.deepEqual(lastLines('a\n\n\u001b[31mb\u001b[0m\r\nc\n\n', 2), ['b', 'c']);
   t.deepEqual(lastLines('a'.repeat(1000), 1), [`${'a'.repeat(200)}…`]);
 });
 
-test('of an error with a stack trace the message is taken', (t) => {
+test('only the message is extracted from an error with a stack trace', (t) => {
   const output = `Starting
 Error: connect ECONNREFUSED 127.0.0.1:8000
     at TCPConnectWrap.afterConnect (node:net:2021:16) {
@@ -114,7 +114,7 @@ Node.js v24.21.0`;
   t.deepEqual(lastLines(output, 2), ['Error: connect ECONNREFUSED 127.0.0.1:8000']);
 });
 
-test('the reason of a failure ends where the runner sums up', (t) => {
+test('the text of a failure ends at the summary of the runner', (t) => {
   const vitest = ` FAIL  a.test.ts > saves all
 AssertionError: expected 1 to be 2
  ❯ a.test.ts:9:2
@@ -128,7 +128,7 @@ AssertionError: expected 1 to be 2
   t.is(text, 'AssertionError: expected 1 to be 2\n ❯ a.test.ts:9:2');
 });
 
-test('values that Jest compares line by line are named', (t) => {
+test('the differing values are extracted from a Jest diff', (t) => {
   const jest = `  ● saves all
 
     expect(received).toEqual(expected) // deep equality

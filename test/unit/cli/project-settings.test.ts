@@ -1,4 +1,4 @@
-/** Where the tests of a project expect DynamoDB, as their settings say it. */
+/** Finding the DynamoDB ports and endpoint variables in a project's configuration files. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -16,7 +16,7 @@ const files: Readonly<Record<string, string>> = {
   'server.js': 'const port = 3002;',
 };
 
-test('ports and variables of a project are found, and no others', (t) => {
+test('the DynamoDB ports and endpoint variables of a project are found, and no others', (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-settings-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   for (const [name, text] of Object.entries(files)) fs.writeFileSync(path.join(folder, name), text);

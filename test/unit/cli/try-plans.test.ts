@@ -1,9 +1,9 @@
-/** The runs of `ringlet try`. */
+/** The plans of `ringlet try`, and its summary of untested faults. */
 import test from 'ava';
 import { plansOf } from '../../../lib/try/plans.ts';
 import { linesOfEnd } from '../../../lib/try/report.ts';
 
-test('no run refuses so many requests that tests take too long', (t) => {
+test('no plan throttles so many requests that tests would time out', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);
   t.is(Math.max(...shares), 0.2);
   t.true(shares.filter((share) => share > 0).length > 50);

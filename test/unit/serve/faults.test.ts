@@ -1,4 +1,4 @@
-/** Which requests meet faults. */
+/** The seeded sampling and the logging of injected faults. */
 import test from 'ava';
 import type { Cluster } from '../../../lib/index.ts';
 import type { DrawnFault, FaultOptions } from '../../../lib/serve/fault-options.ts';
@@ -20,7 +20,7 @@ async function drawOften(
 
 const countOf = (draws: readonly boolean[]) => draws.filter(Boolean).length;
 
-test('ten requests for an item have their share of faults, whatever the seed', async (t) => {
+test('ten requests for an item get faults at the configured rate, whatever the seed', async (t) => {
   for (let seed = 0; seed < 50; seed++) {
     for (const share of [0, 0.1, 0.5, 0.7, 1]) {
       const draws = await drawOften('throttled', { throttled: share }, seed, 30);
@@ -33,14 +33,14 @@ test('ten requests for an item have their share of faults, whatever the seed', a
   }
 });
 
-test('the first five requests for an item show a share of one half, whatever the seed', async (t) => {
+test('the first five requests for an item reflect a rate of one half, whatever the seed', async (t) => {
   for (let seed = 0; seed < 50; seed++) {
     const count = countOf(await drawOften('lostAnswers', { lostAnswers: 0.5 }, seed, 5));
     t.true(count === 2 || count === 3, `seed ${seed}: ${count}`);
   }
 });
 
-test('draws of one kind do not change those of another', async (t) => {
+test('the draws for one fault do not affect those for another', async (t) => {
   const alone = await drawOften('lostAnswers', { lostAnswers: 0.3 }, 7, 50);
   const faults = new Faults(cluster, 7);
   await faults.set({ lostAnswers: 0.3, throttled: 0.5 });
@@ -51,7 +51,7 @@ test('draws of one kind do not change those of another', async (t) => {
   t.deepEqual(together, alone);
 });
 
-test('what is sent for other items changes nothing for an item', async (t) => {
+test('requests for other items do not affect the faults of an item', async (t) => {
   const alone = await drawOften('throttled', { throttled: 0.3 }, 7, 50);
   const faults = new Faults(cluster, 7);
   await faults.set({ throttled: 0.3 });
@@ -67,7 +67,7 @@ test('what is sent for other items changes nothing for an item', async (t) => {
   t.true(others.includes(true));
 });
 
-test('a request that is sent again after a fault goes through, if that is asked for', async (t) => {
+test('with retriesSucceed, the retry of a failed request succeeds', async (t) => {
   const faults = new Faults(cluster, 1);
   await faults.set({ throttled: 1, lostAnswers: 1, partialBatches: 1, retriesSucceed: true });
   const kinds = ['throttled', 'lostAnswers'] as const;
@@ -94,7 +94,7 @@ test('a request that is sent again after a fault goes through, if that is asked 
   t.deepEqual(['a', 'a'].map(send), ['throttled', 'throttled']);
 });
 
-test('what requests met is counted and named, also after it was healed', async (t) => {
+test('injected faults are counted and listed, also after faults are turned off', async (t) => {
   const faults = new Faults(cluster, 1);
   await faults.set({ throttled: 1, staleReads: 1, latencyMs: 5 });
   faults.notes.requestCount += 3;

@@ -1,4 +1,4 @@
-/** The places of a program in the stack traces of Node.js. */
+/** Parsing call sites from the lines of Node.js stack traces. */
 import test from 'ava';
 import { placeIn } from '../../../lib/try/preload/preload.ts';
 

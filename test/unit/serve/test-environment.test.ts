@@ -1,4 +1,4 @@
-/** Where clients of a test go, and with which credentials. */
+/** The endpoints and credentials that the clients of a test find in the environment. */
 import os from 'node:os';
 import test from 'ava';
 import { leadClients } from '../../../lib/serve/test-environment.ts';
@@ -18,7 +18,7 @@ const led = {
   RINGLET_TESTING: '1.0 http://127.0.0.1:1 redis://127.0.0.1:2',
 };
 
-test('clients find the server, and no credentials but those for tests', (t) => {
+test('clients find the test server, and only dummy credentials', (t) => {
   const env = {
     HOME: '/users/ann',
     AWS_REGION: 'eu-west-1',
@@ -41,7 +41,7 @@ test('clients find the server, and no credentials but those for tests', (t) => {
   t.deepEqual(env as object, { ...led, HOME: '/users/ann', ...region });
 });
 
-test('an address that was set before stays, with its credentials', (t) => {
+test('an endpoint that was already set is kept, along with its credentials', (t) => {
   const given = {
     AWS_ENDPOINT_URL_DYNAMODB: 'http://127.0.0.1:3',
     AWS_ACCESS_KEY_ID: 'real',
@@ -56,7 +56,7 @@ test('an address that was set before stays, with its credentials', (t) => {
   t.like(cache, { ...led, ...cache });
 });
 
-test('a program that a test starts goes where the test goes', (t) => {
+test('a child process of a test uses the same server as the test', (t) => {
   const env: Record<string, string> = {};
   leadClients(env, server, '1.0');
   const before = { ...env };

@@ -1,4 +1,4 @@
-/** When the server of `ringlet/testing` is emptied. */
+/** When the server of `ringlet/testing` is reset between tests. */
 import test from 'ava';
 import { TestRuns } from '../../../lib/testing/test-server.ts';
 
@@ -10,7 +10,7 @@ function record() {
   return { calls, runs: new TestRuns({ heal: note('heal'), reset: note('reset') }) };
 }
 
-test('a test with parts is emptied once, at its end', async (t) => {
+test('the server is reset once for a test with subtests, when that test ends', async (t) => {
   const { calls, runs } = record();
   await runs.begin('order');
   for (const part of ['placed', 'found']) {
@@ -25,7 +25,7 @@ test('a test with parts is emptied once, at its end', async (t) => {
   t.deepEqual(calls, ['reset']);
 });
 
-test('the last of several tests side by side empties the tables, and the next one waits', async (t) => {
+test('the last of several concurrent tests resets the server, and the next test waits for that', async (t) => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const events: string[] = [];
   const reset = async () => {
@@ -42,7 +42,7 @@ test('the last of several tests side by side empties the tables, and the next on
   t.deepEqual(events, ['emptied', 'c begins']);
 });
 
-test('a failure is that of the test that has ended', async (t) => {
+test('a failed reset fails the test that has just ended', async (t) => {
   const reset = () => Promise.reject(new Error('no node'));
   const runs = new TestRuns({ heal: reset, reset });
   await runs.begin('a');

@@ -1,4 +1,4 @@
-/** Which requests of a tried program meet faults, and which changes they may miss. */
+/** Which requests get faults under `ringlet try`, and which writes a stale read may miss. */
 import test from 'ava';
 import type { Sender } from '../../../lib/serve/sender.ts';
 import { isInTest, Trial, type TrialOptions } from '../../../lib/try/trial/trial.ts';
@@ -27,7 +27,7 @@ const senderAt = (places: readonly string[], more = {}): Sender => ({
   },
 });
 
-test('files of tests are known by their names', (t) => {
+test('test files are recognized by their paths', (t) => {
   const tests = [
     ...[
       'src/cart.test.ts',
@@ -63,7 +63,7 @@ test('files of tests are known by their names', (t) => {
   for (const file of programs) t.false(isInTest(`${file}:3:1`), file);
 });
 
-test('what a test asks for itself meets no fault, unless there is no program', (t) => {
+test('requests from test code get no faults, unless there is no application code', (t) => {
   const byTest = senderAt(['cart.test.ts:7:3']);
   const byProgram = senderAt(['src/cart.ts:4:9', 'cart.test.ts:7:3']);
   const mayMeet = (trial: Trial, sender: Sender | null) =>
@@ -76,7 +76,7 @@ test('what a test asks for itself meets no fault, unless there is no program', (
   t.true(mayMeet(new Trial({ ...options, meetsTests: true }), byTest));
 });
 
-test('a request comes from the line that says what it is for', (t) => {
+test('a request is attributed to the innermost call site that is not a wrapper', (t) => {
   const places = ['src/db.ts:2:1', 'src/cart.ts:4:9', 'cart.test.ts:7:3'];
   const trial = new Trial({ ...options, wrappers: ['src/db.ts:2'] });
   trial.begin('PutItem', 'carts {}', senderAt(places), 0);
@@ -90,7 +90,7 @@ test('a request comes from the line that says what it is for', (t) => {
   );
 });
 
-test('a read misses what the same call of the program has written', (t) => {
+test('a stale read misses the writes of the same call into the application', (t) => {
   const trial = new Trial(options);
   const read = trial.begin('GetItem', 'a', senderAt(['src/a.ts:9:1', 'cart.test.ts:7:3']), 0);
   const writer = (place: string, more = {}) => senderAt(['src/a.ts:5:1', place], more);
@@ -105,7 +105,7 @@ test('a read misses what the same call of the program has written', (t) => {
   t.true(all.begin('GetItem', 'a', served('1.2'), 0).mayMiss(served('1.3')));
 });
 
-test('servers of single test processes have tables of their own', (t) => {
+test('the port of each test process has its own table namespace', (t) => {
   const { spaceOf } = new Trial(options);
   const usual = [
     'localhost:8000',
@@ -120,7 +120,7 @@ test('servers of single test processes have tables of their own', (t) => {
   t.deepEqual(['localhost:8001', '[::1]:8002'].map(spaceOf), ['8001', '8002']);
 });
 
-test('only the wanted requests meet their fault', (t) => {
+test('faults are injected only into the selected requests', (t) => {
   const wanted = { request: 'PutItem carts', place: 'src/cart.ts:4', test: 'orders' } as const;
   const trial = new Trial({ ...options, only: [{ fault: 'lostAnswers', ...wanted }] });
   const may = (operation: string, place: string, fault: 'lostAnswers' | 'staleReads', more = {}) =>
@@ -132,7 +132,7 @@ test('only the wanted requests meet their fault', (t) => {
   t.false(may('PutItem', 'src/cart.ts:4:9', 'lostAnswers', { test: 'another' }));
 });
 
-test('of 100,000 kinds of requests 20,000 are told apart [slow]', (t) => {
+test('only 20,000 of 100,000 distinct kinds of request are recorded [slow]', (t) => {
   const trial = new Trial(options);
   for (let index = 0; index < 100_000; index++) {
     trial.begin('PutItem', `table${index} {}`, null, 0);
