@@ -1,18 +1,20 @@
 /**
  * Builds `dist/`, the published form of the project: `npm run build`.
  *
- * - Modules are put together into few files. With a file for each module it takes twice as long to import
- *   the package, and each program has several megabytes more of memory.
- * - `dist/commonjs` is for programs that use `require`. It loads the same modules, and has type
- *   declarations of its own.
- * - `dist/examples` has the programs of `examples/` in JavaScript too, because Node.js does not run
- *   TypeScript in an installed package.
+ * - Modules are bundled into a few files. With one file per module, importing the package takes
+ *   twice as long and several more megabytes of memory.
+ * - The entry points, the command line and the test server's thread share their chunks. Worker
+ *   threads have a bundle of their own, because every thread of every cluster must load it.
+ * - `dist/commonjs` is for applications that use `require`. It loads the same modules, but has its
+ *   own type declarations.
+ * - `dist/examples` also has the examples as JavaScript, because Node.js does not run TypeScript in
+ *   an installed package.
  *
  * Options:
  *
- * - `--no-check` does not check types, which saves half of the time.
- * - `--if-missing` builds only while npm makes a package from a git URL, and only if there is no
- *   `dist/`. npm runs the same script at each `npm ci` in the project, where nobody needs `dist/`.
+ * - `--no-check` skips type checking, which halves the build time.
+ * - `--if-missing` builds only if npm is installing from a git URL and `dist/` does not exist. npm
+ *   runs the same script on every `npm ci` in a checkout, which does not need `dist/`.
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -28,7 +30,7 @@ const { exports: entries, version: packageVersion } = JSON.parse(
   fs.readFileSync('package.json', 'utf8'),
 );
 
-// What npm prints of a package can be the result of a command, so this goes elsewhere.
+// Scripts read the output of `npm pack`, so this message goes to stderr.
 console.error('Building ringlet, which takes some seconds …');
 fs.rmSync('dist', { recursive: true, force: true });
 runNode(
@@ -37,64 +39,125 @@ runNode(
   'tsconfig.build.json',
   ...(options.includes('--no-check') ? ['--noCheck'] : []),
 );
-// The only module that stays as it is: see `buildTestServer`.
+// This is the only module that is not bundled. See `buildTestServer`.
 const TESTING = 'lib/testing/testing.js';
-removeModules('dist/lib', 'dist/actors', 'dist/workers');
+removeFiles((file) => file.endsWith('.js') && file !== `dist/${TESTING}`);
+/**
+ * The library's chunks: what the command line needs to start, the rest of what the simulator can
+ * share (it must not load Node.js modules), and the code that runs a cluster on threads.
+ */
+const GROUP_PATTERNS = [/^lib\/core\/(base|config)\//, /^lib\/(core|api)\//, /^workers\//];
+const entryFiles = Object.values(entries)
+  .map((entry) => entry.default?.replace('./dist/', ''))
+  .filter((file) => file !== undefined && file !== TESTING);
 await bundle(
-  ...Object.values(entries)
-    .map((entry) => entry.default?.replace('./dist/', ''))
-    .filter((file) => file !== undefined && file !== TESTING),
+  [...entryFiles, 'lib/cli/main.js', 'lib/cli/sim/worker.js', 'lib/testing/test-thread.js'],
+  await chunkGroups(),
 );
-// Each of these runs alone, in a process or thread of its own. Together with the others they would make
-// more and smaller files.
-await bundle('workers/thread/thread-entry.js');
-await bundle('lib/testing/test-thread.js');
-await bundle('lib/cli/main.js', 'lib/cli/sim/worker.js');
+await bundle(['workers/thread/thread-entry.js']);
+const declarations = reachableDeclarations(Object.values(entries));
+removeFiles((file) => file.endsWith('.d.ts') && !declarations.has(file));
 buildCommonJs();
 await buildTestServer();
 await buildPreload();
 await buildPage();
 buildExamples();
+removeEmptyDirectories('dist');
 
 function runNode(...args) {
   execFileSync(process.execPath, args, { stdio: 'inherit' });
 }
 
-/** The compiler writes a file for each module, besides its declarations. */
-function removeModules(...folders) {
-  for (const folder of folders) {
-    for (const name of fs.readdirSync(folder, { recursive: true })) {
-      const file = path.posix.join(folder, name.replaceAll('\\', '/'));
-      if (file.endsWith('.js') && file !== `dist/${TESTING}`) fs.rmSync(file);
-    }
+/** Removes the matching files from the compiler's output for the source directories. */
+function removeFiles(isUnwanted) {
+  for (const found of fs.globSync('dist/{lib,actors,workers}/**/*.{js,ts}')) {
+    const file = found.replaceAll('\\', '/');
+    if (isUnwanted(file)) fs.rmSync(file);
   }
 }
 
-/** Writes these modules, and what they share into files of `dist/chunks`. */
-async function bundle(...names) {
-  await esbuild(
-    { entryPoints: names.map(sourceOf), splitting: true, format: 'esm' },
-    // A program that bundles this package again may have no address.
-    (file) => `import.meta.url?.replace(/[^/]*$/, ${JSON.stringify(file)})`,
+function removeEmptyDirectories(directory) {
+  for (const entry of fs.readdirSync(directory, { withFileTypes: true })) {
+    if (entry.isDirectory()) removeEmptyDirectories(path.join(directory, entry.name));
+  }
+  if (fs.readdirSync(directory).length === 0) fs.rmdirSync(directory);
+}
+
+/** Returns the declaration files that these entry points import, directly or not. */
+function reachableDeclarations(targets) {
+  const roots = targets.flatMap(
+    ({ types }) => types?.replace(/^.\/dist(\/commonjs)?/, 'dist') ?? [],
   );
+  const files = new Set(roots);
+  // The loop also visits the files that it adds to the set.
+  for (const file of files) {
+    const text = fs.readFileSync(file, 'utf8');
+    for (const [, name] of text.matchAll(/(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g)) {
+      files.add(path.posix.join(path.posix.dirname(file), `${name}.d.ts`));
+    }
+  }
+  return files;
+}
+
+/**
+ * Writes these modules, and puts the code that they share into `dist/chunks`.
+ *
+ * @param groups Sets of modules that must stay in one chunk. See `chunkGroups`.
+ */
+async function bundle(names, groups = []) {
+  const { outputFiles } = await esbuild(splitOptions(names), groups);
+  // If an application bundles this package again, `import.meta.url` may be undefined.
+  const urlOf = (file) => `import.meta.url?.replace(/[^/]*$/, ${JSON.stringify(file)})`;
+  writeBundles(outputFiles, 'esm', urlOf);
+}
+
+function splitOptions(names) {
+  return { entryPoints: names.map(sourceOf), splitting: true, format: 'esm' };
+}
+
+/**
+ * Divides the modules that `import 'ringlet'` loads into groups, each of which becomes one chunk.
+ *
+ * esbuild makes one chunk for each combination of entry points that use a module. Every entry point
+ * and subcommand uses another part of the library, which would split it into dozens of files and
+ * slow down its import. To prevent that, a module that imports one member of a group is made to
+ * import all of them.
+ */
+async function chunkGroups() {
+  const { inputs } = (await esbuild({ ...splitOptions(['lib/index.js']), metafile: true }))
+    .metafile;
+  const withImports = (roots) => {
+    const modules = new Set(roots);
+    for (const module of modules) {
+      for (const { path: imported, kind } of inputs[module].imports) {
+        if (kind === 'import-statement' && imported.endsWith('.ts')) modules.add(imported);
+      }
+    }
+    return modules;
+  };
+  const library = [...withImports(['lib/index.ts'])];
+  let grouped = new Set();
+  return GROUP_PATTERNS.map((pattern) => {
+    const group = withImports(library.filter((module) => pattern.test(module))).difference(grouped);
+    grouped = grouped.union(group);
+    return group;
+  });
 }
 
 function sourceOf(name) {
   return name.replace(/\.js$/, '.ts');
 }
 
-/**
- * Modules find other files by their own address. In a bundle they get the one that they would have
- * without it. The address of a module, such as `new URL('./worker.ts', import.meta.url)`, stays one that can be
- * read from the code: Next.js and others copy only the files of a package that they find like that.
- *
- * @param addressOf Makes code for the address of a file from its path relative to the file that has
- * the code.
- */
-async function esbuild(options, addressOf) {
-  // Not at the top: where nothing is built, it may not be installed.
+/** Bundles in memory. Pass the result's files to `writeBundles`. */
+async function esbuild(options, groups = []) {
+  // esbuild is imported here because it may not be installed when nothing is built.
   const { build } = await import('esbuild');
-  const { outputFiles } = await build({
+  const load = ({ path: file }) => {
+    const name = path.relative('.', file).replaceAll('\\', '/');
+    const text = fs.readFileSync(file, 'utf8');
+    return { contents: markUrls(name, text) + groupImports(name, text, groups), loader: 'ts' };
+  };
+  return build({
     bundle: true,
     packages: 'external',
     platform: 'node',
@@ -105,43 +168,65 @@ async function esbuild(options, addressOf) {
     chunkNames: 'chunks/[name]-[hash]',
     write: false,
     plugins: [
-      { name: 'addresses', setup: ({ onLoad }) => onLoad({ filter: /\.ts$/ }, noteAddress) },
+      { name: 'sources', setup: ({ onLoad }) => onLoad({ filter: /\.ts$/ }, load) },
       { name: 'files', setup: takeFileModule },
     ],
     ...options,
   });
+}
+
+/** Returns imports of all members of each other group from which a module imports something. */
+function groupImports(name, text, groups) {
+  // The command's entry file checks the Node.js version before it loads anything else.
+  if (name === 'lib/cli/main.ts') return '';
+  const imported = [...text.matchAll(/^(?:import|export) (?!type )[^;]*?from '(\.[^']+)';/gm)].map(
+    ([, module]) => path.posix.join(path.posix.dirname(name), module),
+  );
+  return groups
+    .filter((group) => !group.has(name) && imported.some((module) => group.has(module)))
+    .flatMap((group) =>
+      [...group].map((module) => `\nimport ${JSON.stringify(path.resolve(module))};`),
+    )
+    .join('');
+}
+
+/** Replaces each use of `import.meta.url` with a marker that `writeBundles` resolves. */
+function markUrls(name, text) {
+  return text
+    .replace(/new URL\('([^']*)\.ts', import\.meta\.url\)/g, (_, module) => {
+      const target = path.posix.join(path.posix.dirname(name), `${module}.js`);
+      return `new URL(URL_OF("${target}"))`;
+    })
+    .replaceAll('import.meta.url', `URL_OF("${name.replace(/\.ts$/, '.js')}")`);
+}
+
+/**
+ * Writes bundles in which each module has the URL that it would have without bundling, because
+ * modules use their URL to find other files. `new URL('./worker.ts', import.meta.url)` keeps its
+ * literal path, since Next.js and other tools deploy only the files that they can trace that way.
+ *
+ * @param urlOf Returns the code for a file's URL, given its path relative to the bundle.
+ */
+function writeBundles(outputFiles, format, urlOf) {
   for (const { path: file, text } of outputFiles) {
     const relative = (name) =>
       path.relative(path.dirname(file), path.resolve('dist', name)).replaceAll('\\', '/');
     const code = text
-      .replace(/new URL\(ADDRESS_OF\("(.*?)"\)\)/g, (code, name) =>
-        options.format === 'esm' ? `new URL("${relative(name)}", import.meta.url)` : code,
+      .replace(/new URL\(URL_OF\("(.*?)"\)\)/g, (code, name) =>
+        format === 'esm' ? `new URL("${relative(name)}", import.meta.url)` : code,
       )
-      .replace(/ADDRESS_OF\("(.*?)"\)/g, (_, name) => addressOf(relative(name)));
+      .replace(/URL_OF\("(.*?)"\)/g, (_, name) => urlOf(relative(name)));
     write(file, code);
   }
 }
 
-function noteAddress({ path: file }) {
-  const text = fs.readFileSync(file, 'utf8');
-  if (!text.includes('import.meta.url')) return null;
-  const name = path.relative('.', file).replaceAll('\\', '/').replace(/\.ts$/, '.js');
-  const contents = text
-    .replace(/new URL\('([^']*)\.ts', import\.meta\.url\)/g, (_, module) => {
-      const target = path.posix.join(path.posix.dirname(name), `${module}.js`);
-      return `new URL(ADDRESS_OF("${target}"))`;
-    })
-    .replaceAll('import.meta.url', `ADDRESS_OF("${name}")`);
-  return { contents, loader: 'ts' };
-}
-
 /**
- * An `import` of `node:fs` asks for each of its members, and some load further modules then: streams,
- * promises and readline. Each thread would do that. So a bundle takes the module as `require` does.
+ * Makes bundles load `node:fs` the way `require` does. An `import` reads every member, and some
+ * getters load further modules (streams, promises and readline), which every thread would pay for.
  */
 function takeFileModule({ onResolve, onLoad }) {
   const namespace = 'files';
-  // Without the comments the bundler would keep members that nobody imports.
+  // The annotation lets the bundler drop the members that are not imported.
   const lines = Object.keys(fs).map(
     (name) => `export const ${name} = /* @__PURE__ */ member('${name}');`,
   );
@@ -156,40 +241,36 @@ function takeFileModule({ onResolve, onLoad }) {
 }
 
 /**
- * Writes modules and type declarations for programs that use `require`. TypeScript takes the kind
- * of a module from the nearest `package.json`, so these programs need declarations of their own.
+ * Writes modules and type declarations for applications that use `require`. TypeScript takes a
+ * module's format from the nearest `package.json`, so they need their own copy of the declarations.
  */
 function buildCommonJs() {
   const folder = 'dist/commonjs';
   fs.mkdirSync(folder);
   fs.writeFileSync(`${folder}/package.json`, '{ "type": "commonjs" }\n');
   const targets = Object.values(entries).flatMap((entry) => entry.require ?? []);
-  const declarations = new Set(targets.map(({ types }) => types.replace(folder, 'dist')));
-  // The loop also visits the declarations that are added to the set on the way.
-  for (const file of declarations) {
-    const text = fs.readFileSync(file, 'utf8');
-    for (const [, name] of text.matchAll(/(?:from |import[ (])['"](\.[^'"]+)\.[jt]s['"]/g)) {
-      declarations.add(path.posix.join(path.posix.dirname(file), `${name}.d.ts`));
-    }
-    write(path.posix.join(folder, path.posix.relative('dist', file)), text);
+  for (const file of reachableDeclarations(targets)) {
+    write(path.posix.join(folder, path.posix.relative('dist', file)), fs.readFileSync(file));
   }
   for (const { default: file } of targets) {
     const module = path.posix.relative(path.posix.dirname(file), file.replace(folder, 'dist'));
-    // This takes the `require` of Node.js. Jest has its own, which cannot load ES modules.
+    // Use the `require` of Node.js, because Jest's own cannot load ES modules.
     const load = "process.getBuiltinModule('node:module').createRequire(__filename)";
     write(file, `module.exports = ${load}('${module}');\n`);
   }
 }
 
 /**
- * Writes the module of `ringlet/testing` that Jest loads. Jest refuses ES modules, so this is CommonJS
- * without any. ES modules import the same file, so that a process has one server.
+ * Writes the part of `ringlet/testing` that Jest loads. Jest cannot load ES modules, so this is a
+ * self-contained CommonJS file. ES modules import the same file, so a process has only one server.
  */
 async function buildTestServer() {
   const module = 'lib/testing/test-server.js';
   const file = `dist/commonjs/${module}`;
-  await esbuild(
-    { entryPoints: [sourceOf(module)], format: 'cjs', outdir: 'dist/commonjs' },
+  const options = { entryPoints: [sourceOf(module)], format: 'cjs', outdir: 'dist/commonjs' };
+  writeBundles(
+    (await esbuild(options)).outputFiles,
+    'cjs',
     (name) =>
       `require('node:url').pathToFileURL(require('node:path').join(__dirname, '${name}')).href`,
   );
@@ -200,8 +281,8 @@ async function buildTestServer() {
 }
 
 /**
- * Writes the module that `ringlet try` loads into the programs that it tries. They may run in older releases of Node.js than
- * this package, and in those without ES modules.
+ * Writes the module that `ringlet try` preloads into the processes under test. They may run on an
+ * older Node.js than this package requires, so it is CommonJS for Node.js 16.
  */
 async function buildPreload() {
   const name = 'lib/try/preload/preload';
@@ -218,7 +299,7 @@ async function buildPreload() {
   fs.cpSync('lib/try/preload/python', 'dist/lib/try/preload/python', { recursive: true });
 }
 
-/** Puts the code of each page into one file, beside the files that the pages are served with: see `lib/page/files.ts`. */
+/** Bundles each script of the web UI, next to its HTML and CSS. See `lib/page/files.ts`. */
 async function buildPage() {
   const folder = 'lib/page/browser';
   const { build } = await import('esbuild');
@@ -245,7 +326,7 @@ async function buildPage() {
  * its name.
  */
 function buildExamples() {
-  // Those in folders of their own import nothing of this project, and are copied as they are.
+  // The examples in subdirectories import nothing from this project, and ship unchanged.
   for (const name of ['shop', 'limits']) fs.rmSync(`dist/examples/${name}`, { recursive: true });
   for (const source of fs.readdirSync('examples').filter((name) => name.endsWith('.ts'))) {
     const name = path.parse(source).name;

@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import test from 'ava';
+import ts from 'typescript';
 import { readText } from '../helpers/project/project-files.ts';
 import { describeSurfaces } from './api.ts';
 import { moduleChecks, publintCheck, typeCheck } from './checks.ts';
@@ -14,6 +15,7 @@ import { createRun } from './run.ts';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-package-'));
 const consumer = path.join(folder, 'consumer');
+const installed = path.join(consumer, 'node_modules/ringlet');
 const run = createRun(consumer);
 let tarball: string;
 
@@ -32,7 +34,41 @@ for (const { title, advice, check } of [typeCheck, ...moduleChecks, publintCheck
 }
 
 test('the API records and the API reference match the package', (t) => {
-  for (const { record, text } of describeSurfaces(path.join(consumer, 'node_modules/ringlet'))) {
+  for (const { record, text } of describeSurfaces(installed)) {
     t.is(text, readText(record), 'If the change is intended, run `npm run docs`.');
   }
+});
+
+test('an entry point imports every declaration file of the package', (t) => {
+  const { exports } = JSON.parse(readText('package.json')) as {
+    exports: Record<string, { types?: string; require?: { types: string } }>;
+  };
+  const roots = Object.values(exports)
+    .flatMap((entry) => [entry.types ?? [], entry.require?.types ?? []].flat())
+    .map((file) => path.join(installed, file));
+  const program = ts.createProgram(roots, {
+    module: ts.ModuleKind.NodeNext,
+    noLib: true,
+    types: [],
+  });
+  const files = fs.globSync('dist/**/*.d.ts', { cwd: installed });
+  t.true(files.length > roots.length);
+  t.deepEqual(
+    files.filter((file) => program.getSourceFile(path.join(installed, file)) === undefined),
+    [],
+  );
+});
+
+test('a module is in at most two of the ES module bundles', (t) => {
+  const counts = new Map<string, number>();
+  for (const file of fs.globSync('dist/{chunks,lib,workers}/**/*.js', { cwd: installed })) {
+    // esbuild starts each module of a bundle with a comment that names it.
+    const names = fs.readFileSync(path.join(installed, file), 'utf8').match(/^\/\/ \S+\.ts$/gm);
+    for (const name of new Set(names)) counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  t.is(counts.get('// actors/node.ts'), 2);
+  t.deepEqual(
+    [...counts].filter(([, count]) => count > 2),
+    [],
+  );
 });

@@ -19,6 +19,6 @@ process.on('exit', () => {
   const costly = ['node:child_process', 'node:net', 'node:http'];
   if (!isMainThread) costly.push('node:crypto');
   const found = costly.filter((name) => loaded.has(name));
-  const size = files <= (isMainThread ? 40 : 5) ? 'few files' : `${files} files`;
+  const size = files <= (isMainThread ? 30 : 5) ? 'few files' : `${files} files`;
   writeSync(1, `${isMainThread ? 'program' : 'thread'}: ${[size, ...found].join(', ')}\n`);
 });
