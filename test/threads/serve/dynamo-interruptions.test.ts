@@ -6,9 +6,10 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { pause, repeat } from '../../../lib/serve/background.ts';
-import { ChangeLog, Sequence } from '../../../lib/serve/dynamo/changes/change-log.ts';
+import { ChangeLog } from '../../../lib/serve/dynamo/changes/change-log.ts';
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
 import { RecentChanges } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
+import { Sequence } from '../../../lib/serve/dynamo/changes/sequence.ts';
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { TableNamespaces } from '../../../lib/serve/dynamo/table-namespaces.ts';
 import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';

@@ -8,9 +8,9 @@
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type ClusterMap, type ItemKey, isRingletError } from '../../../index.ts';
-import type { DynamoCluster } from '../tables/dynamo-cluster.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
+import type { Sequence } from './sequence.ts';
 
 /** An item before and after a change. An image is `null` if the item did not exist. */
 export interface Change {
@@ -30,9 +30,6 @@ export const CHANGE_TTL_MS = 24 * 3_600_000;
 
 /** The map group that holds all changes of a table, ordered by sequence number. */
 const GROUP = 'changes';
-
-/** The size of the range of sequence numbers that a process allocates at a time. */
-const RANGE = 2 ** 30;
 
 /** A change log entry whose write is in flight. */
 export interface PendingChange {
@@ -135,48 +132,4 @@ function keyOf(number: number): readonly [string, string] {
 
 function numberOf(key: string | Uint8Array): number {
   return Number(typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
-}
-
-/**
- * Generates the sequence numbers of changes. They increase even across restarts and do not depend
- * on a clock, because each process allocates a new range from a counter in the cluster.
- */
-export class Sequence {
-  private readonly starts: ClusterMap<number>;
-  private last = 0;
-  private end = 0;
-  private beginning: Promise<void> | null = null;
-
-  constructor(cluster: DynamoCluster) {
-    this.starts = cluster.map('dynamodb sequence');
-  }
-
-  /**
-   * Allocates a new range if necessary. The caller must call {@link next} directly afterward,
-   * without another `await`.
-   */
-  async ready(): Promise<void> {
-    while (this.last >= this.end) {
-      this.beginning ??= this.begin().finally(() => {
-        this.beginning = null;
-      });
-      await this.beginning;
-    }
-  }
-
-  /** Allocates and returns the next sequence number. */
-  next(): number {
-    return ++this.last;
-  }
-
-  /** A number greater than all sequence numbers allocated so far. */
-  get limit(): number {
-    return this.last + 1;
-  }
-
-  private async begin(): Promise<void> {
-    const range = await this.starts.update('ranges', (count = 0) => count + 1);
-    this.last = range * RANGE;
-    this.end = this.last + RANGE - 1;
-  }
 }

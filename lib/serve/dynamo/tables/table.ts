@@ -4,8 +4,9 @@
  */
 
 import { attempt, pause } from '../../background.ts';
-import { CHANGE_TTL_MS, type Change, ChangeLog, type Sequence } from '../changes/change-log.ts';
+import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
 import { sweepExpired } from '../changes/expiry-sweep.ts';
+import type { Sequence } from '../changes/sequence.ts';
 import { mapIndexesOf } from './item-codec.ts';
 import { ItemCounts } from './item-counts.ts';
 import type { SecondaryIndex } from './secondary-index.ts';
