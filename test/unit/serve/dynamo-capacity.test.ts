@@ -16,7 +16,8 @@ import {
 import type { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { SecondaryIndex } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
-import { itemSize, PageSize } from '../../../lib/serve/dynamo/values/item-size.ts';
+import { itemSize } from '../../../lib/serve/dynamo/values/item-size.ts';
+import { PageSize } from '../../../lib/serve/dynamo/values/page-size.ts';
 
 const KB = 1024;
 

@@ -25,7 +25,8 @@ import { type KeyRange, sortPartsOf } from '../tables/secondary-index.ts';
 import type { Table } from '../tables/table.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { equalValues } from '../values/compare.ts';
-import { itemSize, PageSize } from '../values/item-size.ts';
+import { itemSize } from '../values/item-size.ts';
+import { PageSize } from '../values/page-size.ts';
 import { type CapacityMode, consumed, readUnits } from './capacity.ts';
 import { type StartKey, shownBy, type View, viewOf } from './views.ts';
 
