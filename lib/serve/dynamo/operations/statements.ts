@@ -8,12 +8,12 @@ import { findItem } from '../partiql/find-keys.ts';
 import { readStatement, type Select, type Statement } from '../partiql/statement.ts';
 import { toWrite, type Write } from '../partiql/to-write.ts';
 import {
-  type NamedRequest,
   type PreparedRequest,
   type RequestContext,
   type RequestTarget,
   withFaults,
 } from '../request-faults.ts';
+import type { NamedRequest } from '../request-names.ts';
 import type {
   BatchExecuteStatement,
   ExecuteStatement,
