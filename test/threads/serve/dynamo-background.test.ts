@@ -3,14 +3,14 @@ import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterMap, RingletError } from '../../../lib/index.ts';
 import { ReplicationLag } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
-import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';
-import { updateTable } from '../../../lib/serve/dynamo/operations/tables.ts';
 import {
   queryIndex,
   queryTable,
   scanIndex,
   scanTable,
-} from '../../../lib/serve/dynamo/operations/views.ts';
+} from '../../../lib/serve/dynamo/operations/item-listings.ts';
+import { getRecords, getShardIterator } from '../../../lib/serve/dynamo/operations/streams.ts';
+import { updateTable } from '../../../lib/serve/dynamo/operations/tables.ts';
 import { Catalog } from '../../../lib/serve/dynamo/tables/catalog.ts';
 import type { DynamoCluster } from '../../../lib/serve/dynamo/tables/dynamo-cluster.ts';
 import { keyOfItem, sortBytes } from '../../../lib/serve/dynamo/tables/key-schema.ts';
