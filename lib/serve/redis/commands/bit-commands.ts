@@ -7,14 +7,13 @@ import type { Items } from '../items.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { NO_EXPIRY } from '../stored-value.ts';
+import { readInteger, wordOf } from './arguments.ts';
 import {
   type CommandTable,
   grown,
   type KeyCommand,
-  readInteger,
   reading,
   syntaxError,
-  wordOf,
   writing,
 } from './command.ts';
 

@@ -1,15 +1,17 @@
-/** The types that define a Redis command, and helpers that parse command arguments. */
-
+/**
+ * The types that define a Redis command, and the helpers that create commands and find their keys.
+ */
 import type { Items } from '../items.ts';
-import { DATABASE_COUNT, keyName } from '../key-names.ts';
+import { keyName } from '../key-names.ts';
 import type { Keyspace } from '../keyspace.ts';
 import type { PubSub, Subscriber } from '../pub-sub.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import type { Cursors } from '../scan-cursors.ts';
-import type { ExpiryMs, StoredValue } from '../stored-value.ts';
+import type { StoredValue } from '../stored-value.ts';
 import type { Caller } from '../task.ts';
 import type { WatchedKeys } from '../watched-keys.ts';
+import { wordOf } from './arguments.ts';
 
 interface CommandBase {
   /** The number of arguments, including the command name. A negative arity is a minimum. */
@@ -247,39 +249,6 @@ export function checkArity(name: string, { arity }: CommandBase, { length }: Req
   if (arity < 0 ? length < -arity : length !== arity) throw wrongArity(name);
 }
 
-/** Returns an argument in uppercase, for comparison with an option name. */
-export function wordOf(argument: Buffer): string {
-  return argument.toString('latin1', 0, 64).toUpperCase();
-}
-
-/**
- * Parses a database index.
- * @throws {ReplyError}
- */
-export function readDatabase(argument: Buffer): number {
-  const database = readInteger(argument);
-  if (database >= 0n && database < DATABASE_COUNT) return Number(database);
-  throw new ReplyError('ERR DB index is out of range');
-}
-
-const INTEGER_MIN = -(2n ** 63n);
-const INTEGER_MAX = 2n ** 63n - 1n;
-
-export function isInteger(value: bigint): boolean {
-  return INTEGER_MIN <= value && value <= INTEGER_MAX;
-}
-
-/**
- * Parses a signed 64-bit integer. Like Redis, it accepts only the canonical spelling.
- * @throws {ReplyError}
- */
-export function readInteger(argument: Uint8Array): bigint {
-  const text = argument.length > 20 ? '' : Buffer.from(argument).toString('latin1');
-  const value = /^(?:0|-?[1-9]\d*)$/.test(text) ? BigInt(text) : INTEGER_MAX + 1n;
-  if (isInteger(value)) return value;
-  throw new ReplyError('ERR value is not an integer or out of range');
-}
-
 /**
  * The maximum size of a string that a command may create. The cluster's value limit is usually
  * lower.
@@ -297,40 +266,4 @@ export function grown(present: Uint8Array, length: number): Buffer {
   const bytes = Buffer.alloc(Math.max(present.length, length));
   bytes.set(present);
   return bytes;
-}
-
-/**
- * The expiry options of `SET`, each with its unit in milliseconds and whether it is relative to
- * now.
- */
-export const timeUnits: Readonly<
-  Record<string, { readonly ms: number; readonly isRelative: boolean }>
-> = {
-  EX: { ms: 1000, isRelative: true },
-  PX: { ms: 1, isRelative: true },
-  EXAT: { ms: 1000, isRelative: false },
-  PXAT: { ms: 1, isRelative: false },
-};
-
-/**
- * Parses an expiry argument into a Unix time in milliseconds.
- * @throws {ReplyError}
- */
-export function readExpiry(
-  argument: Buffer,
-  unit: string,
-  nowMs: number,
-  command: string,
-): ExpiryMs {
-  const { ms, isRelative } = timeUnits[unit]!;
-  const value = readInteger(argument) * BigInt(ms);
-  const endMs = value + (isRelative ? BigInt(nowMs) : 0n);
-  if (isInteger(value) && isInteger(endMs)) {
-    return endMs > Number.MAX_SAFE_INTEGER ? endMs : Number(endMs);
-  }
-  throw invalidExpiry(command);
-}
-
-export function invalidExpiry(command: string): ReplyError {
-  return new ReplyError(`ERR invalid expire time in '${command}' command`);
 }

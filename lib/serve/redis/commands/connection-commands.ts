@@ -9,17 +9,15 @@ import { isSubscribed } from '../pub-sub.ts';
 import { type Reply, ReplyError, ReplyMap, ReplyText } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { WatchedKeys } from '../watched-keys.ts';
+import { readDatabase, readInteger, wordOf } from './arguments.ts';
 import {
   type ClientState,
   type CommandFamily,
   type CommandTable,
   type ConnectionCommand,
   onConnection,
-  readDatabase,
-  readInteger,
   subcommands,
   syntaxError,
-  wordOf,
   wrongArity,
 } from './command.ts';
 import { matchesGlob } from './glob.ts';

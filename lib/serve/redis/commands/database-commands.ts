@@ -6,15 +6,14 @@
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
+import { readInteger, wordOf } from './arguments.ts';
 import {
   type CommandTable,
   type DatabaseCommand,
   type DatabaseContext,
   namesOf,
   onDatabase,
-  readInteger,
   syntaxError,
-  wordOf,
 } from './command.ts';
 import { literalStart } from './glob.ts';
 import { boundsOf, holdKey, matches, runScan } from './scan.ts';

@@ -9,15 +9,13 @@ import {
 import type { Items } from '../items.ts';
 import { type Reply, ReplyError, ReplyMap, ReplyPairs } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
+import { isInteger, readInteger, wordOf } from './arguments.ts';
 import {
   type CommandTable,
-  isInteger,
   type KeyCommand,
   nameOf,
-  readInteger,
   reading,
   syntaxError,
-  wordOf,
   writing,
   wrongArity,
 } from './command.ts';

@@ -6,13 +6,13 @@ import { hostTime } from '../../../../workers/system/host-time.ts';
 import { databaseOf } from '../key-names.ts';
 import { type Reply, ReplyText } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
+import { wordOf } from './arguments.ts';
 import {
   type ClientState,
   type CommandFamily,
   type DatabaseContext,
   onConnection,
   onDatabase,
-  wordOf,
 } from './command.ts';
 import { REDIS_VERSION } from './connection-commands.ts';
 

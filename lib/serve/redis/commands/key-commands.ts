@@ -13,17 +13,14 @@ import {
   NO_EXPIRY,
   type StoredValue,
 } from '../stored-value.ts';
+import { readDatabase, readExpiry, readInteger, wordOf } from './arguments.ts';
 import {
   type CommandTable,
   type KeyCommand,
-  readDatabase,
-  readExpiry,
-  readInteger,
   reading,
   subcommands,
   syntaxError,
   typeOf,
-  wordOf,
   writing,
 } from './command.ts';
 

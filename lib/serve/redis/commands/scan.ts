@@ -10,7 +10,8 @@ import type { Reply } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import type { FoundKey, Page, Position, Range } from '../scan-cursors.ts';
 import type { Caller } from '../task.ts';
-import { type DatabaseContext, readInteger, syntaxError, typeOf, wordOf } from './command.ts';
+import { readInteger, wordOf } from './arguments.ts';
+import { type DatabaseContext, syntaxError, typeOf } from './command.ts';
 import { literalStart, matchesGlob } from './glob.ts';
 
 const SCAN_COUNT_DEFAULT = 10;

@@ -7,6 +7,7 @@ import { keyIn } from '../key-names.ts';
 import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { type RunCommand, type Script, Scripts } from '../scripts.ts';
+import { readInteger } from './arguments.ts';
 import {
   type Command,
   type CommandFamily,
@@ -15,7 +16,6 @@ import {
   nameOf,
   namesOf,
   onConnection,
-  readInteger,
   reading,
   subcommands,
   writing,

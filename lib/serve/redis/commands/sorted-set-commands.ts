@@ -6,15 +6,8 @@ import type { Items } from '../items.ts';
 import { itemsOf, type Reply, ReplyDouble, ReplyError, ReplyPairs } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { decodeFields, encodeFields, NO_EXPIRY } from '../stored-value.ts';
-import {
-  type CommandTable,
-  type KeyCommand,
-  readInteger,
-  reading,
-  syntaxError,
-  wordOf,
-  writing,
-} from './command.ts';
+import { readInteger, wordOf } from './arguments.ts';
+import { type CommandTable, type KeyCommand, reading, syntaxError, writing } from './command.ts';
 
 interface Member {
   readonly name: string;

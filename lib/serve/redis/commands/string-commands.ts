@@ -5,17 +5,19 @@ import { type Reply, ReplyError } from '../reply.ts';
 import type { Request } from '../request-parser.ts';
 import { type ExpiryMs, NO_EXPIRY, type StoredValue } from '../stored-value.ts';
 import {
-  type CommandTable,
-  grown,
   invalidExpiry,
   isInteger,
-  type KeyCommand,
   readExpiry,
   readInteger,
-  reading,
-  syntaxError,
   timeUnits,
   wordOf,
+} from './arguments.ts';
+import {
+  type CommandTable,
+  grown,
+  type KeyCommand,
+  reading,
+  syntaxError,
   writing,
   wrongArity,
 } from './command.ts';
