@@ -2,19 +2,11 @@
  * The `cjson` library for Redis scripts. Like all Lua strings here, its strings are binary strings
  * that hold UTF-8.
  */
-import type { Operators } from './operators.ts';
-import {
-  formatNumber,
-  LuaError,
-  NULL,
-  Table,
-  toNumber,
-  toText,
-  typeName,
-  type Value,
-} from './values.ts';
 
-const DEPTH_MAX = 1000;
+import { DEPTH_MAX, JsonReader } from './json-reader.ts';
+import type { Operators } from './operators.ts';
+import { formatNumber, LuaError, NULL, Table, toText, typeName, type Value } from './values.ts';
+
 /** A longer array is rejected as too sparse if more than half of its elements are missing. */
 const SPARSE_LENGTH_MAX = 10;
 
@@ -82,95 +74,4 @@ function lengthOf(keys: readonly Value[]): number {
 /** Quotes a string as `cjson` does, which also escapes `/` and the DEL character. */
 function quote(text: string): string {
   return JSON.stringify(text).replaceAll('/', '\\/').replaceAll('\x7f', '\\u007f');
-}
-
-/**
- * A JSON parser that is as lenient as `cjson`: strings may contain control characters, and numbers
- * may use any C syntax.
- */
-class JsonReader {
-  private readonly text: string;
-  private at = 0;
-
-  constructor(text: string) {
-    this.text = text;
-  }
-
-  /** @throws {LuaError} */
-  read(): Value {
-    const value = this.value(0);
-    return this.next === '' ? value : this.fail('the end');
-  }
-
-  private fail(expected: string): never {
-    throw new LuaError(`Expected ${expected} but found invalid token at character ${this.at + 1}`);
-  }
-
-  private match(pattern: RegExp): string {
-    pattern.lastIndex = this.at;
-    const [found] = pattern.exec(this.text) ?? [''];
-    this.at += found.length;
-    return found;
-  }
-
-  /** Skips whitespace and returns the next character, or '' at the end. */
-  private get next(): string {
-    this.match(/[ \t\r\n]*/y);
-    return this.text[this.at] ?? '';
-  }
-
-  private accept(sign: string): boolean {
-    const isThere = this.next === sign;
-    if (isThere) this.at++;
-    return isThere;
-  }
-
-  private value(depth: number): Value {
-    if (depth > DEPTH_MAX) throw new LuaError('Found too many nested data structures');
-    if (this.accept('"')) return this.quoted();
-    if (this.accept('[')) {
-      const list: Value[] = [];
-      this.members(']', () => list.push(this.value(depth + 1)));
-      return Table.of({}, list);
-    }
-    if (this.accept('{')) {
-      const table = new Table();
-      this.members('}', () => {
-        const name = this.accept('"') ? this.quoted() : this.fail('object key string');
-        if (!this.accept(':')) this.fail('colon');
-        table.set(name, this.value(depth + 1));
-      });
-      return table;
-    }
-    const start = this.at;
-    const word = this.match(/[-+]?\w[\w.+-]*/y);
-    if (word === 'null') return NULL;
-    if (word === 'true' || word === 'false') return word === 'true';
-    const number = toNumber(word);
-    if (number !== undefined) return number;
-    this.at = start;
-    return this.fail('value');
-  }
-
-  private members(end: string, read: () => void): void {
-    if (this.accept(end)) return;
-    do read();
-    while (this.accept(','));
-    if (!this.accept(end)) this.fail(`comma or ${end}`);
-  }
-
-  /** Parses a string after its opening quote. Escapes such as `\\u00e9` are converted to UTF-8. */
-  private quoted(): string {
-    let text = '';
-    for (;;) {
-      text += this.match(/[^"\\\0]*/y);
-      if (this.text[this.at] === '"') {
-        this.at++;
-        return text;
-      }
-      const escaped = this.match(/(?:\\u[\da-f]{4})+|\\["\\/bfnrt]/iy);
-      if (escaped === '') this.fail('value');
-      text += Buffer.from(JSON.parse(`"${escaped}"`) as string).toString('latin1');
-    }
-  }
 }
