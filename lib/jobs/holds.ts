@@ -12,7 +12,7 @@ import type { QueueSettings } from './options.ts';
 /** A worker writes this again and again. It holds its jobs as long as this exists. */
 export interface WorkerRecord {
   readonly leaseMs: number;
-  /** The term of the keeper that it has reached last: see `KeeperTerm`. */
+  /** The term of the keeper that it has reached last: see `SequencerEpoch`. */
   readonly term: number;
   readonly isBeside: boolean;
   readonly process: ProcessName;

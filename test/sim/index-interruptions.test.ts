@@ -9,7 +9,7 @@ import { findItem, headOf } from '../../lib/api/map/item.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { bytes, type ClusterMap, type IndexOptions } from '../../lib/index.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
-import { replaceKeeper } from '../helpers/cluster/replace-keeper.ts';
+import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 
@@ -25,7 +25,7 @@ const settings = settingsOf({ n: 3, r: 2, w: 2 });
 /** A map `m` with the items `a` and `b`, and without an index. */
 async function open() {
   const cluster = openSmallCluster();
-  const keeper = replaceKeeper(cluster);
+  const sequencer = replaceSequencer(cluster);
   const plain = cluster.map<Value>('m');
   await cluster.settle(
     plain.setMany([
@@ -39,12 +39,13 @@ async function open() {
   const range = { from: ENTRIES as RecordKey, to: keyAfterPrefix(ENTRIES) as RecordKey };
   const scan = { ...range, order: 'ascending', limit: 1000, keysOnly: true } as const;
   return {
-    ...{ cluster, plain, declare, list, ...keeper },
+    ...{ cluster, plain, declare, list, ...sequencer },
     listed: (map = plain, index = 'v') => cluster.settle(list(map, index)),
     /** The entries that the nodes hold, whether their items agree or not. */
     async countEntries() {
       await cluster.run(20);
-      return (await cluster.settle(listOf(scanRecords(keeper.environment, scan, settings)))).length;
+      return (await cluster.settle(listOf(scanRecords(sequencer.environment, scan, settings))))
+        .length;
     },
   };
 }
@@ -203,7 +204,7 @@ test('an index gets the items that are written as bytes of its codec, at any mom
       cluster.settle(cluster.map('m', { codec: bytes }).set('a', codec.encode({ v: 1 })));
     await interrupt(cluster, list(map), write);
     // The next process has to learn it too.
-    replaceKeeper(cluster);
+    replaceSequencer(cluster);
     t.deepEqual(await listed(cluster.map<Value>('m', { codec })), ['a 1', 'b 2'], moment);
   });
 });
@@ -255,7 +256,7 @@ test('a later process finishes the removal of an index, and leaves the other ind
   const { cluster, declare, listed, items, countEntries } = await open();
   await listed(declare({ v: 'v', w: 'v', x: 'v' }));
   for (const name of ['v', 'x']) await cluster.settle(items.indexes.drop('m', name, settings));
-  replaceKeeper(cluster);
+  replaceSequencer(cluster);
   const later = cluster.map<Value>('m');
   for (const [name, count] of [
     ['v', 4],

@@ -3,7 +3,7 @@
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
-import { ItemKeeper, type NewValue, REMOVAL } from '../../lib/api/map/item-keeper.ts';
+import { type NewValue, REMOVAL, Sequencer } from '../../lib/api/map/sequencer.ts';
 import { run } from '../../lib/api/map/steps.ts';
 import { ItemWatches } from '../../lib/api/map/watch/item-watches.ts';
 import {
@@ -14,11 +14,11 @@ import {
 } from '../../lib/core/base/address.ts';
 import type { ClusterMap, ItemChanges } from '../../lib/index.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
-import { replaceKeeper } from '../helpers/cluster/replace-keeper.ts';
+import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 
 function open(limits: object = {}) {
   const cluster = openSmallCluster();
-  return { cluster, ...replaceKeeper(cluster, limits), map: cluster.map<number>('m') };
+  return { cluster, ...replaceSequencer(cluster, limits), map: cluster.map<number>('m') };
 }
 
 /** Reads a watch. `told` has `a is 1` for an item that was there, and `a: 1 2` for a change. */
@@ -219,7 +219,7 @@ test('a watch tells the ends that an earlier process has written, with and witho
     await cluster.settle(map.set('a', 1, { ttlMs: 300 }));
     await cluster.settle(items.close()!);
     await cluster.run(20);
-    replaceKeeper(cluster);
+    replaceSequencer(cluster);
     const later = cluster.map<number>('m');
     const { told } = follow(later.watch({ initial }));
     await cluster.run(100);
@@ -267,13 +267,13 @@ test('a watch leaves nothing behind, however it ends', async (t) => {
 test('the keeper and its watches remember nothing of watches and deletes that are over', async (t) => {
   const { cluster, environment } = open();
   const parts = { ...environment, client: environment.client as Client };
-  const keeper = new ItemKeeper(parts);
-  const watches = new ItemWatches(parts, keeper, environment.items);
-  const settings = keeper.ownSettings(500);
+  const sequencer = new Sequencer(parts);
+  const watches = new ItemWatches(parts, sequencer, environment.items);
+  const settings = sequencer.ownSettings(500);
   const recordKey = `${mapPrefix('m')}a` as RecordKey;
   const location = { partition: 0 as PartitionId, recordKey };
   const write = (next: NewValue) =>
-    endOf(new Promise((...ends) => run(keeper.set('set', location, next, settings), ...ends)));
+    endOf(new Promise((...ends) => run(sequencer.set('set', location, next, settings), ...ends)));
   const range = { from: recordKey, to: keyAfter(recordKey), partition: null };
   const source = watches.open({ ...range, isInitial: false, isLatestOnly: false }, settings);
   await cluster.settle(write(REMOVAL));
@@ -284,8 +284,8 @@ test('the keeper and its watches remember nothing of watches and deletes that ar
   const reading = watches.open({ ...other, isInitial: false, isLatestOnly: false }, settings);
   await cluster.run(20);
   for (const one of [source, reading]) one.close();
-  t.is(keeper.changes.listenerCount, 0);
-  t.deepEqual(keeper.untoldRemovals, []);
+  t.is(sequencer.changes.listenerCount, 0);
+  t.deepEqual(sequencer.untoldRemovals, []);
   t.deepEqual(Reflect.get(watches, 'beingRead'), []);
   t.is(Reflect.get(watches, 'ends').queue.size, 0);
 });

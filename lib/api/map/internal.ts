@@ -3,7 +3,7 @@ import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, partOf } from './cluster-map.ts';
 import type { WantedIndex } from './index/map-index.ts';
-import type { KeeperTerm } from './item-access.ts';
+import type { SequencerEpoch } from './item-access.ts';
 import type { MapParts, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 
@@ -22,7 +22,7 @@ export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8
 }
 
 /** See `ItemAccess.tie`. */
-export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promise<KeeperTerm> {
+export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promise<SequencerEpoch> {
   const { items, location, settingsOf } = partOf(map, key);
   return items.tie(location, isTied, settingsOf(noOptions));
 }

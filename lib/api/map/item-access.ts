@@ -2,12 +2,12 @@
 import type { RequestSettings } from '../client/client.ts';
 import type { IndexAccess } from './index/index-access.ts';
 import type { Item } from './item.ts';
-import { type Decide, ItemKeeper, type NewValue } from './item-keeper.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { type PlannedWrite, writeMany } from './many-writes.ts';
+import { type Decide, type NewValue, Sequencer } from './sequencer.ts';
 import type { ChangeSource, WatchRequest } from './watch/change-source.ts';
 
-/** Reads and changes items: see {@link ItemKeeper}. Other threads ask the one that has it. */
+/** Reads and changes items: see {@link Sequencer}. Other threads ask the one that has it. */
 export interface ItemAccess {
   read(location: ItemLocation, settings: RequestSettings): Promise<Item>;
   set(
@@ -43,11 +43,11 @@ export interface ItemAccess {
    * Ties an item to the caller, or unties it. The present keeper deletes a tied item when the caller's thread or
    * process has gone. The next keeper knows nothing of it.
    */
-  tie(location: ItemLocation, isTied: boolean, settings: RequestSettings): Promise<KeeperTerm>;
+  tie(location: ItemLocation, isTied: boolean, settings: RequestSettings): Promise<SequencerEpoch>;
 }
 
 /** The time in which one keeper has the items, as a caller sees it. */
-export interface KeeperTerm {
+export interface SequencerEpoch {
   /** Greater than those of all earlier keepers that have written something. */
   readonly term: number;
   /** The caller is in the keeper's process, and cannot go on without it. */

@@ -5,14 +5,14 @@ import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
-import { ItemKeeper, type KeeperEnvironment, REMOVAL } from './item-keeper.ts';
 import { type ItemWriter, writeMany } from './many-writes.ts';
+import { REMOVAL, Sequencer, type SequencerEnvironment } from './sequencer.ts';
 import { type Resume, run, runAside, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
-interface AccessEnvironment extends KeeperEnvironment {
-  readonly client: KeeperEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
-  readonly limits: KeeperEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
+interface AccessEnvironment extends SequencerEnvironment {
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
+  readonly limits: SequencerEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
   readonly time: HostTime;
   /** Tells to which trace the running code belongs. */
   readonly traceScope?: Scope<unknown>;
@@ -30,52 +30,54 @@ const MANY_COUNT_MAX = 1024;
 
 export function openItems(environment: AccessEnvironment): OwnItems {
   const { client, time, ring, limits, traceScope } = environment;
-  const keeper = new ItemKeeper(environment);
+  const sequencer = new Sequencer(environment);
   const promised = <Result>(steps: Steps<Result>): Promise<Result> => {
     const { promise, resolve } = Promise.withResolvers<Result>();
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
   const items: ItemAccess = {
-    read: (...request) => promised(keeper.read(...request)),
-    set: (...request) => promised(keeper.set(...request)),
+    read: (...request) => promised(sequencer.read(...request)),
+    set: (...request) => promised(sequencer.set(...request)),
     setMany: (writes, settings, firstIndex = 0) => {
       const resume = traceScope && resumeIn(traceScope);
       const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) =>
-        run(keeper.set('setMany', location, next, settings, false), onStored, onFailed, resume);
+        run(sequencer.set('setMany', location, next, settings, false), onStored, onFailed, resume);
       return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, firstIndex);
     },
-    change: (...request) => promised(keeper.change(...request)),
-    ready: (settings) => promised(keeper.ready(settings)),
-    indexes: openIndexes(keeper, promised),
+    change: (...request) => promised(sequencer.change(...request)),
+    ready: (settings) => promised(sequencer.ready(settings)),
+    indexes: openIndexes(sequencer, promised),
     watch: (...request) => watches.open(...request),
     // A caller in this thread ends together with the keeper.
     tie: async (_location, _isTied, settings) => {
       await items.ready(settings);
-      return { term: keeper.earlierTicket, isBeside: true };
+      return { term: sequencer.earlierTicket, isBeside: true };
     },
   };
   let keepsTied = false;
-  const watches = new ItemWatches({ client, ring, limits, time }, keeper, items);
+  const watches = new ItemWatches({ client, ring, limits, time }, sequencer, items);
   return {
     ...items,
-    unfinishedKeys: keeper.unfinished.counters,
+    unfinishedKeys: sequencer.unfinished.counters,
     get isSettled() {
-      return keeper.isSettled;
+      return sequencer.isSettled;
     },
     get watchCount() {
       return watches.count;
     },
     abandon: (location) => {
       if (keepsTied) return;
-      runAside(keeper.set('delete', location, REMOVAL, keeper.ownSettings(ABANDON_TIMEOUT_MS)));
+      runAside(
+        sequencer.set('delete', location, REMOVAL, sequencer.ownSettings(ABANDON_TIMEOUT_MS)),
+      );
     },
     keepTied: () => {
       keepsTied = true;
     },
     close: () => {
       watches.close();
-      return keeper.end() ? promised(keeper.noteClose()).catch(() => {}) : null;
+      return sequencer.end() ? promised(sequencer.noteClose()).catch(() => {}) : null;
     },
   };
 }

@@ -6,8 +6,8 @@
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
 import { entryPlaces, type WantedIndex } from '../../api/map/index/map-index.ts';
-import type { ItemKeeper } from '../../api/map/item-keeper.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
+import type { Sequencer } from '../../api/map/sequencer.ts';
 import type { Steps } from '../../api/map/steps.ts';
 import { splitRecordKey } from '../../core/base/address.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
@@ -27,43 +27,43 @@ export const sessionIndexer: Indexer = (value, indexes) => {
 
 /** Declares two indexes of a map, unless they are there, the second one while the first one is being filled. */
 export function* defineIndexes(
-  keeper: ItemKeeper,
+  sequencer: Sequencer,
   map: string,
   locations: readonly ItemLocation[],
   settings: RequestSettings,
 ): Steps<void> {
-  const { indexes } = keeper;
-  yield* keeper.ready(settings);
-  yield* indexes.define(map, [first!], keeper.timed('define', settings));
+  const { indexes } = sequencer;
+  yield* sequencer.ready(settings);
+  yield* indexes.define(map, [first!], sequencer.timed('define', settings));
   for (let fill = indexes.beginFill(map); fill !== null; fill = indexes.beginFill(map)) {
-    yield* keeper.awaitChanges(settings);
+    yield* sequencer.awaitChanges(settings);
     for (const [index, location] of locations.entries()) {
       if (index === locations.length - 1) {
-        yield* indexes.define(map, [second!], keeper.timed('define', settings));
+        yield* indexes.define(map, [second!], sequencer.timed('define', settings));
       }
-      yield* keeper.whileHeld(location, settings, (found, timed) =>
+      yield* sequencer.whileHeld(location, settings, (found, timed) =>
         indexes.fill(location, found, sessionIndexer, timed),
       );
     }
-    yield* indexes.endFill(map, fill, keeper.timed('define', settings));
+    yield* indexes.endFill(map, fill, sequencer.timed('define', settings));
   }
 }
 
 /** @returns what is wrong, `null` if nothing is */
 export function missingEntry(
-  keeper: ItemKeeper,
+  sequencer: Sequencer,
   ring: Ring,
   location: ItemLocation,
   settings: RequestSettings,
 ): Steps<string | null> {
   const { name } = splitRecordKey(location.recordKey);
-  return keeper.whileHeld(location, settings, function* ({ value }, timed) {
-    const whole = keeper.indexes.indexesOf(name).filter(({ isWhole }) => isWhole);
+  return sequencer.whileHeld(location, settings, function* ({ value }, timed) {
+    const whole = sequencer.indexes.indexesOf(name).filter(({ isWhole }) => isWhole);
     if (value === null) return null;
     for (const index of whole) {
       const entries = sessionIndexer(value, [index]) as [[string]];
       const [place] = entryPlaces(ring, location.recordKey, [index], entries).values();
-      const found = yield* keeper.read(place!, timed);
+      const found = yield* sequencer.read(place!, timed);
       if (found.value !== null) continue;
       return `the index ${index.name} has no entry for ${describeKey(location.recordKey)}`;
     }

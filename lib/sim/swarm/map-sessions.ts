@@ -9,14 +9,14 @@
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { ClientWrite, RequestSettings } from '../../api/client/client.ts';
 import type { Item } from '../../api/map/item.ts';
-import {
-  ItemKeeper,
-  type KeeperEnvironment,
-  type NewValue,
-  REMOVAL,
-} from '../../api/map/item-keeper.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { majorityOf } from '../../api/map/quorum.ts';
+import {
+  type NewValue,
+  REMOVAL,
+  Sequencer,
+  type SequencerEnvironment,
+} from '../../api/map/sequencer.ts';
 import { run, type Steps } from '../../api/map/steps.ts';
 import {
   INTENT_PREFIX,
@@ -214,7 +214,7 @@ export class MapSessions {
     // Nodes say when they have lost records, and then all owners are asked.
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
-    const earlierTickets = this.processes.map(({ keeper }) => keeper.earlierTicket);
+    const earlierTickets = this.processes.map(({ sequencer }) => sequencer.earlierTicket);
     const found = this.history.check(isChecked, this.crashesNodes, earlierTickets);
     if (found !== null) report(found.checker, found.problem);
   }
@@ -241,18 +241,18 @@ export class MapSessions {
   }
 
   private declareIndexes(): void {
-    const { keeper } = this.process;
+    const { sequencer } = this.process;
     // Once an index counts as whole, each item has its entry.
     const onDone = () => {
       for (const location of this.locations) this.readEntry(location, () => {});
     };
-    run(defineIndexes(keeper, 'm', this.locations, this.settings), onDone, () => {});
+    run(defineIndexes(sequencer, 'm', this.locations, this.settings), onDone, () => {});
   }
 
   /** Looks for the entry of an item while nobody changes it (I23). */
   private readEntry(location: ItemLocation, then: () => void): void {
     const { world, report, sometimes } = this.options;
-    const { keeper, inFlight } = this.process;
+    const { sequencer, inFlight } = this.process;
     const end = () => {
       inFlight.delete(end);
       then();
@@ -263,7 +263,7 @@ export class MapSessions {
       end();
     };
     inFlight.add(end);
-    run(missingEntry(keeper, world.ring, location, this.settings), onDone, end);
+    run(missingEntry(sequencer, world.ring, location, this.settings), onDone, end);
   }
 
   private readAll(): void {
@@ -277,7 +277,7 @@ export class MapSessions {
       }
       return items.map(() => null);
     };
-    const steps = this.process.keeper.change('read', this.locations, decide, this.settings);
+    const steps = this.process.sequencer.change('read', this.locations, decide, this.settings);
     this.follow(operation, steps, () => {
       operation.end('done', world.nowMs);
       this.hasReadAll = true;
@@ -335,7 +335,7 @@ export class MapSessions {
     const next = newValue(operation.id);
     this.follow(
       operation,
-      this.process.keeper.set('set', location, next, this.settings),
+      this.process.sequencer.set('set', location, next, this.settings),
       (ticket) => this.endChange(operation, ticket),
     );
   }
@@ -363,14 +363,14 @@ export class MapSessions {
       });
     };
     if (kind === 'read' && locations.length === 1) {
-      const steps = this.process.keeper.read(locations[0]!, this.settings);
+      const steps = this.process.sequencer.read(locations[0]!, this.settings);
       this.follow(operation, steps, (item) => {
         operation.found = [foundValueOf(item)];
         operation.end('done', this.options.world.nowMs);
       });
       return;
     }
-    const steps = this.process.keeper.change('change', locations, decide, this.settings);
+    const steps = this.process.sequencer.change('change', locations, decide, this.settings);
     this.follow(operation, steps, (tickets) => {
       const [written] = operation.writes;
       const index = written === undefined ? -1 : operation.keys.indexOf(written);
@@ -429,7 +429,7 @@ const ABORTED_UPDATE = new Error('refused');
 
 /** A process with a keeper. When it dies, what it has sent stays on its way. */
 class MapProcess {
-  readonly keeper: ItemKeeper;
+  readonly sequencer: Sequencer;
   /** Gives up the operations that have not ended. */
   readonly inFlight = new Set<() => void>();
   isAlive = true;
@@ -450,7 +450,7 @@ class MapProcess {
     const spread = (write: ClientWrite): ClientWrite =>
       isSpread && write.preferred !== 'first' ? { ...write, preferred: null } : write;
     const { signal } = this.aborter;
-    const gated: KeeperEnvironment['client'] = {
+    const gated: SequencerEnvironment['client'] = {
       get ring() {
         return client.ring;
       },
@@ -482,7 +482,7 @@ class MapProcess {
       startRepair: (repair, onDone, onFailed) =>
         client.startRepair({ ...repair, signal }, whileAlive(onDone), whileAlive(onFailed)),
     };
-    this.keeper = new ItemKeeper({
+    this.sequencer = new Sequencer({
       client: gated,
       time: {
         get nowMs() {
@@ -506,7 +506,7 @@ class MapProcess {
     const watchChecker = new WatchChecker(report, isIntact);
     const prefix = mapPrefix('m');
     const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
-    this.keeper.changes.add({ from, to, onChange: watchChecker.onChange });
+    this.sequencer.changes.add({ from, to, onChange: watchChecker.onChange });
     this.watchChecker = watchChecker;
   }
 

@@ -23,16 +23,16 @@ export class SimulatedProcess extends MapAccess {
   onSet: (startMs: number) => void = () => {};
   readonly time: HostTime;
   protected readonly mapEnvironment: MapEnvironment;
-  readonly keeper: OwnItems;
+  readonly sequencer: OwnItems;
   private readonly tied = new Map<string, ItemLocation>();
   private suspension: PromiseWithResolvers<void> | null = null;
 
   constructor(cluster: SimulatedCluster) {
     super();
     const environment = environmentOfMap(cluster.map('any')) as MapEnvironment;
-    const keeper = environment.items as OwnItems;
+    const sequencer = environment.items as OwnItems;
     const wallMs = () => cluster.wallMs + this.aheadMs;
-    this.keeper = keeper;
+    this.sequencer = sequencer;
     this.time = {
       get nowMs() {
         return cluster.nowMs;
@@ -43,16 +43,16 @@ export class SimulatedProcess extends MapAccess {
       sleep: (durationMs) => this.awake(() => cluster.sleep(durationMs)),
     };
     const items: ItemAccess = {
-      ...keeper,
-      read: (...request) => this.awake(() => keeper.read(...request)),
+      ...sequencer,
+      read: (...request) => this.awake(() => sequencer.read(...request)),
       set: async (...request) => {
         const startMs = cluster.nowMs;
-        const ticket = await this.awake(() => keeper.set(...request));
+        const ticket = await this.awake(() => sequencer.set(...request));
         this.onSet(startMs);
         return ticket;
       },
       change: async (...request) => {
-        const tickets = await this.awake(() => keeper.change(...request));
+        const tickets = await this.awake(() => sequencer.change(...request));
         this.onAnswer();
         return tickets;
       },
@@ -60,10 +60,10 @@ export class SimulatedProcess extends MapAccess {
         this.awake(() => {
           if (isTied) this.tied.set(location.recordKey, location);
           else this.tied.delete(location.recordKey);
-          return keeper.tie(location, isTied, settings);
+          return sequencer.tie(location, isTied, settings);
         }),
       watch: (...request) => {
-        const source = keeper.watch(...request);
+        const source = sequencer.watch(...request);
         return { take: () => this.awake(() => source.take()), close: () => source.close() };
       },
     };
@@ -83,7 +83,7 @@ export class SimulatedProcess extends MapAccess {
   kill(): void {
     this.isKilled = true;
     this.suspend();
-    for (const location of this.tied.values()) this.keeper.abandon(location);
+    for (const location of this.tied.values()) this.sequencer.abandon(location);
   }
 
   private get pause(): Promise<void> | undefined {

@@ -1,7 +1,7 @@
 /** Mutants of maps: items that are changed in one step. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
-const keeper = 'lib/api/map/item-keeper.ts';
+const sequencer = 'lib/api/map/sequencer.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
 const leftovers = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
@@ -41,7 +41,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I22'],
     changes: [
       {
-        file: keeper,
+        file: sequencer,
         replace: '      yield* unfinished.complete(settings);\n',
         by: '',
       },
@@ -55,7 +55,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19'],
     changes: [
       {
-        file: keeper,
+        file: sequencer,
         replace: 'const latest = this.latest.peek(location.recordKey);',
         by: 'const latest = ((this.recalled ??= {})[location.recordKey] ??= this.latest.peek(location.recordKey));',
       },
@@ -69,7 +69,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I22'],
     changes: [
       {
-        file: keeper,
+        file: sequencer,
         replace: 'written.write, context, settings);\n    this.changes.publish(written);',
         by: 'written.write, context, settings);',
       },
@@ -83,12 +83,12 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I22'],
     changes: [
       {
-        file: keeper,
+        file: sequencer,
         replace: 'const stored = yield* this.requests.store(location, write, context, settings);',
         by: 'this.changes.publish(written);\n      const stored = yield* this.requests.store(location, write, context, settings);',
       },
       {
-        file: keeper,
+        file: sequencer,
         replace: 'settings);\n      this.changes.publish(written);',
         by: 'settings);',
       },

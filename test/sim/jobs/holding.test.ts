@@ -5,7 +5,7 @@
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
-import { replaceKeeper } from '../../helpers/cluster/replace-keeper.ts';
+import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
 import { listed, never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const fail = () => {
@@ -43,7 +43,7 @@ test('the job of a worker that was killed with its sequencer is reassigned, when
     await jobs.add('a');
     await jobs.run(200);
     process.suspend();
-    replaceKeeper(jobs.cluster);
+    replaceSequencer(jobs.cluster);
     const begun = Promise.withResolvers<void>();
     jobs.work(() => begun.resolve());
     await interrupt(jobs.cluster, begun.promise, () => {
@@ -336,7 +336,7 @@ test('a worker keeps its job when it disconnects from a sequencer that is closin
   await jobs.add('a');
   await jobs.run(500);
   jobs.work();
-  process.keeper.keepTied();
+  process.sequencer.keepTied();
   process.kill();
   await jobs.run(5000);
   t.deepEqual(jobs.begun, ['a']);

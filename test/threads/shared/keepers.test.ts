@@ -9,7 +9,7 @@ import { type ItemSource, SharedItems } from '../../../workers/shared/shared-ite
 
 test('what a keeper has stored of many writes is not written again by the next one', async (t) => {
   const counts: number[] = [];
-  const keeper = (mayStore: (count: number) => boolean): ItemAccess =>
+  const sequencer = (mayStore: (count: number) => boolean): ItemAccess =>
     ({
       setMany: async (writes: Iterable<PlannedWrite>) => {
         const { length } = [...writes];
@@ -20,11 +20,11 @@ test('what a keeper has stored of many writes is not written again by the next o
         counts.push(length);
       },
     }) as unknown as ItemAccess;
-  const next = keeper(() => true);
+  const next = sequencer(() => true);
   const source = {
     isClosed: false,
     hasNodes: false,
-    items: keeper((storedCount) => storedCount === 0),
+    items: sequencer((storedCount) => storedCount === 0),
     nextItems: async () => next,
   } satisfies ItemSource;
   const write = { next: { value: null } } as PlannedWrite;

@@ -53,11 +53,11 @@ function connect({ takesBatches = true, clientCountMax = defaultLimits.clientCou
     unfinishedKeys: null,
     takesBatches,
   });
-  const keeper = {
+  const sequencer = {
     read: () => asked[asked.push(Promise.withResolvers()) - 1]!.promise,
     set: async () => 1,
   };
-  serveItems(port as unknown as MessageLink, keeper as unknown as OwnItems);
+  serveItems(port as unknown as MessageLink, sequencer as unknown as OwnItems);
   const read = (own = settings) => items.read(location, own);
   const untilAsked = (count: number) => askUntil(() => asked.length === count);
   return { items, methods, asked, read, untilAsked };

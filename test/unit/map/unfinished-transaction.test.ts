@@ -1,7 +1,7 @@
 /** A transaction that was given up in the middle, and those who then want its items. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { ItemKeeper, type KeeperEnvironment } from '../../../lib/api/map/item-keeper.ts';
+import { Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
 import { run } from '../../../lib/api/map/steps.ts';
 import { mapPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
@@ -39,13 +39,13 @@ test('two who want its items at the same time finish it once', (t) => {
   const client = {
     ring,
     outageCount: 0,
-    startGet: (...[, , , , onDone]: Parameters<KeeperEnvironment['client']['startGet']>) =>
+    startGet: (...[, , , , onDone]: Parameters<SequencerEnvironment['client']['startGet']>) =>
       tasks.push(() =>
         onDone({ record: null, preferred: 0 as never, isWhole: true, isAgreed: true }),
       ),
-    startScan: (...[, , onDone]: Parameters<KeeperEnvironment['client']['startScan']>) =>
+    startScan: (...[, , onDone]: Parameters<SequencerEnvironment['client']['startScan']>) =>
       tasks.push(() => onDone({ page: { keys: [], records: [], through: null } } as never)),
-    startPut: (...given: Parameters<KeeperEnvironment['client']['startPut']>) => {
+    startPut: (...given: Parameters<SequencerEnvironment['client']['startPut']>) => {
       const [, key, , , onDone, onFailed] = given;
       tasks.push(() => {
         if (isFailing && isItem(key)) onFailed(new RingletError('RINGLET_TIMEOUT', 'no answer'));
@@ -55,14 +55,14 @@ test('two who want its items at the same time finish it once', (t) => {
         }
       });
     },
-  } as unknown as KeeperEnvironment['client'];
-  const keeper = new ItemKeeper({ client, time, ring, replication, limits });
+  } as unknown as SequencerEnvironment['client'];
+  const sequencer = new Sequencer({ client, time, ring, replication, limits });
   const settings: RequestSettings = { replication, timeoutMs: 1000, signal: null, required: [] };
   const outcomes: string[] = [];
   const note = (outcome: string) => () => outcomes.push(outcome);
   const next = { value: new Uint8Array([1]), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
   run(
-    keeper.change('put', locations, () => [next, next], settings),
+    sequencer.change('put', locations, () => [next, next], settings),
     note('done'),
     note('in doubt'),
   );
@@ -70,7 +70,7 @@ test('two who want its items at the same time finish it once', (t) => {
   isFailing = false;
   for (const location of locations) {
     run(
-      keeper.change('get', [location], () => [null], settings),
+      sequencer.change('get', [location], () => [null], settings),
       note('read'),
       note('failed'),
     );

@@ -3,8 +3,8 @@
 import { checkAborted } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import { closedError } from '../../client/request-errors.ts';
-import type { ItemKeeper } from '../item-keeper.ts';
 import type { ItemLocation } from '../item-requests.ts';
+import type { Sequencer } from '../sequencer.ts';
 import type { Steps } from '../steps.ts';
 import type { Indexer, IndexFill } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
@@ -49,21 +49,21 @@ export interface IndexAccess {
 
 /** @param promised Runs a procedure. */
 export function openIndexes(
-  keeper: ItemKeeper,
+  sequencer: Sequencer,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
 ): IndexAccess {
-  const { indexes } = keeper;
+  const { indexes } = sequencer;
   return {
     define: (map, wanted, settings) =>
       promised(
         (function* () {
           // The answer may come from memory, where no request would notice these two.
           checkAborted('Map request', settings.signal);
-          if (keeper.isClosed) throw closedError('map');
-          yield* keeper.ready(settings);
+          if (sequencer.isClosed) throw closedError('map');
+          yield* sequencer.ready(settings);
           // Each question asks for the indexes, and need not wait for others then.
           if (wanted.length > 0) {
-            yield* indexes.define(map, wanted, keeper.timed('map', settings));
+            yield* indexes.define(map, wanted, sequencer.timed('map', settings));
           }
           return indexes.indexesOf(map);
         })(),
@@ -71,30 +71,31 @@ export function openIndexes(
     drop: (map, name, settings) =>
       promised(
         (function* () {
-          yield* keeper.ready(settings);
-          return yield* indexes.drop(map, name, keeper.timed('map', settings));
+          yield* sequencer.ready(settings);
+          return yield* indexes.drop(map, name, sequencer.timed('map', settings));
         })(),
       ),
-    forget: (map, id, settings) => promised(indexes.forget(map, id, keeper.timed('map', settings))),
+    forget: (map, id, settings) =>
+      promised(indexes.forget(map, id, sequencer.timed('map', settings))),
     beginFill: (map, settings) =>
       promised(
         (function* () {
           const fill = indexes.beginFill(map);
-          if (fill !== null) yield* keeper.awaitChanges(settings);
+          if (fill !== null) yield* sequencer.awaitChanges(settings);
           return fill;
         })(),
       ),
     fill: (item, indexer, settings) =>
       promised(
-        keeper.whileHeld(item, settings, (found, timed) =>
+        sequencer.whileHeld(item, settings, (found, timed) =>
           indexes.fill(item, found, indexer, timed),
         ),
       ),
     endFill: (map, fill, settings) =>
-      promised(indexes.endFill(map, fill, keeper.timed('map', settings))),
+      promised(indexes.endFill(map, fill, sequencer.timed('map', settings))),
     check: (item, entry, indexer, settings) =>
       promised(
-        keeper.whileHeld(item, settings, (found, timed) =>
+        sequencer.whileHeld(item, settings, (found, timed) =>
           indexes.check(item, found, entry, indexer, timed),
         ),
       ),

@@ -16,9 +16,9 @@ import type { Client, RequestSettings } from '../../client/client.ts';
 import { closedError } from '../../client/request-errors.ts';
 import { findItem, type Item, itemAt } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
-import type { ItemKeeper } from '../item-keeper.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import { scanItems } from '../item-scan.ts';
+import type { Sequencer } from '../sequencer.ts';
 import { run } from '../steps.ts';
 import type { ChangeListener, StoredChange } from './change-feed.ts';
 import { ChangeQueue } from './change-queue.ts';
@@ -63,7 +63,7 @@ const READER_PAUSE_MS = 5;
 
 export class ItemWatches {
   private readonly environment: WatchesEnvironment;
-  private readonly keeper: ItemKeeper;
+  private readonly sequencer: Sequencer;
   private readonly items: Pick<ItemAccess, 'ready' | 'read'>;
   private readonly all = new Set<OpenWatch>();
   private readonly ends: ItemEnds;
@@ -73,9 +73,9 @@ export class ItemWatches {
   /** The names of maps to which this process has written values that expire; `null`: too many. */
   private expiring: Set<string> | null = new Set();
 
-  constructor(environment: WatchesEnvironment, keeper: ItemKeeper, items: ItemWatches['items']) {
+  constructor(environment: WatchesEnvironment, sequencer: Sequencer, items: ItemWatches['items']) {
     this.environment = environment;
-    this.keeper = keeper;
+    this.sequencer = sequencer;
     this.items = items;
     const { time } = environment;
     this.ends = new ItemEnds({
@@ -87,7 +87,7 @@ export class ItemWatches {
         for (const open of this.all) open.areEndsKnown = this.findEnds(open);
       },
     });
-    keeper.changes.onExpiring = (key) => {
+    sequencer.changes.onExpiring = (key) => {
       this.expiring?.add(splitRecordKey(key).name);
       if (this.expiring !== null && this.expiring.size > EXPIRING_COUNT_MAX) this.expiring = null;
       if (this.lasting.length === 0 && this.beingRead.length === 0) return;
@@ -118,8 +118,8 @@ export class ItemWatches {
     const own = { request, settings, watch, queue, sinceMs, areEndsKnown: null };
     const open: OpenWatch = { ...range, ...own, onChange };
     this.all.add(open);
-    this.keeper.changes.add(open);
-    if (this.keeper.isClosed) queue.close(closedError('watch'));
+    this.sequencer.changes.add(open);
+    if (this.sequencer.isClosed) queue.close(closedError('watch'));
     if (isInitial) void this.list(open);
     else open.areEndsKnown = this.findEnds(open);
     return { take: () => queue.take(), close: () => queue.close(null) };
@@ -127,7 +127,7 @@ export class ItemWatches {
 
   private remove(open: OpenWatch): void {
     this.all.delete(open);
-    this.keeper.changes.remove(open);
+    this.sequencer.changes.remove(open);
     if (this.all.size === 0) this.ends.clear();
   }
 
@@ -153,7 +153,7 @@ export class ItemWatches {
               watch.show(initialChange(recordKey, item));
               onDone();
             };
-            run(this.keeper.expire({ partition, recordKey }), show, onFailed);
+            run(this.sequencer.expire({ partition, recordKey }), show, onFailed);
           });
         }
         if (queue.hasEnded) return;
@@ -173,7 +173,7 @@ export class ItemWatches {
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
       const item = itemAt(findItem(record, true), sinceMs);
       this.noteEnd({ partition, recordKey: key }, item);
-      if (item.value !== null) watch.list(initialChange(key, item), this.keeper.isChanging(key));
+      if (item.value !== null) watch.list(initialChange(key, item), this.sequencer.isChanging(key));
       while (!queue.isShort && !queue.hasEnded) {
         await this.environment.time.sleep(READER_PAUSE_MS);
       }
@@ -188,7 +188,7 @@ export class ItemWatches {
   private readerFor({ from, to, watch }: OpenWatch, home: PartitionId) {
     const { client } = this.environment;
     const noteRemovals = () => {
-      for (const { partition, recordKey } of this.keeper.untoldRemovals) {
+      for (const { partition, recordKey } of this.sequencer.untoldRemovals) {
         if (partition === home && recordKey >= from && recordKey < to) watch.mayMiss(recordKey);
       }
     };
@@ -238,7 +238,7 @@ export class ItemWatches {
       let isLasting = true;
       try {
         await this.items.ready(settings);
-        if (this.keeper.hasWrittenAll && this.expiring?.has(name) === false) return true;
+        if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
         const scan = { ...scanOf(open, true), ...home };
         for await (const { key, partition, record } of scanRecords(environment, scan, settings)) {
           if (queue.hasEnded) return false;
@@ -264,7 +264,7 @@ export class ItemWatches {
   private expire(location: ItemLocation): void {
     const onDone = (item: Item) => this.noteEnd(location, item);
     const onFailed = () => this.ends.note(location, this.environment.time.wallMs + PAUSE_MS);
-    if (this.all.size > 0) run(this.keeper.expire(location), onDone, onFailed);
+    if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
   }
 }
 

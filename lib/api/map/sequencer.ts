@@ -1,6 +1,6 @@
 /**
  * Reads and changes items. Of two changes of an item at the same time the second begins when the first
- * has ended. {@link ItemKeeper.set} writes an item whatever it was. {@link ItemKeeper.change} reads
+ * has ended. {@link Sequencer.set} writes an item whatever it was. {@link Sequencer.change} reads
  * items, lets the caller decide, and then writes them.
  *
  * All changes of a cluster go through one keeper, whichever thread asks. That takes no consensus
@@ -44,7 +44,7 @@ import { Tickets } from './tickets.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
-export interface KeeperEnvironment {
+export interface SequencerEnvironment {
   /** Without `recall` every read asks the nodes. */
   readonly client: Pick<
     Client,
@@ -92,8 +92,8 @@ const CLOSE_TIMEOUT_MS = 500;
 /** Unfinished changes. With more of them nothing else can be changed. */
 const UNFINISHED_COUNT_MAX = 10_000;
 
-export class ItemKeeper {
-  private readonly environment: KeeperEnvironment;
+export class Sequencer {
+  private readonly environment: SequencerEnvironment;
   private readonly queue: KeyQueue;
   private readonly requests: ItemRequests;
   private readonly tickets: Tickets;
@@ -114,7 +114,7 @@ export class ItemKeeper {
   private readonly bytesIndexer: Indexer;
   isClosed = false;
 
-  constructor(environment: KeeperEnvironment) {
+  constructor(environment: SequencerEnvironment) {
     const { client, time, ring, replication, limits } = environment;
     this.environment = environment;
     this.queue = new KeyQueue({ time, bytesMax: limits.clientHeldBytesMax });

@@ -2,8 +2,8 @@
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { headOf } from '../../../lib/api/map/item.ts';
-import { ItemKeeper, type KeeperEnvironment, REMOVAL } from '../../../lib/api/map/item-keeper.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
+import { REMOVAL, Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
 import { run, type Steps } from '../../../lib/api/map/steps.ts';
 import {
   type ActorAddress,
@@ -21,7 +21,7 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
-type Fake = KeeperEnvironment['client'];
+type Fake = SequencerEnvironment['client'];
 
 const CHANGE_COUNT = 100;
 const ANSWER_MS = 100;
@@ -41,14 +41,14 @@ test('however many changes wait for the first one, the nodes are asked a few tim
   const { ring } = membershipWith(3, []);
   const { replication, limits } = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
   const client = { startGet, ring, outageCount: 0 } as unknown as Fake;
-  const keeper = new ItemKeeper({ client, time, ring, replication, limits });
+  const sequencer = new Sequencer({ client, time, ring, replication, limits });
   const settings: RequestSettings = { replication, timeoutMs: 1000, signal: null, required: [] };
   const codes: string[] = [];
   for (let index = 0; index < CHANGE_COUNT; index++) {
     const key = recordKey(bucketPrefix(binaryKey('m', 100)), binaryKey(`k${index}`, 100));
     const location = { partition: partitionOf(ring, key), recordKey: key };
     run(
-      keeper.set('put', location, REMOVAL, settings),
+      sequencer.set('put', location, REMOVAL, settings),
       () => t.fail('nothing can be stored'),
       (error) => codes.push((error as RingletError).code),
     );
@@ -76,7 +76,7 @@ class Fixture {
   isAgreed = true;
   /** Writes of the item. */
   writeCount = 0;
-  readonly keeper: ItemKeeper;
+  readonly sequencer: Sequencer;
   readonly location: ItemLocation;
   readonly settings: RequestSettings;
   private readonly tasks: (() => void)[] = [];
@@ -108,7 +108,7 @@ class Fixture {
       return 1 as RequestId;
     };
     const client = { startGet, startScan, startPut, ring, outageCount: 0 } as unknown as Fake;
-    this.keeper = new ItemKeeper({ client, time: this.time, ring, replication, limits });
+    this.sequencer = new Sequencer({ client, time: this.time, ring, replication, limits });
   }
 
   private after(ms: number, task: () => void): void {
@@ -124,7 +124,7 @@ class Fixture {
   }
 
   set(): Steps<unknown> {
-    return this.keeper.set('set', this.location, REMOVAL, this.settings);
+    return this.sequencer.set('set', this.location, REMOVAL, this.settings);
   }
 
   /**
@@ -162,14 +162,14 @@ test('the first changes wait for a program that is busy after it began them', (t
 
 test('what fails before the write of its caller began is definite', (t) => {
   const fixture = new Fixture();
-  const { keeper, location, settings } = fixture;
+  const { sequencer, location, settings } = fixture;
   fixture.isFailing = true;
   t.false(fixture.failureOf(fixture.set())!.definite, 'it may have been stored');
   const remove = () => [REMOVAL];
   const later = [
     fixture.set(),
-    keeper.change('update', [location], remove, settings),
-    keeper.read(location, settings),
+    sequencer.change('update', [location], remove, settings),
+    sequencer.read(location, settings),
   ];
   for (const steps of later) {
     const { code, definite } = fixture.failureOf(steps)!;
@@ -181,7 +181,7 @@ test('what fails before the write of its caller began is definite', (t) => {
 
 test('a reader gets an item that only some owners have once most of them have it', (t) => {
   const fixture = new Fixture();
-  const { keeper, location, settings } = fixture;
+  const { sequencer, location, settings } = fixture;
   const held = Uint8Array.of(7);
   const value = Buffer.concat([headOf({ ticket: 1, value: held, expiresMs: NO_EXPIRY }), held]);
   const actor = 1 as ActorId;
@@ -192,9 +192,9 @@ test('a reader gets an item that only some owners have once most of them have it
     vector: [{ actor, counter: 1 }],
     siblings: [sibling],
   });
-  t.is(fixture.failureOf(keeper.read(location, settings)), null);
+  t.is(fixture.failureOf(sequencer.read(location, settings)), null);
   t.is(fixture.writeCount, 0);
   fixture.isAgreed = false;
-  t.is(fixture.failureOf(keeper.read(location, settings)), null);
+  t.is(fixture.failureOf(sequencer.read(location, settings)), null);
   t.is(fixture.writeCount, 1);
 });

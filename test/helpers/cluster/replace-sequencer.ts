@@ -14,7 +14,7 @@ type Delay = (key: RecordKey) => number;
  *
  * @param limits Replace those of the cluster.
  */
-export function replaceKeeper(cluster: SimulatedCluster, limits: object = {}) {
+export function replaceSequencer(cluster: SimulatedCluster, limits: object = {}) {
   const before = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment;
   const own = Reflect.get(cluster, 'createClient').call(cluster, 0, false, null) as Client;
   const none: Delay = () => 0;
