@@ -5,7 +5,7 @@ import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import { MapFormat } from '../../lib/api/map/map-format.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
 import { transact } from '../../lib/api/map/transact.ts';
-import { splitRecordKey, TICKETS_KEY } from '../../lib/core/base/address.ts';
+import { SEQUENCE_KEY, splitRecordKey } from '../../lib/core/base/address.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../lib/simulator.ts';
 import { rotRecord } from '../helpers/store/rot-record.ts';
@@ -24,7 +24,7 @@ function startProcess(cluster: SimulatedCluster) {
   const silent = new Set<string>();
   const startPut: ClusterEnvironment['client']['startPut'] = (...request) => {
     const [, key, { value }, { timeoutMs, signal }, , onFailed] = request;
-    const isIntent = splitRecordKey(key).kind === 'transaction' && key !== TICKETS_KEY;
+    const isIntent = splitRecordKey(key).kind === 'transaction' && key !== SEQUENCE_KEY;
     if (state.isDead) return 0 as never;
     if (isIntent && value!.length > 0 && state.refusalCount > 0) {
       state.refusalCount--;

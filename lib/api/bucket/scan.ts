@@ -18,7 +18,7 @@ import {
   MAP_START,
   type PartitionId,
   type RecordKey,
-  TICKETS_KEY,
+  SEQUENCE_KEY,
 } from '../../core/base/address.ts';
 import { checkBoolean, checkSignal, checkWhole, readOptions } from '../../core/base/check.ts';
 import { binaryKey, type Key } from '../../core/base/key.ts';
@@ -117,7 +117,7 @@ export const allKeys: Readonly<Record<'buckets' | 'maps' | 'transactions', Scan>
   maps: { ...ALL, from: MAP_START as RecordKey, to: INTENT_PREFIX as RecordKey },
   transactions: {
     ...ALL,
-    from: keyAfter(TICKETS_KEY),
+    from: keyAfter(SEQUENCE_KEY),
     to: keyAfterPrefix(INTENT_PREFIX) as RecordKey,
   },
 };

@@ -33,7 +33,7 @@ interface LeftoversOptions {
   readonly ring: Ring;
   readonly replication: Replication;
   /** A ticket for a write that replaces one with this ticket. */
-  readonly takeTicket: (above: number, settings: TimedSettings) => number;
+  readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** The settings of requests in the background. */
   readonly settings: () => TimedSettings;
 }
@@ -52,7 +52,7 @@ export class InDoubtWrites {
   /** The partitions that may have any. */
   private readonly partitions = new Set<PartitionId>();
   /** The greatest ticket of earlier processes. */
-  private lastTicket = 0;
+  private earlierMax = 0;
   private silentUntilMs = 0;
   private isEnded = false;
 
@@ -61,8 +61,8 @@ export class InDoubtWrites {
   }
 
   /** Call this if an earlier process may have left writes, before any item is read. */
-  begin(lastTicket: number): void {
-    this.lastTicket = lastTicket;
+  begin(earlierMax: number): void {
+    this.earlierMax = earlierMax;
     const { partitionCount } = this.options.ring;
     for (let id = 0; id < partitionCount; id++) this.partitions.add(id as PartitionId);
     runAside(this.compareAll());
@@ -103,15 +103,15 @@ export class InDoubtWrites {
 
   /** Reads an item for the caller that has its key. The result stays true until the next change. */
   *settle(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
-    const { requests, takeTicket, time } = this.options;
+    const { requests, nextSequenceNumber, time } = this.options;
     const whole = yield* this.look(location, settings);
     const found = whole ?? (yield* requests.ask(location, settings));
     // Nothing that an owner may still bring is newer than a write of this process.
-    const isNewest = whole !== null || found.ticket > this.lastTicket;
+    const isNewest = whole !== null || found.ticket > this.earlierMax;
     if (isNewest && found.isAgreed) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
     const { value, context } = found;
-    const ticket = takeTicket(found.ticket, settings);
+    const ticket = nextSequenceNumber(found.ticket, settings);
     const expiresMs = value === null ? Math.ceil(time.wallMs) : found.expiresMs;
     return yield* requests.store(location, { value, expiresMs, ticket }, context, settings);
   }

@@ -10,7 +10,7 @@ import {
   keyAfter,
   type PartitionId,
   type RecordKey,
-  TICKETS_KEY,
+  SEQUENCE_KEY,
 } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
@@ -84,7 +84,7 @@ export class IntentRecords {
       for (const [index, key] of page.keys.entries()) {
         const record = page.records[index]!;
         const isLeft = record === null || findItem(record, false).value !== null;
-        if (!isLeft || key === TICKETS_KEY) continue;
+        if (!isLeft || key === SEQUENCE_KEY) continue;
         (key.startsWith(INDEXED_PREFIX) ? indexed : intents).push(this.locationOf(key));
       }
       from = page.through === null ? null : keyAfter(page.through);

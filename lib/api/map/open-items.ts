@@ -52,7 +52,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     // A caller in this thread ends together with the keeper.
     tie: async (_location, _isTied, settings) => {
       await items.ready(settings);
-      return { term: sequencer.earlierTicket, isBeside: true };
+      return { term: sequencer.earlierMax, isBeside: true };
     },
   };
   let keepsTied = false;

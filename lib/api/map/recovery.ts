@@ -13,14 +13,14 @@ import type { ItemIndexes } from './index/item-indexes.ts';
 import type { IntentRecords } from './intent-records.ts';
 import { type ItemWrite, removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { SequenceNumbers } from './sequence-numbers.ts';
 import { run, type Steps, sleep, wait } from './steps.ts';
-import type { Tickets } from './tickets.ts';
 import { type Intent, Transaction } from './transaction.ts';
 
 interface RecoveryOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly tickets: Tickets;
+  readonly tickets: SequenceNumbers;
   readonly intents: IntentRecords;
   readonly indexes: Pick<ItemIndexes, 'load'>;
   readonly inDoubtWrites: InDoubtWrites;
@@ -97,7 +97,7 @@ export class Recovery {
     for (const location of left.indexed) yield* indexes.load(location, own);
     for (const location of left.intents) yield* this.carryOutOne(location, own);
     yield* tickets.endEarlier(own);
-    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierTicket);
+    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierMax);
   }
 
   private *carryOutOne(location: ItemLocation, settings: TimedSettings): Steps<void> {
@@ -112,7 +112,7 @@ export class Recovery {
       return;
     }
     if (intent === null) return;
-    if (intent.ticket > tickets.endedTicket) {
+    if (intent.ticket > tickets.resolvedUpTo) {
       yield* new Transaction(requests, intent).complete(settings);
     }
     // Transactions of this process will use the record, and then nobody else may remove it.

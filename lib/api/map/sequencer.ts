@@ -37,10 +37,10 @@ import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requ
 import { LatestWrites } from './latest-writes.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
+import { SequenceNumbers } from './sequence-numbers.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
 import { SpentIntents } from './spent-intents.ts';
 import { all, runAside, type Steps, wait } from './steps.ts';
-import { Tickets } from './tickets.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -96,7 +96,7 @@ export class Sequencer {
   private readonly environment: SequencerEnvironment;
   private readonly queue: KeyQueue;
   private readonly requests: ItemRequests;
-  private readonly tickets: Tickets;
+  private readonly tickets: SequenceNumbers;
   private readonly intents: IntentRecords;
   private readonly spent: SpentIntents;
   /** Tells of each change that has taken effect. */
@@ -125,7 +125,13 @@ export class Sequencer {
     this.intents = new IntentRecords(client, this.requests, partition);
     const settings = () => this.ownSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
-    this.tickets = new Tickets({ requests, time, partition, copies: replication.n, settings });
+    this.tickets = new SequenceNumbers({
+      requests,
+      time,
+      partition,
+      copies: replication.n,
+      settings,
+    });
     this.spent = new SpentIntents({
       time,
       requests,
@@ -134,14 +140,15 @@ export class Sequencer {
       settings,
       retry: (location, complete) => this.completeLater({ location, complete }),
     });
-    const takeTicket = (above: number, settings: TimedSettings) => this.takeTicket(above, settings);
+    const nextSequenceNumber = (above: number, settings: TimedSettings) =>
+      this.nextSequenceNumber(above, settings);
     this.inDoubtWrites = new InDoubtWrites({
       client,
       requests,
       time,
       ring,
       replication,
-      takeTicket,
+      nextSequenceNumber,
       settings,
     });
     this.indexes = new ItemIndexes({
@@ -150,7 +157,7 @@ export class Sequencer {
       ring,
       time,
       partition,
-      takeTicket,
+      nextSequenceNumber,
       take: (key, settings) => this.waitFor([key], settings),
       free: (key) => this.queue.free([key]),
     });
@@ -224,7 +231,7 @@ export class Sequencer {
       const seenMs = this.environment.time.wallMs;
       // 4. This write gets a ticket. It is greater than all before, so this is the newest write.
       const latest = found ?? this.latest.takeVersion(recordKey);
-      const write = this.writeOf(next, this.takeTicket(latest?.ticket ?? 0, timed));
+      const write = this.writeOf(next, this.nextSequenceNumber(latest?.ticket ?? 0, timed));
       // 5. Most owners store it. It replaces the last write if its context is remembered, else
       //    everything that the coordinator has.
       const tidy =
@@ -306,7 +313,10 @@ export class Sequencer {
     for (let index = 0; index < decision.length; index++) {
       const next = decision[index]!;
       if (next === null) continue;
-      const write = this.writeOf(next, writes[0]?.write.ticket ?? this.takeTicket(above, settings));
+      const write = this.writeOf(
+        next,
+        writes[0]?.write.ticket ?? this.nextSequenceNumber(above, settings),
+      );
       const before = found[index]!;
       const { context } = before;
       writes.push({
@@ -350,7 +360,7 @@ export class Sequencer {
   private *endItem(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<Item> {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return found;
-    const write = removalWith(this.takeTicket(found.ticket, settings), wallMs);
+    const write = removalWith(this.nextSequenceNumber(found.ticket, settings), wallMs);
     yield* this.store({ location, write, before: found, seenMs: wallMs }, found.context, settings);
     return write;
   }
@@ -411,8 +421,8 @@ export class Sequencer {
   }
 
   /** All tickets of earlier processes are at most this. `Infinity` until that is known. */
-  get earlierTicket(): number {
-    return this.tickets.earlierTicket;
+  get earlierMax(): number {
+    return this.tickets.earlierMax;
   }
 
   /** False as long as what nodes hold of an item may not be what {@link read} returns. */
@@ -528,7 +538,7 @@ export class Sequencer {
   // --------------------------------------------------------------------------------- writes
 
   /** @throws {RingletError} if nothing more may be written; definite */
-  private takeTicket(above: number, settings: TimedSettings): number {
+  private nextSequenceNumber(above: number, settings: TimedSettings): number {
     if (this.environment.time.nowMs >= settings.endMs) {
       throw refusal(
         settings,

@@ -94,12 +94,12 @@ export class SingleCopies {
  */
 async function oldestOf<Result>(
   results: readonly Promise<Result>[],
-  ticketsOf: (result: Result) => number,
+  sequenceNumberOf: (result: Result) => number,
 ): Promise<Result> {
   const outcomes = await Promise.allSettled(results);
   const found = outcomes.flatMap((outcome) =>
     outcome.status === 'fulfilled'
-      ? [{ result: outcome.value, tickets: ticketsOf(outcome.value) }]
+      ? [{ result: outcome.value, tickets: sequenceNumberOf(outcome.value) }]
       : [],
   );
   if (found.length === 0) return results[0]!;

@@ -25,14 +25,14 @@ import {
 import type { FreeRecord, IntentRecords } from './intent-records.ts';
 import { removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { SequenceNumbers } from './sequence-numbers.ts';
 import { all, runAside, type Steps, wait } from './steps.ts';
-import type { Tickets } from './tickets.ts';
 import type { LocatedWrite } from './transaction.ts';
 
 interface SpentIntentsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly tickets: Pick<Tickets, 'take'>;
+  readonly tickets: Pick<SequenceNumbers, 'take'>;
   readonly records: Pick<IntentRecords, 'giveBack'>;
   /** The settings of background requests. */
   readonly settings: () => TimedSettings;
@@ -47,7 +47,7 @@ export interface SpentIntent extends FreeRecord {
    * The ticket of its removal. It is less than the ticket of any later intent in the same record, so a
    * removal cannot overwrite such an intent.
    */
-  readonly removalTicket: number;
+  readonly removalSequenceNumber: number;
   /** True after a failed write to the record. The context may then be outdated. */
   isInDoubt: boolean;
 }
@@ -83,7 +83,13 @@ export class SpentIntents {
     const replaced = this.byRecord.get(location.recordKey);
     if (replaced !== undefined) this.forget(replaced);
     const keys: RecordKey[] = [];
-    const intent = { location, context, keys, removalTicket: tickets.take(0), isInDoubt: false };
+    const intent = {
+      location,
+      context,
+      keys,
+      removalSequenceNumber: tickets.take(0),
+      isInDoubt: false,
+    };
     this.byRecord.set(location.recordKey, intent);
     for (const { location: item, write } of writes) {
       if (write.value === null) continue;
@@ -205,9 +211,9 @@ export class SpentIntents {
   /** The first attempt needs no read. Only if it succeeds can another transaction use the record. */
   private *removeFirst(intent: SpentIntent, settings: TimedSettings): Steps<void> {
     const { requests, records, time, retry } = this.options;
-    const { location, context, removalTicket } = intent;
+    const { location, context, removalSequenceNumber } = intent;
     try {
-      const write = removalWith(removalTicket, time.wallMs);
+      const write = removalWith(removalSequenceNumber, time.wallMs);
       const removed = yield* requests.store(location, write, context, settings);
       records.giveBack({ location, context: removed.context });
     } catch (error) {
@@ -219,7 +225,7 @@ export class SpentIntents {
 
   private removeAgain(intent: SpentIntent, settings: TimedSettings): Steps<void> {
     const { requests, time } = this.options;
-    const write = removalWith(intent.removalTicket, time.wallMs);
+    const write = removalWith(intent.removalSequenceNumber, time.wallMs);
     return requests.completeNewest(intent.location, write, intent.context, settings);
   }
 
@@ -235,6 +241,6 @@ export class SpentIntents {
   }
 }
 
-function lockOf({ removalTicket }: SpentIntent): readonly string[] {
-  return [String(removalTicket)];
+function lockOf({ removalSequenceNumber }: SpentIntent): readonly string[] {
+  return [String(removalSequenceNumber)];
 }

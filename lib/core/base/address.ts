@@ -78,7 +78,7 @@ export const INTENT_PREFIX = String.fromCharCode(2 * MAP_MARK + 1);
  * The key of the record whose ticket is the last that maps have reserved. It comes before those of
  * all transactions.
  */
-export const TICKETS_KEY = `${INTENT_PREFIX}!` as RecordKey;
+export const SEQUENCE_KEY = `${INTENT_PREFIX}!` as RecordKey;
 
 /** Before all keys that indexes of maps have, and after all others. */
 const INDEX_START = String.fromCharCode(2 * MAP_MARK + 2);
@@ -132,7 +132,7 @@ interface RecordNames {
 /** The inverse of {@link recordKey}. */
 export function splitRecordKey(key: RecordKey): RecordNames {
   if (key.startsWith(INTENT_PREFIX)) {
-    return { kind: key === TICKETS_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };
+    return { kind: key === SEQUENCE_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };
   }
   if (key.startsWith(INDEX_START)) {
     const end = 2 + key.charCodeAt(1);

@@ -137,10 +137,10 @@ export class ItemHistory {
   check(
     isChecked: (key: RecordKey) => boolean,
     checksStableReads = false,
-    earlierTickets: readonly number[] = [],
+    earlierMaxima: readonly number[] = [],
   ): ItemProblem | null {
     const { operations } = this;
-    const problem = this.checkLinearizability(isChecked, earlierTickets);
+    const problem = this.checkLinearizability(isChecked, earlierMaxima);
     if (problem !== null) return { checker: 'I19 one step', problem };
     if (!checksStableReads) return null;
     for (const key of new Set(operations.flatMap(({ keys }) => keys))) {
@@ -152,10 +152,10 @@ export class ItemHistory {
 
   private checkLinearizability(
     isChecked: (key: RecordKey) => boolean,
-    earlierTickets: readonly number[],
+    earlierMaxima: readonly number[],
   ): string | null {
     const { operations } = this;
-    const problem = bindTickets(operations, earlierTickets);
+    const problem = bindSequenceNumbers(operations, earlierMaxima);
     this.operations = operations.filter(({ endedMs }) => endedMs === Number.POSITIVE_INFINITY);
     if (problem !== null) return problem;
     for (const key of new Set(operations.flatMap((operation) => operation.keys))) {
@@ -231,9 +231,9 @@ function findUnstableRead(key: RecordKey, operations: readonly ItemOperation[]):
  * Learns from those that found a write that it happened, and its ticket. A later process may have
  * written it anew, with a ticket of its own. Then its first one stays unknown.
  */
-function bindTickets(
+function bindSequenceNumbers(
   operations: readonly ItemOperation[],
-  earlierTickets: readonly number[],
+  earlierMaxima: readonly number[],
 ): string | null {
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   const certain = operations.filter(({ outcome }) => outcome === 'done');
@@ -249,7 +249,7 @@ function bindTickets(
       if (!written.isCertain) certain.push(written);
       written.isCertain = true;
       if (
-        earlierTickets.some(
+        earlierMaxima.some(
           (last, processIndex) => processIndex > written.processIndex && ticket > last,
         )
       )

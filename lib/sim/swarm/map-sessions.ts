@@ -214,8 +214,8 @@ export class MapSessions {
     // Nodes say when they have lost records, and then all owners are asked.
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
-    const earlierTickets = this.processes.map(({ sequencer }) => sequencer.earlierTicket);
-    const found = this.history.check(isChecked, this.crashesNodes, earlierTickets);
+    const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
+    const found = this.history.check(isChecked, this.crashesNodes, earlierMaxima);
     if (found !== null) report(found.checker, found.problem);
   }
 

@@ -16,7 +16,7 @@ import {
   mapPrefix,
   type RecordKey,
   recordKey,
-  TICKETS_KEY,
+  SEQUENCE_KEY,
 } from '../../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
 import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
@@ -128,7 +128,7 @@ export async function fillMap(folder: string): Promise<void> {
     [`${mapPrefix('orders')}expired`, 'for ann', 1],
     [`${mapPrefix('orders')}deleted`, null, 1],
     [`${INTENT_PREFIX}1a`, secretOf(51), NO_EXPIRY],
-    [TICKETS_KEY, '', NO_EXPIRY],
+    [SEQUENCE_KEY, '', NO_EXPIRY],
   ];
   for (const store of stores.values()) {
     for (const [key, text, expiresMs] of items) {

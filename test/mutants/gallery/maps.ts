@@ -206,7 +206,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: recovery,
-        replace: '    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierTicket);\n',
+        replace: '    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierMax);\n',
         by: '',
       },
     ],
@@ -220,7 +220,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: leftovers,
-        replace: 'const isNewest = whole !== null || found.ticket > this.lastTicket;',
+        replace: 'const isNewest = whole !== null || found.ticket > this.earlierMax;',
         by: 'const isNewest = true;',
       },
     ],

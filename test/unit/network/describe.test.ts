@@ -9,7 +9,7 @@ import {
   type PartitionId,
   type RequestId,
   recordKey,
-  TICKETS_KEY,
+  SEQUENCE_KEY,
 } from '../../../lib/core/base/address.ts';
 import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import {
@@ -211,7 +211,7 @@ test('keys of maps and of transactions', (t) => {
   t.is(describeKey(keyOf('a b')), 'map m/a%20b');
   t.is(describeKey(keyOf(`a\0\xff${GROUP_SEPARATOR}\0`)), 'map m/a%00/%00');
   t.is(describeKey(recordKey(INTENT_PREFIX, '1a')), 'transaction 1a');
-  t.is(describeKey(TICKETS_KEY), 'tickets of maps');
+  t.is(describeKey(SEQUENCE_KEY), 'tickets of maps');
 });
 
 test('values: their start, and their size if that is not all', (t) => {

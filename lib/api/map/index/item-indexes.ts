@@ -64,7 +64,7 @@ interface ItemIndexesOptions {
   readonly time: { readonly wallMs: number };
   /** The partition of the records that tell which indexes there are. */
   readonly partition: PartitionId;
-  readonly takeTicket: (above: number, settings: TimedSettings) => number;
+  readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Waits until nobody else has a key. {@link free} must follow. */
   readonly take: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly free: (key: RecordKey) => void;
@@ -219,11 +219,11 @@ export class ItemIndexes {
   ): Steps<void> {
     const map = this.of(location.recordKey);
     if (map === null) return;
-    const { time, takeTicket } = this.options;
+    const { time, nextSequenceNumber } = this.options;
     const isThere = found.expiresMs > time.wallMs;
     const entries = isThere ? yield* this.readOld(map, found, indexer) : null;
     if (this.placesOf(map, location, entries).has(entry.recordKey)) return;
-    yield* this.remove(entry, takeTicket(found.ticket, settings), settings);
+    yield* this.remove(entry, nextSequenceNumber(found.ticket, settings), settings);
   }
 
   // ------------------------------------------------------------------------------ which there are
@@ -268,7 +268,7 @@ export class ItemIndexes {
     const present = this.maps.get(map) ?? {
       name: map,
       // The map may have had indexes before.
-      lastId: nextId(this.options.takeTicket(0, settings)),
+      lastId: nextId(this.options.nextSequenceNumber(0, settings)),
       indexes: [],
       dropped: [],
       unknownCount: 0,
@@ -346,10 +346,10 @@ export class ItemIndexes {
   }
 
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
-    const { requests, takeTicket, time } = this.options;
+    const { requests, nextSequenceNumber, time } = this.options;
     const place = this.placeOf(map.name);
     const { ticket, context } = yield* requests.ask(place, settings);
-    const next = takeTicket(ticket, settings);
+    const next = nextSequenceNumber(ticket, settings);
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(place, removalWith(next, time.wallMs), context, settings);
       this.maps.delete(map.name);

@@ -2,8 +2,8 @@
 import test from 'ava';
 import { type FoundItem, findItem, type ItemWrite } from '../../../lib/api/map/item.ts';
 import type { ItemRequests, TimedSettings } from '../../../lib/api/map/item-requests.ts';
+import { SequenceNumbers } from '../../../lib/api/map/sequence-numbers.ts';
 import { run, wait } from '../../../lib/api/map/steps.ts';
-import { Tickets } from '../../../lib/api/map/tickets.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,7 +25,7 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
   const settings = () => ({}) as TimedSettings;
   const open = () => {
     const partition = 0 as PartitionId;
-    const tickets = new Tickets({ requests, time, partition, copies: 3, settings });
+    const tickets = new SequenceNumbers({ requests, time, partition, copies: 3, settings });
     run(
       tickets.reserve(settings()),
       () => {},
@@ -61,7 +61,7 @@ test('an owner that does not answer leaves the first write half of its time', (t
   } as unknown as ItemRequests;
   const settings = { endMs: 1100 } as TimedSettings;
   const options = { requests, time, partition: 0 as PartitionId, copies: 3 };
-  const tickets = new Tickets({ ...options, settings: () => settings });
+  const tickets = new SequenceNumbers({ ...options, settings: () => settings });
   run(
     tickets.reserve(settings),
     () => {},

@@ -4,7 +4,7 @@
  * Invariant: a ticket is greater than all that were given out before, also by earlier processes. So
  * each process reserves some, and the next one begins after them, even if the clock was set back.
  */
-import { type PartitionId, TICKETS_KEY } from '../../core/base/address.ts';
+import { type PartitionId, SEQUENCE_KEY } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
@@ -14,10 +14,10 @@ import type { ItemRequests, TimedSettings } from './item-requests.ts';
 import { runAside, type Steps } from './steps.ts';
 
 /** Tickets for each millisecond. They follow the clock. */
-const TICKETS_PER_MS = 1024;
+const NUMBERS_PER_MS = 1024;
 
 /** The number of tickets for ten minutes. */
-const RESERVED_COUNT = 600_000 * TICKETS_PER_MS;
+const RESERVED_COUNT = 600_000 * NUMBERS_PER_MS;
 
 const CLOSED = 1;
 
@@ -29,7 +29,7 @@ const NONE: FoundItem = {
   isAgreed: false,
 };
 
-interface TicketsOptions {
+interface SequenceNumbersOptions {
   readonly requests: ItemRequests;
   readonly time: Clocks;
   /** The partition of the record whose ticket is the last that was reserved. */
@@ -40,8 +40,8 @@ interface TicketsOptions {
   readonly settings: () => TimedSettings;
 }
 
-export class Tickets {
-  private readonly options: TicketsOptions;
+export class SequenceNumbers {
+  private readonly options: SequenceNumbersOptions;
   private last = 0;
   private reserved = 0;
   private isReserving = false;
@@ -49,26 +49,26 @@ export class Tickets {
    * Transactions with tickets up to this one have taken effect, or never will. Their intents may still
    * turn up, at a node that nobody asked when the process began.
    */
-  endedTicket = 0;
+  resolvedUpTo = 0;
   /** The context for the next write of the record. */
   private context: FoundItem['context'] = null;
   /** The ticket of the last record that this process has tried to store. */
   private tried = 0;
   /** All tickets of earlier processes are at most this. `Infinity` until that is known. */
-  earlierTicket = Number.POSITIVE_INFINITY;
+  earlierMax = Number.POSITIVE_INFINITY;
   /** The process before has closed, or there was none. So all that it began has ended. */
   isClean = false;
   /** No earlier process has written items. */
   isFirst = false;
 
-  constructor(options: TicketsOptions) {
+  constructor(options: SequenceNumbersOptions) {
     this.options = options;
   }
 
   take(above: number): number {
     // If the clock leaps, tickets do not: half of those that are reserved are left to count.
     const half = this.reserved - RESERVED_COUNT / 2;
-    const atLeast = Math.min(Math.floor(this.options.time.wallMs) * TICKETS_PER_MS, half);
+    const atLeast = Math.min(Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS, half);
     this.last = Math.max(this.last + 1, above + 1, atLeast);
     if (this.last > half && !this.isReserving) {
       // If this fails, the next ticket tries again.
@@ -79,7 +79,7 @@ export class Tickets {
 
   /** Call this when the transactions of earlier processes are carried out. */
   *endEarlier(settings: TimedSettings): Steps<void> {
-    this.endedTicket = this.last;
+    this.resolvedUpTo = this.last;
     yield* this.reserve(settings);
   }
 
@@ -91,17 +91,17 @@ export class Tickets {
       const found = yield* this.find(settings);
       const before = decodeRecord(found.value);
       checkCopies(before.copies ?? copies, copies);
-      this.endedTicket = Math.max(this.endedTicket, before.endedTicket);
+      this.resolvedUpTo = Math.max(this.resolvedUpTo, before.resolvedUpTo);
       const isOwn = found.ticket === this.reserved;
-      const atLeast = Math.floor(this.options.time.wallMs) * TICKETS_PER_MS;
+      const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
       const from = Math.max(this.last, atLeast, isOwn ? 0 : found.ticket);
       // The first attempt may have been stored although it failed.
       if (this.reserved === 0 && (this.tried === 0 || found.ticket !== this.tried)) {
-        this.earlierTicket = from;
+        this.earlierMax = from;
         this.isFirst = found.ticket === 0 && found.isAgreed;
         this.isClean = found.ticket === 0 ? found.isAgreed : before.isClosed;
       }
-      const value = encodeRecord(copies, this.endedTicket, false);
+      const value = encodeRecord(copies, this.resolvedUpTo, false);
       const write = { ticket: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
       this.tried = write.ticket;
       const stored = yield* requests.store(this.location, write, found.context, settings);
@@ -117,13 +117,13 @@ export class Tickets {
   *close(settings: TimedSettings): Steps<void> {
     if (this.isReserving) return;
     const { requests, copies } = this.options;
-    const value = encodeRecord(copies, this.endedTicket, true);
+    const value = encodeRecord(copies, this.resolvedUpTo, true);
     const write = { ticket: this.reserved + 1, value, expiresMs: NO_EXPIRY };
     yield* requests.store(this.location, write, this.context, settings);
   }
 
   private get location() {
-    return { partition: this.options.partition, recordKey: TICKETS_KEY };
+    return { partition: this.options.partition, recordKey: SEQUENCE_KEY };
   }
 
   /** If every copy of the record is damaged, the clock has to do. */
@@ -158,23 +158,23 @@ export class Tickets {
 }
 
 /**
- * The number of copies, {@link Tickets.endedTicket}, and a byte that only a process that has closed
+ * The number of copies, {@link SequenceNumbers.resolvedUpTo}, and a byte that only a process that has closed
  * leaves.
  */
-function encodeRecord(copies: number, endedTicket: number, isClosed: boolean): Uint8Array {
+function encodeRecord(copies: number, resolvedUpTo: number, isClosed: boolean): Uint8Array {
   const writer = new ByteWriter(16);
   writer.uint8(copies);
-  writer.varint(endedTicket);
+  writer.varint(resolvedUpTo);
   if (isClosed) writer.uint8(CLOSED);
   return writer.take();
 }
 
 function decodeRecord(stored: Uint8Array | null) {
-  if (stored === null) return { copies: null, endedTicket: 0, isClosed: false };
+  if (stored === null) return { copies: null, resolvedUpTo: 0, isClosed: false };
   const reader = new ByteReader(stored);
   const copies = reader.uint8();
-  const endedTicket = reader.isAtEnd ? 0 : reader.varint();
-  return { copies, endedTicket, isClosed: !reader.isAtEnd && reader.uint8() === CLOSED };
+  const resolvedUpTo = reader.isAtEnd ? 0 : reader.varint();
+  return { copies, resolvedUpTo, isClosed: !reader.isAtEnd && reader.uint8() === CLOSED };
 }
 
 /**
