@@ -11,7 +11,7 @@
  * slept, a clock was set, or the nodes were away.
  */
 import { isAlive, ownProcessName } from '../../workers/system/processes.ts';
-import { tie } from '../api/map/internal.ts';
+import { setEphemeral } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
@@ -119,7 +119,7 @@ export class Roster<Task> {
     // If this fails, others find out by themselves.
     await held
       .delete(key)
-      .then(() => tie(held, key, false))
+      .then(() => setEphemeral(held, key, false))
       .catch(() => {});
   }
 
@@ -200,7 +200,7 @@ export class Roster<Task> {
     // A change that is told meanwhile may set it again.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
-    const keeper = await tie(held, key, true);
+    const keeper = await setEphemeral(held, key, true);
     await held.set(key, { leaseMs: settings.leaseMs, ...keeper, process: ownProcessName() });
     this.term = keeper.term;
     const { nowMs } = environment.time;

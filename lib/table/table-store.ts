@@ -264,7 +264,7 @@ export class TableStore extends MapAccess implements MapStore {
       indexes: openTableIndexes(requests, catalog, entries),
       watch: (...request) => watches.open(...request),
       // Nobody sees a process of another machine end, so only its silence tells.
-      tie: async () => ({ term: 0, isBeside: false }),
+      setEphemeral: async () => ({ term: 0, isBeside: false }),
     };
     this.table = config.table;
     this.requests = requests;

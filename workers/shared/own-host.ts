@@ -211,7 +211,7 @@ export class OwnHost {
   }
 
   private async close(): Promise<void> {
-    this.items.keepTied();
+    this.items.keepEphemeral();
     await this.server?.endRequests(this.started.config.requestTimeoutMs);
     await this.items.close();
     await this.host.close();

@@ -76,8 +76,8 @@ export class SharedItems implements ClusterItems {
   readonly ready: ItemAccess['ready'] = (settings) =>
     this.ask('scan', settings, (items, left) => items.ready(left));
 
-  readonly tie: ItemAccess['tie'] = (location, isTied, settings) =>
-    this.ask('map', settings, (items, left) => items.tie(location, isTied, left));
+  readonly setEphemeral: ItemAccess['setEphemeral'] = (location, isTied, settings) =>
+    this.ask('map', settings, (items, left) => items.setEphemeral(location, isTied, left));
 
   readonly indexes: IndexAccess = {
     define: (map, wanted, settings) =>

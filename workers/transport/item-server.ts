@@ -139,7 +139,7 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
       const location = request.locations[0]!;
       if (isTied) tied.set(location.recordKey, location);
       else tied.delete(location.recordKey);
-      return (await items.tie(location, isTied, settingsOf(request, signal))).term;
+      return (await items.setEphemeral(location, isTied, settingsOf(request, signal))).term;
     }),
     watch: async ({ watch, wanted, ...request }) => {
       watches.set(watch, items.watch(wanted, settingsOf(request, null)));
@@ -154,7 +154,7 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
   port.once('close', () => {
     calls.close();
     for (const watch of watches.values()) watch.close();
-    for (const location of tied.values()) items.abandon(location);
+    for (const location of tied.values()) items.deleteEphemeral(location);
   });
 }
 

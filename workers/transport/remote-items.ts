@@ -260,7 +260,7 @@ export class RemoteItems implements ItemAccess {
     };
   };
 
-  readonly tie: ItemAccess['tie'] = async (location, isTied, settings) => {
+  readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isTied, settings) => {
     const term = await this.ask(
       'tie',
       { ...requestOf('map', [location], settings), isTied },

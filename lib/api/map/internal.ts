@@ -21,10 +21,14 @@ export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8
   return partOf(map, key).encode(value, noOptions).value!;
 }
 
-/** See `ItemAccess.tie`. */
-export function tie<T>(map: ClusterMap<T>, key: ItemKey, isTied: boolean): Promise<SequencerEpoch> {
+/** See `ItemAccess.setEphemeral`. */
+export function setEphemeral<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  isEphemeral: boolean,
+): Promise<SequencerEpoch> {
   const { items, location, settingsOf } = partOf(map, key);
-  return items.tie(location, isTied, settingsOf(noOptions));
+  return items.setEphemeral(location, isEphemeral, settingsOf(noOptions));
 }
 
 /** Declares that a map belongs to a job queue. Call it before the map is written or gets indexes. */

@@ -43,7 +43,11 @@ export interface ItemAccess {
    * Ties an item to the caller, or unties it. The present keeper deletes a tied item when the caller's thread or
    * process has gone. The next keeper knows nothing of it.
    */
-  tie(location: ItemLocation, isTied: boolean, settings: RequestSettings): Promise<SequencerEpoch>;
+  setEphemeral(
+    location: ItemLocation,
+    isEphemeral: boolean,
+    settings: RequestSettings,
+  ): Promise<SequencerEpoch>;
 }
 
 /** The time in which one keeper has the items, as a caller sees it. */
@@ -66,9 +70,9 @@ export interface OwnItems extends ItemAccess {
   /** Readers that wait for changes. */
   readonly watchCount: number;
   /** Deletes an item that was tied to a client which has gone. That may fail, and nobody is told. */
-  abandon(location: ItemLocation): void;
+  deleteEphemeral(location: ItemLocation): void;
   /** Clients that go from now on may live on with the next keeper, so their items stay. */
-  keepTied(): void;
+  keepEphemeral(): void;
   /**
    * Call this before the nodes stop. It never fails.
    *

@@ -23,7 +23,7 @@ interface Scope<Store> {
   run<Result>(store: Store, work: () => Result): Result;
 }
 
-const ABANDON_TIMEOUT_MS = 5000;
+const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
 
 /** Writes of one `setMany` that are under way at the same time. */
 const MANY_COUNT_MAX = 1024;
@@ -50,12 +50,12 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     indexes: openIndexes(sequencer, promised),
     watch: (...request) => watches.open(...request),
     // A caller in this thread ends together with the keeper.
-    tie: async (_location, _isTied, settings) => {
+    setEphemeral: async (_location, _isEphemeral, settings) => {
       await items.ready(settings);
       return { term: sequencer.earlierMax, isBeside: true };
     },
   };
-  let keepsTied = false;
+  let keepsEphemeral = false;
   const watches = new ItemWatches({ client, ring, limits, time }, sequencer, items);
   return {
     ...items,
@@ -66,14 +66,19 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     get watchCount() {
       return watches.count;
     },
-    abandon: (location) => {
-      if (keepsTied) return;
+    deleteEphemeral: (location) => {
+      if (keepsEphemeral) return;
       runAside(
-        sequencer.set('delete', location, REMOVAL, sequencer.ownSettings(ABANDON_TIMEOUT_MS)),
+        sequencer.set(
+          'delete',
+          location,
+          REMOVAL,
+          sequencer.ownSettings(EPHEMERAL_DELETE_TIMEOUT_MS),
+        ),
       );
     },
-    keepTied: () => {
-      keepsTied = true;
+    keepEphemeral: () => {
+      keepsEphemeral = true;
     },
     close: () => {
       watches.close();

@@ -56,11 +56,11 @@ export class SimulatedProcess extends MapAccess {
         this.onAnswer();
         return tickets;
       },
-      tie: (location, isTied, settings) =>
+      setEphemeral: (location, isTied, settings) =>
         this.awake(() => {
           if (isTied) this.tied.set(location.recordKey, location);
           else this.tied.delete(location.recordKey);
-          return sequencer.tie(location, isTied, settings);
+          return sequencer.setEphemeral(location, isTied, settings);
         }),
       watch: (...request) => {
         const source = sequencer.watch(...request);
@@ -83,7 +83,7 @@ export class SimulatedProcess extends MapAccess {
   kill(): void {
     this.isKilled = true;
     this.suspend();
-    for (const location of this.tied.values()) this.sequencer.abandon(location);
+    for (const location of this.tied.values()) this.sequencer.deleteEphemeral(location);
   }
 
   private get pause(): Promise<void> | undefined {

@@ -336,7 +336,7 @@ test('a worker keeps its job when it disconnects from a sequencer that is closin
   await jobs.add('a');
   await jobs.run(500);
   jobs.work();
-  process.sequencer.keepTied();
+  process.sequencer.keepEphemeral();
   process.kill();
   await jobs.run(5000);
   t.deepEqual(jobs.begun, ['a']);
