@@ -27,6 +27,7 @@ import { asDefinite, type ErrorCode, isRingletError, RingletError } from '../../
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
+import { AppliedIntents } from './applied-intents.ts';
 import type { Expiry } from './expiry.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
@@ -39,7 +40,6 @@ import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
-import { SpentIntents } from './spent-intents.ts';
 import { all, runAside, type Steps, wait } from './steps.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
@@ -98,7 +98,7 @@ export class Sequencer {
   private readonly requests: ItemRequests;
   private readonly tickets: SequenceNumbers;
   private readonly intents: IntentRecords;
-  private readonly spent: SpentIntents;
+  private readonly appliedIntents: AppliedIntents;
   /** Tells of each change that has taken effect. */
   readonly changes = new ChangeFeed();
   /** By the keys of their items. Clients in other threads see the keys. */
@@ -132,7 +132,7 @@ export class Sequencer {
       copies: replication.n,
       settings,
     });
-    this.spent = new SpentIntents({
+    this.appliedIntents = new AppliedIntents({
       time,
       requests,
       tickets: this.tickets,
@@ -440,7 +440,7 @@ export class Sequencer {
     const isFirst = !this.isClosed;
     this.isClosed = true;
     this.inDoubtWrites.end();
-    this.spent.removeAll();
+    this.appliedIntents.removeAll();
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
 
@@ -574,8 +574,8 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<FoundItem> {
     const { location, write } = written;
-    if (write.expiresMs !== NO_EXPIRY && this.spent.hasValueOf(location.recordKey)) {
-      yield* this.spent.removeOf(location.recordKey, settings);
+    if (write.expiresMs !== NO_EXPIRY && this.appliedIntents.hasValueOf(location.recordKey)) {
+      yield* this.appliedIntents.removeOf(location.recordKey, settings);
     }
     if (write.value === null) this.removals.add(location);
     try {
@@ -608,18 +608,18 @@ export class Sequencer {
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
   ): Steps<void> {
-    const endingKeys: RecordKey[] = [];
+    const expiringKeys: RecordKey[] = [];
     for (const { location, write } of writes) {
-      if (write.expiresMs !== NO_EXPIRY) endingKeys.push(location.recordKey);
+      if (write.expiresMs !== NO_EXPIRY) expiringKeys.push(location.recordKey);
     }
     const { outageCount } = this.environment.client;
-    const replaced = yield* this.spent.take(endingKeys, settings);
+    const replaced = yield* this.appliedIntents.take(expiringKeys, settings);
     const { location: record, context } = replaced ?? this.intents.take();
     // The record may have got a greater ticket than that of the items while their entries were stored.
     const own = this.tickets.take(ticket);
     const intent = { location: record, context, isStored: false, ticket: own, writes };
     const transaction = new Transaction(this.requests, intent, (context) => {
-      this.spent.add({ location: record, context }, writes);
+      this.appliedIntents.add({ location: record, context }, writes);
       for (const written of writes) this.changes.publish(written);
     });
     const complete = (settings: TimedSettings) => this.carryOut(transaction, record, settings);
@@ -628,7 +628,8 @@ export class Sequencer {
       this.unfinished.set(location.recordKey, { location, complete });
     }
     try {
-      if (replaced !== undefined) yield* this.spent.replace(replaced, transaction.begin(settings));
+      if (replaced !== undefined)
+        yield* this.appliedIntents.replace(replaced, transaction.begin(settings));
       yield* complete(settings);
     } catch (error) {
       if (transaction.mayTakeEffect) {

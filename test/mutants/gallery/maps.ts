@@ -180,7 +180,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I20', 'I22'],
     changes: [
       {
-        file: 'lib/api/map/spent-intents.ts',
+        file: 'lib/api/map/applied-intents.ts',
         replace: 'if (write.value === null) continue;',
         by: 'continue;',
       },

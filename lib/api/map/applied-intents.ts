@@ -29,7 +29,7 @@ import type { SequenceNumbers } from './sequence-numbers.ts';
 import { all, runAside, type Steps, wait } from './steps.ts';
 import type { LocatedWrite } from './transaction.ts';
 
-interface SpentIntentsOptions {
+interface AppliedIntentsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly tickets: Pick<SequenceNumbers, 'take'>;
@@ -40,7 +40,7 @@ interface SpentIntentsOptions {
   readonly retry: (record: ItemLocation, remove: (settings: TimedSettings) => Steps<void>) => void;
 }
 
-export interface SpentIntent extends FreeRecord {
+export interface AppliedIntent extends FreeRecord {
   /** The keys of the items for which the intent has a value. */
   readonly keys: readonly RecordKey[];
   /**
@@ -57,17 +57,17 @@ const WAIT_MS_MAX = 100;
 /** Further intents are removed immediately. */
 const COUNT_MAX = 256;
 
-export class SpentIntents {
-  private readonly options: SpentIntentsOptions;
-  private readonly byRecord = new Map<RecordKey, SpentIntent>();
-  private readonly byItem = new Map<RecordKey, Set<SpentIntent>>();
+export class AppliedIntents {
+  private readonly options: AppliedIntentsOptions;
+  private readonly byRecord = new Map<RecordKey, AppliedIntent>();
+  private readonly byItem = new Map<RecordKey, Set<AppliedIntent>>();
   /** The intents that no write has tried to replace or remove yet, with the latest one last. */
-  private readonly waiting: SpentIntent[] = [];
+  private readonly waiting: AppliedIntent[] = [];
   /** Serializes the writes that replace or remove an intent. */
   private readonly locks: KeyQueue;
   private hasTimer = false;
 
-  constructor(options: SpentIntentsOptions) {
+  constructor(options: AppliedIntentsOptions) {
     this.options = options;
     this.locks = new KeyQueue({ time: options.time });
   }
@@ -110,11 +110,14 @@ export class SpentIntents {
    * Chooses the intent that a transaction overwrites, and removes all others that have a value for one
    * of these items. The caller must pass the result to {@link replace} without waiting in between.
    *
-   * @param endingKeys The items that the transaction deletes or gives an expiry time.
+   * @param expiringKeys The items that the transaction deletes or gives an expiry time.
    * @throws {RingletError} definite
    */
-  *take(endingKeys: readonly RecordKey[], settings: TimedSettings): Steps<SpentIntent | undefined> {
-    const named = this.intentsOf(endingKeys);
+  *take(
+    expiringKeys: readonly RecordKey[],
+    settings: TimedSettings,
+  ): Steps<AppliedIntent | undefined> {
+    const named = this.intentsOf(expiringKeys);
     if (named.length === 1 && this.stopWaiting(named[0]!)) return named[0];
     // No intent is held during this wait, so two transactions cannot wait for each other.
     yield* this.removeFor(named, settings);
@@ -122,7 +125,7 @@ export class SpentIntents {
   }
 
   /** @param store Stores the next intent in the record of this one. */
-  *replace(intent: SpentIntent, store: Steps<void>): Steps<void> {
+  *replace(intent: AppliedIntent, store: Steps<void>): Steps<void> {
     const lock = lockOf(intent);
     const isLocked = this.locks.takeFree(lock);
     assert(isLocked, 'a waiting intent is not locked');
@@ -152,19 +155,19 @@ export class SpentIntents {
     for (const intent of this.waiting.splice(0)) this.removeInBackground(intent);
   }
 
-  private intentsOf(keys: readonly RecordKey[]): SpentIntent[] {
+  private intentsOf(keys: readonly RecordKey[]): AppliedIntent[] {
     return [...new Set(keys.flatMap((key) => [...(this.byItem.get(key) ?? [])]))];
   }
 
   /** @returns `false` if the intent was not waiting */
-  private stopWaiting(intent: SpentIntent): boolean {
+  private stopWaiting(intent: AppliedIntent): boolean {
     const index = this.waiting.lastIndexOf(intent);
     if (index !== -1) this.waiting.splice(index, 1);
     return index !== -1;
   }
 
   /** Removes intents within the deadline of a caller, whose own write has not been sent yet. */
-  private *removeFor(intents: readonly SpentIntent[], caller: TimedSettings): Steps<void> {
+  private *removeFor(intents: readonly AppliedIntent[], caller: TimedSettings): Steps<void> {
     if (intents.length === 0) return;
     const { timeoutMs, endMs, signal } = caller;
     const settings = {
@@ -189,11 +192,11 @@ export class SpentIntents {
     }
   }
 
-  private removeInBackground(intent: SpentIntent): void {
+  private removeInBackground(intent: AppliedIntent): void {
     runAside(this.remove(intent, this.options.settings()));
   }
 
-  private *remove(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+  private *remove(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const lock = lockOf(intent);
     const caller = { operation: settings.caller, endMs: settings.endMs, signal: settings.signal };
     yield* wait<void>((begin, refuse) => this.locks.take(lock, caller, begin, refuse));
@@ -209,7 +212,7 @@ export class SpentIntents {
   }
 
   /** The first attempt needs no read. Only if it succeeds can another transaction use the record. */
-  private *removeFirst(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+  private *removeFirst(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, records, time, retry } = this.options;
     const { location, context, removalSequenceNumber } = intent;
     try {
@@ -223,13 +226,13 @@ export class SpentIntents {
     }
   }
 
-  private removeAgain(intent: SpentIntent, settings: TimedSettings): Steps<void> {
+  private removeAgain(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, time } = this.options;
     const write = removalWith(intent.removalSequenceNumber, time.wallMs);
     return requests.completeNewest(intent.location, write, intent.context, settings);
   }
 
-  private forget(intent: SpentIntent): void {
+  private forget(intent: AppliedIntent): void {
     const { recordKey } = intent.location;
     if (this.byRecord.get(recordKey) !== intent) return;
     this.byRecord.delete(recordKey);
@@ -241,6 +244,6 @@ export class SpentIntents {
   }
 }
 
-function lockOf({ removalSequenceNumber }: SpentIntent): readonly string[] {
+function lockOf({ removalSequenceNumber }: AppliedIntent): readonly string[] {
   return [String(removalSequenceNumber)];
 }
