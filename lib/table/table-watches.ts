@@ -12,7 +12,7 @@ import type { Item } from '../api/map/item.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
-import { ItemEnds } from '../api/map/watch/item-ends.ts';
+import { ExpiryQueue } from '../api/map/watch/expiry-queue.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
@@ -53,7 +53,7 @@ export class TableWatches {
   /** The watches that have not begun, each with a promise for that. */
   private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
   private readonly begun = new Set<TableWatch>();
-  private readonly ends: ItemEnds;
+  private readonly expiries: ExpiryQueue;
   /** Items that have ended and wait to be deleted. */
   private readonly due = new Map<RecordKey, ItemLocation>();
   private expiringCount = 0;
@@ -65,11 +65,11 @@ export class TableWatches {
 
   constructor(options: TableWatchesOptions) {
     this.options = options;
-    this.ends = new ItemEnds({
+    this.expiries = new ExpiryQueue({
       time: hostTime,
       onDue: (location) => this.expire(location),
-      onForgotten: () => {
-        for (const watch of this.begun) void this.findEnds(watch);
+      onReloadNeeded: () => {
+        for (const watch of this.begun) void this.loadExpiries(watch);
       },
     });
   }
@@ -86,7 +86,7 @@ export class TableWatches {
       queue.close(new RingletError('RINGLET_CLOSED', 'watch(): the store is closed', { advice }));
     }
     void beginning.promise.then(() =>
-      request.isInitial ? this.list(watch, settings) : this.findEnds(watch),
+      request.isInitial ? this.list(watch, settings) : this.loadExpiries(watch),
     );
     this.wake.resolve();
     if (!this.isReading) void this.keepReading();
@@ -109,7 +109,7 @@ export class TableWatches {
     this.opening.delete(watch);
     this.begun.delete(watch);
     if (this.all.length > 0) return;
-    this.ends.clear();
+    this.expiries.clear();
     this.due.clear();
     this.wake.resolve();
   }
@@ -183,7 +183,7 @@ export class TableWatches {
     const { location, record } = write;
     for (const watch of this.begun) {
       if (!watch.has(location.recordKey)) continue;
-      this.noteEnd(location, record);
+      this.trackExpiry(location, record);
       watch.onWrite(write);
     }
   }
@@ -204,7 +204,7 @@ export class TableWatches {
   }
 
   /** Learns when the items of a watch end. */
-  private async findEnds(watch: TableWatch): Promise<void> {
+  private async loadExpiries(watch: TableWatch): Promise<void> {
     const { catalog, settings } = this.options;
     const { name } = splitRecordKey(watch.request.from);
     while (!watch.queue.hasEnded) {
@@ -233,7 +233,7 @@ export class TableWatches {
       if (queue.hasEnded) return;
       const { key: recordKey, partition, record } = found;
       // Earlier ends are no news.
-      if (record.expiresMs > sinceMs) this.noteEnd({ partition, recordKey }, record, true);
+      if (record.expiresMs > sinceMs) this.trackExpiry({ partition, recordKey }, record, true);
       yield found;
     }
   }
@@ -244,10 +244,10 @@ export class TableWatches {
    * @param isRead The item was read beside the stream, and may be older than what that has told. Then its end may only
    * bring the next look closer.
    */
-  private noteEnd(location: ItemLocation, { value, expiresMs }: Item, isRead = false): void {
+  private trackExpiry(location: ItemLocation, { value, expiresMs }: Item, isRead = false): void {
     const endMs = value === null ? NO_EXPIRY : expiresMs;
-    if (isRead) this.ends.noteEarlier(location, endMs);
-    else this.ends.note(location, endMs);
+    if (isRead) this.expiries.scheduleIfEarlier(location, endMs);
+    else this.expiries.schedule(location, endMs);
   }
 
   private expire(location: ItemLocation): void {
@@ -260,9 +260,10 @@ export class TableWatches {
     for (const [key, location] of this.due) {
       this.due.delete(key);
       try {
-        this.noteEnd(location, await this.options.expire(location), true);
+        this.trackExpiry(location, await this.options.expire(location), true);
       } catch (error) {
-        if (isTransient(error)) this.ends.noteEarlier(location, hostTime.wallMs + PAUSE_MS);
+        if (isTransient(error))
+          this.expiries.scheduleIfEarlier(location, hostTime.wallMs + PAUSE_MS);
         else for (const watch of this.begun) if (watch.has(key)) watch.queue.close(error);
       }
     }

@@ -343,7 +343,7 @@ test('a list of more than a watch has room for waits for its reader', async (t) 
 
 test('of more ends than a watch remembers each is told', async (t) => {
   for (const count of [9, 40]) {
-    const { cluster, map, counts } = open({ watchEndCountMax: 8 });
+    const { cluster, map, counts } = open({ watchExpiryCountMax: 8 });
     const readers = [follow(map.watch()), follow(map.watch())];
     const keys = keysOf(count);
     for (const [index, key] of keys.entries()) {

@@ -37,7 +37,7 @@ export interface Expiry {
   readonly expiresMs: number;
 }
 
-const LASTING: Expiry = Object.freeze({ ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY });
+const NEVER_EXPIRES: Expiry = Object.freeze({ ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY });
 
 /**
  * @param usual Without an end of its own a value has this one.
@@ -48,7 +48,7 @@ export function checkExpiry({ ttlMs, expiresMs }: ExpiryOptions, usual: Expiry):
     return ttlMs === undefined ? usual : { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
   }
   if (ttlMs !== undefined) throw conflictingOptions('ttlMs', 'expiresMs');
-  if (expiresMs === null) return LASTING;
+  if (expiresMs === null) return NEVER_EXPIRES;
   if (isNumber(expiresMs, EXPIRES_MS_MIN, EXPIRES_MS_MAX)) {
     return { ttlMs: NO_EXPIRY, expiresMs: Math.ceil(expiresMs) };
   }
@@ -84,7 +84,7 @@ export class ValueWithExpiry<T> {
  */
 export function withExpiry<T>(value: T, expiry: ExpiryOptions): ValueWithExpiry<T> {
   const given = readOptions('expiry option', expiry, expiryOptionNames);
-  checkExpiry(given, LASTING);
+  checkExpiry(given, NEVER_EXPIRES);
   return new ValueWithExpiry(value, given);
 }
 

@@ -135,8 +135,8 @@ function encodeAt(
  */
 function isSame(item: Item, next: NewValue, { ttlMs, expiresMs }: ExpiryOptions): boolean {
   if (item.value === null || next.value === null) return item.value === next.value;
-  const keepsEnd = expiresMs === undefined || next.expiresMs === item.expiresMs;
-  return keepsEnd && ttlMs === undefined && equalBytes(item.value, next.value);
+  const keepsExpiry = expiresMs === undefined || next.expiresMs === item.expiresMs;
+  return keepsExpiry && ttlMs === undefined && equalBytes(item.value, next.value);
 }
 
 function readItem(item: unknown): Part<unknown> {

@@ -23,13 +23,13 @@ import { run } from '../steps.ts';
 import type { ChangeListener, StoredChange } from './change-feed.ts';
 import { ChangeQueue } from './change-queue.ts';
 import type { ChangeSource, WatchRequest } from './change-source.ts';
-import { ItemEnds } from './item-ends.ts';
+import { ExpiryQueue } from './expiry-queue.ts';
 
 interface WatchesEnvironment {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly ring: Ring;
-  /** Tests lower `watchEndCountMax`: see {@link ItemEnds}. */
-  readonly limits: Pick<Limits, 'watchBytesMax'> & { readonly watchEndCountMax?: number };
+  /** Tests lower `watchExpiryCountMax`: see {@link ExpiryQueue}. */
+  readonly limits: Pick<Limits, 'watchBytesMax'> & { readonly watchExpiryCountMax?: number };
   readonly time: HostTime;
 }
 
@@ -48,11 +48,11 @@ interface OpenWatch extends ChangeListener, Range {
   /** The time of the first change that the reader has to hear of, by the wall clock. */
   readonly sinceMs: number;
   /** `true` once it is known when the items expire, `false` if the watch ends before; `null`: nobody looks. */
-  areEndsKnown: Promise<boolean> | null;
+  areExpiriesLoaded: Promise<boolean> | null;
 }
 
 /** Ranges without ends that are remembered. */
-const LASTING_COUNT_MAX = 64;
+const RANGE_COUNT_MAX = 64;
 /** Maps with values that expire. With more of them it is not remembered which these are. */
 const EXPIRING_COUNT_MAX = 1024;
 
@@ -66,9 +66,9 @@ export class ItemWatches {
   private readonly sequencer: Sequencer;
   private readonly items: Pick<ItemAccess, 'ready' | 'read'>;
   private readonly all = new Set<OpenWatch>();
-  private readonly ends: ItemEnds;
+  private readonly expiries: ExpiryQueue;
   /** No item in them expires. The first value that does takes a range out of both lists. */
-  private lasting: readonly Range[] = [];
+  private rangesWithoutExpiry: readonly Range[] = [];
   private beingRead: readonly Range[] = [];
   /** The names of maps to which this process has written values that expire; `null`: too many. */
   private expiring: Set<string> | null = new Set();
@@ -78,21 +78,21 @@ export class ItemWatches {
     this.sequencer = sequencer;
     this.items = items;
     const { time } = environment;
-    this.ends = new ItemEnds({
+    this.expiries = new ExpiryQueue({
       time,
-      countMax: environment.limits.watchEndCountMax,
+      countMax: environment.limits.watchExpiryCountMax,
       onDue: (location) => this.expire(location),
-      onForgotten: () => {
-        for (const open of this.all) open.areEndsKnown = null;
-        for (const open of this.all) open.areEndsKnown = this.findEnds(open);
+      onReloadNeeded: () => {
+        for (const open of this.all) open.areExpiriesLoaded = null;
+        for (const open of this.all) open.areExpiriesLoaded = this.loadExpiries(open);
       },
     });
     sequencer.changes.onExpiring = (key) => {
       this.expiring?.add(splitRecordKey(key).name);
       if (this.expiring !== null && this.expiring.size > EXPIRING_COUNT_MAX) this.expiring = null;
-      if (this.lasting.length === 0 && this.beingRead.length === 0) return;
+      if (this.rangesWithoutExpiry.length === 0 && this.beingRead.length === 0) return;
       const isElsewhere = ({ from, to }: Range) => key < from || key >= to;
-      this.lasting = this.lasting.filter(isElsewhere);
+      this.rangesWithoutExpiry = this.rangesWithoutExpiry.filter(isElsewhere);
       this.beingRead = this.beingRead.filter(isElsewhere);
     };
   }
@@ -109,26 +109,26 @@ export class ItemWatches {
     const queue = new ChangeQueue({ bytesMax: limits.watchBytesMax, isLatestOnly, onEnd });
     const watch = new ItemWatch(to, queue, !isInitial);
     const onChange: OpenWatch['onChange'] = (change, location, isExpiry) => {
-      this.noteEnd(location, change.item);
+      this.trackExpiry(location, change.item);
       // An item may have expired before, and only now somebody comes across it.
       if (!isExpiry || change.item.expiresMs > sinceMs) watch.onChange(change, location);
     };
     const sinceMs = time.wallMs;
     const range = { from, to, partition };
-    const own = { request, settings, watch, queue, sinceMs, areEndsKnown: null };
+    const own = { request, settings, watch, queue, sinceMs, areExpiriesLoaded: null };
     const open: OpenWatch = { ...range, ...own, onChange };
     this.all.add(open);
     this.sequencer.changes.add(open);
     if (this.sequencer.isClosed) queue.close(closedError('watch'));
     if (isInitial) void this.list(open);
-    else open.areEndsKnown = this.findEnds(open);
+    else open.areExpiriesLoaded = this.loadExpiries(open);
     return { take: () => queue.take(), close: () => queue.close(null) };
   }
 
   private remove(open: OpenWatch): void {
     this.all.delete(open);
     this.sequencer.changes.remove(open);
-    if (this.all.size === 0) this.ends.clear();
+    if (this.all.size === 0) this.expiries.clear();
   }
 
   /** Ends all watches, because the cluster closes. */
@@ -172,7 +172,7 @@ export class ItemWatches {
     const environment = { ...this.environment, ...this.readerFor(open, home), time };
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
       const item = itemAt(findItem(record, true), sinceMs);
-      this.noteEnd({ partition, recordKey: key }, item);
+      this.trackExpiry({ partition, recordKey: key }, item);
       if (item.value !== null) watch.list(initialChange(key, item), this.sequencer.isChanging(key));
       while (!queue.isShort && !queue.hasEnded) {
         await this.environment.time.sleep(READER_PAUSE_MS);
@@ -206,8 +206,8 @@ export class ItemWatches {
 
   // --------------------------------------------------------------------------- what expires
 
-  private noteEnd(location: ItemLocation, { value, expiresMs }: Item): void {
-    this.ends.note(location, value === null ? NO_EXPIRY : expiresMs);
+  private trackExpiry(location: ItemLocation, { value, expiresMs }: Item): void {
+    this.expiries.schedule(location, value === null ? NO_EXPIRY : expiresMs);
   }
 
   /**
@@ -215,18 +215,18 @@ export class ItemWatches {
    *
    * @returns `false` if the watch has ended before
    */
-  private async findEnds(open: OpenWatch): Promise<boolean> {
-    if (this.lasting.some((range) => covers(range, open))) return true;
+  private async loadExpiries(open: OpenWatch): Promise<boolean> {
+    if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
     // Another watch of these items has read them, or does so now. Since then it is told of changes.
     // Only those that are there by now: a later one may wait for this one.
     const others = [...this.all].filter((other) => other !== open && covers(other, open));
-    for (const areKnown of others.map(({ areEndsKnown }) => areEndsKnown)) {
+    for (const areKnown of others.map(({ areExpiriesLoaded }) => areExpiriesLoaded)) {
       if (areKnown !== null && (await areKnown)) return true;
     }
-    return this.readEnds(open);
+    return this.scanExpiries(open);
   }
 
-  private async readEnds(open: OpenWatch): Promise<boolean> {
+  private async scanExpiries(open: OpenWatch): Promise<boolean> {
     const { settings, sinceMs, request, queue } = open;
     const { time } = this.environment;
     const home = request.partition === null ? {} : { home: request.partition, isHomeOnly: true };
@@ -235,7 +235,7 @@ export class ItemWatches {
     while (!queue.hasEnded) {
       const range: Range = { from: open.from, to: open.to, partition: open.partition };
       this.beingRead = [...this.beingRead, range];
-      let isLasting = true;
+      let hasNoExpiry = true;
       try {
         await this.items.ready(settings);
         if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
@@ -244,11 +244,11 @@ export class ItemWatches {
           if (queue.hasEnded) return false;
           const expiresMs = expiryOf(decodeVersionSet(record));
           if (expiresMs === NO_EXPIRY) continue;
-          isLasting = false;
-          this.ends.note({ partition, recordKey: key }, expiresMs);
+          hasNoExpiry = false;
+          this.expiries.schedule({ partition, recordKey: key }, expiresMs);
         }
-        if (isLasting && this.beingRead.includes(range)) {
-          this.lasting = [...this.lasting, range].slice(-LASTING_COUNT_MAX);
+        if (hasNoExpiry && this.beingRead.includes(range)) {
+          this.rangesWithoutExpiry = [...this.rangesWithoutExpiry, range].slice(-RANGE_COUNT_MAX);
         }
         return true;
       } catch {
@@ -262,8 +262,9 @@ export class ItemWatches {
   }
 
   private expire(location: ItemLocation): void {
-    const onDone = (item: Item) => this.noteEnd(location, item);
-    const onFailed = () => this.ends.note(location, this.environment.time.wallMs + PAUSE_MS);
+    const onDone = (item: Item) => this.trackExpiry(location, item);
+    const onFailed = () =>
+      this.expiries.schedule(location, this.environment.time.wallMs + PAUSE_MS);
     if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
   }
 }

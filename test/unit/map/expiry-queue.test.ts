@@ -1,6 +1,6 @@
 /** The timer for the ends of watched items, under a clock that the test moves. */
 import test from 'ava';
-import { ItemEnds } from '../../../lib/api/map/watch/item-ends.ts';
+import { ExpiryQueue } from '../../../lib/api/map/watch/expiry-queue.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { sleepOf } from '../../../lib/core/base/time.ts';
 
@@ -21,15 +21,15 @@ function open() {
   const told: string[] = [];
   const counts = { forgotten: 0, longestMs: 0 };
   const tell = (key: string, expiresMs: number) =>
-    ends.note({ partition: 0 as PartitionId, recordKey: key as RecordKey }, expiresMs);
-  const ends = new ItemEnds({
+    ends.schedule({ partition: 0 as PartitionId, recordKey: key as RecordKey }, expiresMs);
+  const ends = new ExpiryQueue({
     time,
     countMax: COUNT_MAX,
     onDue: ({ recordKey }) => {
       stored.delete(recordKey);
       told.push(`${recordKey} at ${time.wallMs}`);
     },
-    onForgotten: () => {
+    onReloadNeeded: () => {
       counts.forgotten++;
       for (const [key, expiresMs] of stored) tell(key, expiresMs);
     },
