@@ -12,7 +12,7 @@ import type { ItemReader, ItemReads, ItemScan } from '../api/map/item-reads.ts';
 import { MapAccess, type MapStore } from '../api/map/map-access.ts';
 import type { QueueSupport, StoreEnvironment } from '../api/map/map-environment.ts';
 import type { ItemOptions } from '../api/map/options.ts';
-import type { CopyChoice } from '../api/map/single-copies.ts';
+import type { CopyChoice } from '../api/map/single-replica-reads.ts';
 import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../core/base/address.ts';
 import {
   checkBoolean,
@@ -388,7 +388,7 @@ function openTableReads(
       for await (const found of lists.list({ ...scan, keysOnly, isLatest }, settings)) {
         const item = itemAt(found.record, hostTime.wallMs);
         if (item.value === null) continue;
-        yield { key: found.key, partition: found.partition, item, isSure: true };
+        yield { key: found.key, partition: found.partition, item, isKnownToExist: true };
         if (++count === scan.limit) return;
       }
     }
@@ -408,7 +408,7 @@ function openTableReads(
         const found = await records.getMany(locations, nextCall, isLatest);
         return found.map((record) => itemAt(record, hostTime.wallMs));
       },
-      isOfCopies: !isLatest,
+      mayBeStale: !isLatest,
     };
   }
   return { settings: defaultSettings, readerOf };

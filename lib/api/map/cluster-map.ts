@@ -520,9 +520,9 @@ export class ClusterMap<T> {
       for await (const [key] of this.entries(options)) yield key;
       return;
     }
-    for await (const { key, isSure } of this.reads.scan(options, listKeys)) {
+    for await (const { key, isKnownToExist } of this.reads.scan(options, listKeys)) {
       const itemKey = this.format.keyOf(key);
-      if (isSure || (await this.has(itemKey))) yield itemKey;
+      if (isKnownToExist || (await this.has(itemKey))) yield itemKey;
     }
   }
 

@@ -4,7 +4,7 @@ import type { Scan } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { Item } from './item.ts';
 import type { ItemLocation } from './item-requests.ts';
-import type { CopyChoice } from './single-copies.ts';
+import type { CopyChoice } from './single-replica-reads.ts';
 
 export interface ItemReads {
   /** The settings of a request without options. */
@@ -31,7 +31,7 @@ export interface ItemReader {
    */
   readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
   /** It reads single copies, which may be old. */
-  readonly isOfCopies: boolean;
+  readonly mayBeStale: boolean;
 }
 
 export interface ListedRecord {
@@ -43,5 +43,5 @@ export interface ListedKey {
   readonly key: RecordKey;
   readonly partition: PartitionId;
   /** If false, only a read tells whether the item exists. */
-  readonly isSure: boolean;
+  readonly isKnownToExist: boolean;
 }

@@ -26,7 +26,7 @@ import {
   readOptionNames,
 } from './options.ts';
 import { majorityOf } from './quorum.ts';
-import { type CopyChoice, checkCopy, SingleCopies } from './single-copies.ts';
+import { type CopyChoice, checkCopy, SingleReplicaReads } from './single-replica-reads.ts';
 import type { ItemRange } from './watch/change-source.ts';
 
 export class MapReads {
@@ -157,7 +157,7 @@ export class MapReads {
 class NodeReads implements ItemReads {
   private readonly environment: MapEnvironment;
   /** Made when it is first needed: some programs open a map for each write. */
-  private copies: SingleCopies | null = null;
+  private singleReplicaReads: SingleReplicaReads | null = null;
   /** {@link settings}, as long as the ring stays. */
   private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
 
@@ -190,12 +190,12 @@ class NodeReads implements ItemReads {
         false,
       );
     }
-    this.copies ??= new SingleCopies(
+    this.singleReplicaReads ??= new SingleReplicaReads(
       environment.client,
       environment.replication,
       environment.random,
     );
-    const client = this.copies.choose(copy);
+    const client = this.singleReplicaReads.choose(copy);
     const read = async ({ partition, recordKey }: ItemLocation) => {
       try {
         const { record } = await client.get(partition, recordKey, 'quorum', settings);
@@ -213,7 +213,7 @@ class NodeReads implements ItemReads {
   private readerFrom(
     records: (scan: Scan) => AsyncIterable<ScannedRecord>,
     read: (location: ItemLocation) => Promise<Item>,
-    isOfCopies: boolean,
+    mayBeStale: boolean,
   ): ItemReader {
     const { time } = this.environment;
     return {
@@ -225,13 +225,13 @@ class NodeReads implements ItemReads {
       async *keys(scan) {
         for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
           // Without their values nobody knows which of several writes is the newest.
-          yield { key, partition, isSure: siblingCount(decodeVersionSet(record)) === 1 };
+          yield { key, partition, isKnownToExist: siblingCount(decodeVersionSet(record)) === 1 };
         }
       },
       read,
       readMany: (locations, name) =>
         name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
-      isOfCopies,
+      mayBeStale,
     };
   }
 }

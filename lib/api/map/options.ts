@@ -8,7 +8,7 @@ import type { ScanOptions } from '../bucket/scan.ts';
 import { type ExpiryOptions, expiryOptionNames } from './expiry.ts';
 import type { IndexOptions } from './index/map-index.ts';
 import type { IndexedValue } from './index/ordered-value.ts';
-import type { CopyChoice } from './single-copies.ts';
+import type { CopyChoice } from './single-replica-reads.ts';
 
 /** The options of `cluster.map()`. */
 export interface MapOptions<T> {

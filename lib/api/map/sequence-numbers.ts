@@ -35,7 +35,7 @@ interface SequenceNumbersOptions {
   /** The partition of the record whose ticket is the last that was reserved. */
   readonly partition: PartitionId;
   /** The number of copies of all items. The record has it too. */
-  readonly copies: number;
+  readonly replicationFactor: number;
   /** The settings of requests in the background. */
   readonly settings: () => TimedSettings;
 }
@@ -85,12 +85,12 @@ export class SequenceNumbers {
 
   /** Reserves further tickets. Call this once before the first ticket is taken. */
   *reserve(settings: TimedSettings): Steps<void> {
-    const { requests, copies } = this.options;
+    const { requests, replicationFactor } = this.options;
     this.isReserving = true;
     try {
       const found = yield* this.find(settings);
       const before = decodeRecord(found.value);
-      checkCopies(before.copies ?? copies, copies);
+      checkReplicationFactor(before.replicationFactor ?? replicationFactor, replicationFactor);
       this.resolvedUpTo = Math.max(this.resolvedUpTo, before.resolvedUpTo);
       const isOwn = found.ticket === this.reserved;
       const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
@@ -101,7 +101,7 @@ export class SequenceNumbers {
         this.isFirst = found.ticket === 0 && found.isAgreed;
         this.isClean = found.ticket === 0 ? found.isAgreed : before.isClosed;
       }
-      const value = encodeRecord(copies, this.resolvedUpTo, false);
+      const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
       const write = { ticket: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
       this.tried = write.ticket;
       const stored = yield* requests.store(this.location, write, found.context, settings);
@@ -116,8 +116,8 @@ export class SequenceNumbers {
   /** Notes that all writes of this process have ended. Afterwards no ticket may be taken. */
   *close(settings: TimedSettings): Steps<void> {
     if (this.isReserving) return;
-    const { requests, copies } = this.options;
-    const value = encodeRecord(copies, this.resolvedUpTo, true);
+    const { requests, replicationFactor } = this.options;
+    const value = encodeRecord(replicationFactor, this.resolvedUpTo, true);
     const write = { ticket: this.reserved + 1, value, expiresMs: NO_EXPIRY };
     yield* requests.store(this.location, write, this.context, settings);
   }
@@ -161,20 +161,28 @@ export class SequenceNumbers {
  * The number of copies, {@link SequenceNumbers.resolvedUpTo}, and a byte that only a process that has closed
  * leaves.
  */
-function encodeRecord(copies: number, resolvedUpTo: number, isClosed: boolean): Uint8Array {
+function encodeRecord(
+  replicationFactor: number,
+  resolvedUpTo: number,
+  isClosed: boolean,
+): Uint8Array {
   const writer = new ByteWriter(16);
-  writer.uint8(copies);
+  writer.uint8(replicationFactor);
   writer.varint(resolvedUpTo);
   if (isClosed) writer.uint8(CLOSED);
   return writer.take();
 }
 
 function decodeRecord(stored: Uint8Array | null) {
-  if (stored === null) return { copies: null, resolvedUpTo: 0, isClosed: false };
+  if (stored === null) return { replicationFactor: null, resolvedUpTo: 0, isClosed: false };
   const reader = new ByteReader(stored);
-  const copies = reader.uint8();
+  const replicationFactor = reader.uint8();
   const resolvedUpTo = reader.isAtEnd ? 0 : reader.varint();
-  return { copies, resolvedUpTo, isClosed: !reader.isAtEnd && reader.uint8() === CLOSED };
+  return {
+    replicationFactor,
+    resolvedUpTo,
+    isClosed: !reader.isAtEnd && reader.uint8() === CLOSED,
+  };
 }
 
 /**
@@ -182,9 +190,9 @@ function decodeRecord(stored: Uint8Array | null) {
  *
  * @throws {RingletError} RINGLET_OPTION_N
  */
-function checkCopies(before: number, copies: number): void {
-  if (before === copies) return;
-  const problem = `The maps in this data directory have a replication factor of ${before}, but \`replication.n\` is ${copies}`;
+function checkReplicationFactor(before: number, replicationFactor: number): void {
+  if (before === replicationFactor) return;
+  const problem = `The maps in this data directory have a replication factor of ${before}, but \`replication.n\` is ${replicationFactor}`;
   throw new RingletError('RINGLET_OPTION_N', problem, {
     advice: `Open the cluster with \`replication: { n: ${before} }\`. To change it, export the data and import it into a new data directory.`,
   });

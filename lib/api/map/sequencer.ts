@@ -129,7 +129,7 @@ export class Sequencer {
       requests,
       time,
       partition,
-      copies: replication.n,
+      replicationFactor: replication.n,
       settings,
     });
     this.appliedIntents = new AppliedIntents({

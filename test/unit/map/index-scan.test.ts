@@ -31,7 +31,7 @@ test('a limit counts the items that are found, in both directions', async (t) =>
       const found = entries.filter((key) => key >= from && key < to);
       if (order === 'descending') found.reverse();
       for (const key of found.slice(0, limit)) {
-        yield { key, partition, isSure: true };
+        yield { key, partition, isKnownToExist: true };
       }
     },
     readMany: async (locations) =>
@@ -39,7 +39,7 @@ test('a limit counts the items that are found, in both directions', async (t) =>
         const age = Number(splitRecordKey(recordKey).key.slice(1)) - 10;
         return { value: codec.encode({ age }), ticket: 1, expiresMs: Number.POSITIVE_INFINITY };
       }),
-    isOfCopies: false,
+    mayBeStale: false,
   };
   const indexes = {
     check: async (_: unknown, { recordKey }: { recordKey: RecordKey }) => checked.add(recordKey),

@@ -25,7 +25,13 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
   const settings = () => ({}) as TimedSettings;
   const open = () => {
     const partition = 0 as PartitionId;
-    const tickets = new SequenceNumbers({ requests, time, partition, copies: 3, settings });
+    const tickets = new SequenceNumbers({
+      requests,
+      time,
+      partition,
+      replicationFactor: 3,
+      settings,
+    });
     run(
       tickets.reserve(settings()),
       () => {},
@@ -60,7 +66,7 @@ test('an owner that does not answer leaves the first write half of its time', (t
       }),
   } as unknown as ItemRequests;
   const settings = { endMs: 1100 } as TimedSettings;
-  const options = { requests, time, partition: 0 as PartitionId, copies: 3 };
+  const options = { requests, time, partition: 0 as PartitionId, replicationFactor: 3 };
   const tickets = new SequenceNumbers({ ...options, settings: () => settings });
   run(
     tickets.reserve(settings),

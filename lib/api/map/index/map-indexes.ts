@@ -295,7 +295,7 @@ export async function* scanIndex(
     const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
     if (entries.includes(values)) return true;
     // Perhaps the item is just being written. That is known once nobody writes it.
-    if (!reader.isOfCopies) indexes.check(location, place, map.indexer, settings).catch(() => {});
+    if (!reader.mayBeStale) indexes.check(location, place, map.indexer, settings).catch(() => {});
     return false;
   };
   let { from, to, limit } = scan;

@@ -1,7 +1,7 @@
 /** Reads of one copy: which nodes are asked. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { SingleCopies } from '../../../lib/api/map/single-copies.ts';
+import { SingleReplicaReads } from '../../../lib/api/map/single-replica-reads.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -28,7 +28,7 @@ test('single copies are read from those that own them now', async (t) => {
     },
   };
   const replication = defaultReplication(members.length);
-  const copies = new SingleCopies(client, replication, new Prng(1));
+  const copies = new SingleReplicaReads(client, replication, new Prng(1));
   const { get, scan } = copies.choose('oldest');
   const settings = { replication, timeoutMs: 1000, signal: null, required: [] };
   const askAll = async () => {

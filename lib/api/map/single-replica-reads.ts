@@ -23,13 +23,13 @@ export function checkCopy(copy: unknown): CopyChoice {
   return checkOneOf('copy', copy, ['any', 'oldest']);
 }
 
-export class SingleCopies {
+export class SingleReplicaReads {
   private readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   private readonly random: Prng;
   private readonly replication: Replication;
   private lists: PreferenceLists;
 
-  constructor(client: SingleCopies['client'], replication: Replication, random: Prng) {
+  constructor(client: SingleReplicaReads['client'], replication: Replication, random: Prng) {
     this.client = client;
     this.random = random;
     this.replication = resolveReplication({ r: 1, pr: 0, strict: true }, replication);
@@ -61,8 +61,8 @@ export class SingleCopies {
       // The bytes may be those of a message, and others are still to come.
       return { ...rest, record: record === null ? null : copyBytes(record) };
     };
-    const copies = this.owners(partition).map(readAndKeep);
-    return oldestOf(copies, ({ record }) => findItem(record, false).ticket);
+    const replicas = this.owners(partition).map(readAndKeep);
+    return oldestOf(replicas, ({ record }) => findItem(record, false).ticket);
   }
 
   private async scan(
