@@ -93,7 +93,7 @@ export class InDoubtWrites {
       // An excused owner has no acknowledged write that the others lack, but it may have a leftover.
       const found = yield* requests.askAll(location, { ...settings, endMs, countsExcused: true });
       // If no owner has a record of the item, none can turn up later.
-      return found.ticket === 0 ? { ...found, isAgreed: true } : found;
+      return found.ticket === 0 ? { ...found, isOnMajority: true } : found;
     } catch (error) {
       if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       if (time.nowMs >= endMs) this.silentUntilMs = time.nowMs + SILENCE_MS;
@@ -108,7 +108,7 @@ export class InDoubtWrites {
     const found = whole ?? (yield* requests.ask(location, settings));
     // Nothing that an owner may still bring is newer than a write of this process.
     const isNewest = whole !== null || found.ticket > this.earlierMax;
-    if (isNewest && found.isAgreed) return found;
+    if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
     const { value, context } = found;
     const ticket = nextSequenceNumber(found.ticket, settings);

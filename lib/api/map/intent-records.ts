@@ -98,7 +98,7 @@ export class IntentRecords {
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
     const found = yield* this.requests.ask(location, settings);
-    const { value, ticket, context, isAgreed: isStored } = found;
+    const { value, ticket, context, isOnMajority: isStored } = found;
     if (value === null) return null;
     return { location, isStored, ticket, context, writes: decodeWrites(copyBytes(value)) };
   }

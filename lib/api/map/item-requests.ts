@@ -86,7 +86,7 @@ export class ItemRequests {
   /** Makes sure that every later read finds what was found, or something newer. */
   *settle(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
     const isNothing = found.ticket === 0;
-    if (!found.isAgreed && !isNothing) {
+    if (!found.isOnMajority && !isNothing) {
       yield* this.store(location, found, found.context, settings);
     }
   }
@@ -160,7 +160,7 @@ export class ItemRequests {
       try {
         const found = yield* this.ask(location, settings);
         if (found.ticket >= newest.ticket) {
-          if (found.isAgreed) return found;
+          if (found.isOnMajority) return found;
           newest = found;
         }
         return yield* this.put(location, newest, found.context, settings);
@@ -194,7 +194,7 @@ export class ItemRequests {
       this.client.startPut(partition, recordKey, sent, own, onDone, onFailed),
     );
     this.coordinators[partition] = stored.coordinator;
-    return { ticket, value, expiresMs, context: stored.context, isAgreed: true };
+    return { ticket, value, expiresMs, context: stored.context, isOnMajority: true };
   }
 
   /** The settings of the next request: it has the time that is left. */

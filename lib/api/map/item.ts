@@ -31,7 +31,7 @@ export interface FoundItem extends ItemWrite {
   /** The next write replaces all that this covers; `null`: all that there is. */
   readonly context: VersionVector | null;
   /** Every later read finds this write or a newer one. */
-  readonly isAgreed: boolean;
+  readonly isOnMajority: boolean;
 }
 
 const writer = new ByteWriter();
@@ -44,9 +44,9 @@ export function headOf({ ticket, value }: ItemWrite): Uint8Array {
 }
 
 /** The newest write in a record. Its value is a view of `record`. @throws {MalformedError} */
-export function findItem(record: Uint8Array | null, isAgreed: boolean): FoundItem {
+export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
   const none = { ticket: 0, value: null, expiresMs: 0 };
-  if (record === null) return { ...none, context: NOTHING, isAgreed };
+  if (record === null) return { ...none, context: NOTHING, isOnMajority };
   const set = decodeVersionSet(record);
   let newest: ItemWrite = none;
   for (const { value, expiresMs } of siblingsOf(set)) {
@@ -58,7 +58,7 @@ export function findItem(record: Uint8Array | null, isAgreed: boolean): FoundIte
     const held = isHeld ? reader.raw(reader.remaining) : null;
     newest = { ticket, value: held, expiresMs };
   }
-  return { ...newest, context: contextOf(set), isAgreed };
+  return { ...newest, context: contextOf(set), isOnMajority };
 }
 
 /** A write that deletes an item. */

@@ -30,7 +30,7 @@ interface KeptWrite {
   ticket: number;
   expiresMs: number;
   context: FoundItem['context'];
-  isAgreed: boolean;
+  isOnMajority: boolean;
 }
 
 /**
@@ -45,7 +45,7 @@ class Half {
   private longBytes = 0;
 
   /** @returns false if there is no room for it */
-  add(key: RecordKey, { value, ticket, expiresMs, context, isAgreed }: FoundItem): boolean {
+  add(key: RecordKey, { value, ticket, expiresMs, context, isOnMajority }: FoundItem): boolean {
     const length = value === null ? -1 : value.length;
     if (this.writes.size >= COUNT_MAX) return false;
     if (this.end + this.longBytes + length > BYTES_MAX) return false;
@@ -63,7 +63,7 @@ class Half {
         ticket,
         expiresMs,
         context,
-        isAgreed,
+        isOnMajority,
       };
       this.writes.set(key, kept);
       this.end += capacity;
@@ -75,7 +75,7 @@ class Half {
       kept.ticket = ticket;
       kept.expiresMs = expiresMs;
       kept.context = context;
-      kept.isAgreed = isAgreed;
+      kept.isOnMajority = isOnMajority;
     }
     if (value !== null && long === null) this.bytes.set(value, kept.start);
     return true;
@@ -100,11 +100,11 @@ class Half {
     const kept = this.take(key);
     if (kept === null) return null;
     kept.isTaken = isTaken;
-    const { long, start, length, ticket, expiresMs, context, isAgreed } = kept;
+    const { long, start, length, ticket, expiresMs, context, isOnMajority } = kept;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
     // A codec may change the bytes that it decodes, so no reader gets those that stay here.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
-    return { value, ticket, expiresMs, context, isAgreed };
+    return { value, ticket, expiresMs, context, isOnMajority };
   }
 
   clear(): void {

@@ -26,7 +26,7 @@ const NONE: FoundItem = {
   value: null,
   expiresMs: 0,
   context: null,
-  isAgreed: false,
+  isOnMajority: false,
 };
 
 interface SequenceNumbersOptions {
@@ -98,8 +98,8 @@ export class SequenceNumbers {
       // The first attempt may have been stored although it failed.
       if (this.reserved === 0 && (this.tried === 0 || found.ticket !== this.tried)) {
         this.earlierMax = from;
-        this.isFirst = found.ticket === 0 && found.isAgreed;
-        this.isClean = found.ticket === 0 ? found.isAgreed : before.isClosed;
+        this.isFirst = found.ticket === 0 && found.isOnMajority;
+        this.isClean = found.ticket === 0 ? found.isOnMajority : before.isClosed;
       }
       const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
       const write = { ticket: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
@@ -152,7 +152,7 @@ export class SequenceNumbers {
       const endMs = nowMs + (settings.endMs - nowMs) / 2;
       return yield* requests.askAll(this.location, { ...settings, endMs });
     } catch {
-      return { ...NONE, isAgreed: none.isAgreed };
+      return { ...NONE, isOnMajority: none.isOnMajority };
     }
   }
 }

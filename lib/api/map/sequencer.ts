@@ -182,7 +182,7 @@ export class Sequencer {
       const found = this.inDoubtWrites.mayBeIn(location.partition)
         ? yield* this.inDoubtWrites.look(location, timed)
         : yield* this.requests.ask(location, timed);
-      if (found?.isAgreed === true) return this.itemOf(found);
+      if (found?.isOnMajority === true) return this.itemOf(found);
     }
     // Somebody is writing, or did not get to the end.
     let item!: Item;
@@ -525,7 +525,7 @@ export class Sequencer {
     found: readonly FoundItem[],
     settings: TimedSettings,
   ): Steps<void> {
-    if (found.every(({ isAgreed }) => isAgreed)) return;
+    if (found.every(({ isOnMajority }) => isOnMajority)) return;
     try {
       yield* all(
         locations.map((location, index) => this.requests.settle(location, found[index]!, settings)),

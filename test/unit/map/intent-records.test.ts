@@ -11,13 +11,13 @@ const location = { partition: 0 as PartitionId, recordKey: `${INTENT_PREFIX}0` a
 const noWrites = Uint8Array.of(0);
 
 // A process may carry out half of it and die too. If one owner alone has the record, the next process may not find it.
-for (const isAgreed of [true, false]) {
-  test(`a record that ${isAgreed ? 'most owners have' : 'one owner has'} is ${isAgreed ? 'carried out' : 'stored anew first'}`, (t) => {
+for (const isOnMajority of [true, false]) {
+  test(`a record that ${isOnMajority ? 'most owners have' : 'one owner has'} is ${isOnMajority ? 'carried out' : 'stored anew first'}`, (t) => {
     const found: FoundItem = {
       value: noWrites,
       ticket: 7,
       context: null,
-      isAgreed,
+      isOnMajority,
       expiresMs: 0,
     };
     const requests = {
@@ -31,8 +31,8 @@ for (const isAgreed of [true, false]) {
     run(
       records.read(location, { endMs: 1000 } as Parameters<IntentRecords['read']>[1]),
       (intent) => {
-        t.is(intent!.isStored, isAgreed);
-        t.is(new Transaction(requests, intent!).mayTakeEffect, isAgreed);
+        t.is(intent!.isStored, isOnMajority);
+        t.is(new Transaction(requests, intent!).mayTakeEffect, isOnMajority);
       },
       () => t.fail(),
     );

@@ -5,7 +5,7 @@ import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 const write = (ticket: number, value: Uint8Array | null): FoundItem => ({
-  ...{ ticket, value, expiresMs: 7, context: [], isAgreed: true },
+  ...{ ticket, value, expiresMs: 7, context: [], isOnMajority: true },
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
 
@@ -69,7 +69,7 @@ test('a later write has its own bytes and version, longer or shorter than those 
     const writes = [0, 1, 2].map((index): FoundItem => {
       const ticket = 3 * round + index + 1;
       const value = length === null ? null : new Uint8Array(length + index).fill(ticket);
-      return { value, ticket, expiresMs: ticket, context: [], isAgreed: ticket % 2 === 0 };
+      return { value, ticket, expiresMs: ticket, context: [], isOnMajority: ticket % 2 === 0 };
     });
     for (const [index, one] of writes.entries()) latest.keep(keyOf(index), one);
     t.is(latest.takeVersion(keyOf(1))?.ticket, writes[1]!.ticket);

@@ -18,7 +18,7 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
     store: (_place: unknown, write: ItemWrite) =>
       wait((onDone, onFailed) => {
         if (isDown) return onFailed(new Error('down'));
-        stored = { ...write, context: null, isAgreed: true };
+        stored = { ...write, context: null, isOnMajority: true };
         onDone(stored);
       }),
   } as unknown as ItemRequests;
@@ -62,7 +62,7 @@ test('an owner that does not answer leaves the first write half of its time', (t
     store: (_place: unknown, write: ItemWrite) =>
       wait((onDone) => {
         storedMs = time.nowMs;
-        onDone({ ...write, context: null, isAgreed: true });
+        onDone({ ...write, context: null, isOnMajority: true });
       }),
   } as unknown as ItemRequests;
   const settings = { endMs: 1100 } as TimedSettings;
