@@ -269,7 +269,7 @@ test('the keeper and its watches remember nothing of watches and deletes that ar
   const parts = { ...environment, client: environment.client as Client };
   const sequencer = new Sequencer(parts);
   const watches = new ItemWatches(parts, sequencer, environment.items);
-  const settings = sequencer.ownSettings(500);
+  const settings = sequencer.backgroundSettings(500);
   const recordKey = `${mapPrefix('m')}a` as RecordKey;
   const location = { partition: 0 as PartitionId, recordKey };
   const write = (next: NewValue) =>
@@ -285,7 +285,7 @@ test('the keeper and its watches remember nothing of watches and deletes that ar
   await cluster.run(20);
   for (const one of [source, reading]) one.close();
   t.is(sequencer.changes.listenerCount, 0);
-  t.deepEqual(sequencer.untoldRemovals, []);
+  t.deepEqual(sequencer.unpublishedRemovals, []);
   t.deepEqual(Reflect.get(watches, 'beingRead'), []);
   t.is(Reflect.get(watches, 'ends').queue.size, 0);
 });

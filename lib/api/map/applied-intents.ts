@@ -199,7 +199,7 @@ export class AppliedIntents {
   private *remove(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const lock = lockOf(intent);
     const caller = { operation: settings.caller, endMs: settings.endMs, signal: settings.signal };
-    yield* wait<void>((begin, refuse) => this.locks.take(lock, caller, begin, refuse));
+    yield* wait<void>((begin, reject) => this.locks.take(lock, caller, begin, reject));
     try {
       if (this.byRecord.get(intent.location.recordKey) !== intent) return;
       yield* intent.isInDoubt

@@ -73,7 +73,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
           'delete',
           location,
           REMOVAL,
-          sequencer.ownSettings(EPHEMERAL_DELETE_TIMEOUT_MS),
+          sequencer.backgroundSettings(EPHEMERAL_DELETE_TIMEOUT_MS),
         ),
       );
     },
@@ -82,7 +82,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     },
     close: () => {
       watches.close();
-      return sequencer.end() ? promised(sequencer.noteClose()).catch(() => {}) : null;
+      return sequencer.close() ? promised(sequencer.recordCleanShutdown()).catch(() => {}) : null;
     },
   };
 }

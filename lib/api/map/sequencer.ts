@@ -123,7 +123,7 @@ export class Sequencer {
     this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
     this.intents = new IntentRecords(client, this.requests, partition);
-    const settings = () => this.ownSettings(FINISH_TIMEOUT_MS);
+    const settings = () => this.backgroundSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
     this.tickets = new SequenceNumbers({
       requests,
@@ -158,7 +158,7 @@ export class Sequencer {
       time,
       partition,
       nextSequenceNumber,
-      take: (key, settings) => this.waitFor([key], settings),
+      take: (key, settings) => this.waitForLocks([key], settings),
       free: (key) => this.queue.free([key]),
     });
     this.recovery = new Recovery({
@@ -174,14 +174,15 @@ export class Sequencer {
 
   /** @throws {RingletError} as `bucket.get` */
   *read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
-    const called = this.timed('get', settings);
-    const timed = this.recovery.isDone ? called : yield* this.recovery.complete(called);
+    const called = this.withDeadline('get', settings);
+    const withDeadline = this.recovery.isDone ? called : yield* this.recovery.complete(called);
     if (!this.unfinished.has(location.recordKey)) {
       const latest = this.latest.peek(location.recordKey);
-      if (latest !== null && (yield* this.recall(location, timed))) return this.itemOf(latest);
+      if (latest !== null && (yield* this.recall(location, withDeadline)))
+        return this.itemOf(latest);
       const found = this.inDoubtWrites.mayBeIn(location.partition)
-        ? yield* this.inDoubtWrites.look(location, timed)
-        : yield* this.requests.ask(location, timed);
+        ? yield* this.inDoubtWrites.look(location, withDeadline)
+        : yield* this.requests.ask(location, withDeadline);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
     // Somebody is writing, or did not get to the end.
@@ -190,7 +191,7 @@ export class Sequencer {
       item = present!;
       return [null];
     };
-    yield* this.changeInTime([location], decide, timed);
+    yield* this.changeByDeadline([location], decide, withDeadline);
     return item;
   }
 
@@ -205,7 +206,7 @@ export class Sequencer {
   /**
    * Writes an item whatever it was, without reading it.
    *
-   * @param isRemembered The next change of the item need not read it. That costs as much as the rest of
+   * @param shouldCache The next change of the item need not read it. That costs as much as the rest of
    * the work in this thread.
    * @returns its ticket
    * @throws {RingletError} as `bucket.put`
@@ -215,31 +216,36 @@ export class Sequencer {
     location: ItemLocation,
     next: NewValue,
     settings: RequestSettings,
-    isRemembered = true,
+    shouldCache = true,
   ): Steps<number> {
     const { recordKey } = location;
     const keys = [recordKey];
     // 1. Changes of an item follow each other. The first of all waits for what an earlier process has left.
-    const timed = yield* this.enter(keys, this.timed(operation, settings), next.value?.length);
+    const withDeadline = yield* this.lock(
+      keys,
+      this.withDeadline(operation, settings),
+      next.value?.length,
+    );
     try {
       // 2. A write whose fate is unknown is finished.
-      if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, timed);
+      if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, withDeadline);
       // 3. Those who watch the item are told what it was, and its indexes lose what they had of it.
       const indexed = this.indexes.of(recordKey);
-      const isAsked = indexed !== null || this.changes.isWatched(recordKey);
-      const found = isAsked ? yield* this.look(location, timed) : null;
+      const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
+      const found = needsOldValue ? yield* this.currentUnlessCorrupt(location, withDeadline) : null;
       const seenMs = this.environment.time.wallMs;
       // 4. This write gets a ticket. It is greater than all before, so this is the newest write.
       const latest = found ?? this.latest.takeVersion(recordKey);
-      const write = this.writeOf(next, this.nextSequenceNumber(latest?.ticket ?? 0, timed));
+      const write = this.writeOf(next, this.nextSequenceNumber(latest?.ticket ?? 0, withDeadline));
       // 5. Most owners store it. It replaces the last write if its context is remembered, else
       //    everything that the coordinator has.
-      const tidy =
-        indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
+      const cleanups =
+        indexed &&
+        (yield* this.addEntries([{ location, write, before: found, ...next }], withDeadline));
       const written = { location, write, before: found, seenMs };
-      const stored = yield* this.store(written, latest?.context ?? null, timed);
-      if (isRemembered) this.latest.keep(recordKey, stored);
-      for (const remove of tidy ?? []) remove();
+      const stored = yield* this.store(written, latest?.context ?? null, withDeadline);
+      if (shouldCache) this.latest.keep(recordKey, stored);
+      for (const remove of cleanups ?? []) remove();
       return write.ticket;
     } finally {
       // 6. The next change of the item begins.
@@ -260,18 +266,18 @@ export class Sequencer {
     decide: Decide,
     settings: RequestSettings,
   ): Steps<readonly number[]> {
-    return this.changeInTime(locations, decide, this.timed(operation, settings));
+    return this.changeByDeadline(locations, decide, this.withDeadline(operation, settings));
   }
 
-  private *changeInTime(
+  private *changeByDeadline(
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: TimedSettings,
   ): Steps<readonly number[]> {
     const keys = locations.map(({ recordKey }) => recordKey);
-    const timed = yield* this.enter(keys, settings);
+    const withDeadline = yield* this.lock(keys, settings);
     try {
-      const found = yield* all(locations.map((location) => this.current(location, timed)));
+      const found = yield* all(locations.map((location) => this.current(location, withDeadline)));
       const seenMs = this.environment.time.wallMs;
       const items = found.map((item) => itemAt(item, seenMs));
       let decision: Decision;
@@ -280,19 +286,22 @@ export class Sequencer {
         decision = 'then' in decided ? yield* awaited(decided) : decided;
       } catch (error) {
         // The items on which the refusal rests must stay.
-        yield* this.settle(locations, found, timed);
+        yield* this.writeBack(locations, found, withDeadline);
         throw error;
       }
-      if (decision.includes(null)) yield* this.settle(locations, found, timed);
-      const writes = this.writesOf(decision, locations, found, seenMs, timed);
+      if (decision.includes(null)) yield* this.writeBack(locations, found, withDeadline);
+      const writes = this.writesOf(decision, locations, found, seenMs, withDeadline);
       const first = writes[0];
       if (first === undefined) return items.map((item) => item.ticket);
       const { ticket } = first.write;
-      const tidy = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
-      if (writes.length > 1) yield* this.storeTogether(ticket, writes, timed);
+      const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, withDeadline);
+      if (writes.length > 1) yield* this.storeAtomically(ticket, writes, withDeadline);
       else
-        this.latest.keep(first.location.recordKey, yield* this.store(first, first.context, timed));
-      for (const remove of tidy) remove();
+        this.latest.keep(
+          first.location.recordKey,
+          yield* this.store(first, first.context, withDeadline),
+        );
+      for (const remove of cleanups) remove();
       return items.map((item, index) => (decision[index] === null ? item.ticket : ticket));
     } finally {
       this.queue.free(keys);
@@ -351,13 +360,17 @@ export class Sequencer {
    * @returns the item as it is then
    */
   expire(location: ItemLocation): Steps<Item> {
-    const settings = this.ownSettings(FINISH_TIMEOUT_MS);
-    return this.whileHeld(location, settings, (found, timed) =>
-      this.endItem(location, found, timed),
+    const settings = this.backgroundSettings(FINISH_TIMEOUT_MS);
+    return this.withLock(location, settings, (found, withDeadline) =>
+      this.deleteIfExpired(location, found, withDeadline),
     );
   }
 
-  private *endItem(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<Item> {
+  private *deleteIfExpired(
+    location: ItemLocation,
+    found: FoundItem,
+    settings: TimedSettings,
+  ): Steps<Item> {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return found;
     const write = removalWith(this.nextSequenceNumber(found.ticket, settings), wallMs);
@@ -366,15 +379,15 @@ export class Sequencer {
   }
 
   /** Does something with an item while nobody else changes it. */
-  *whileHeld<Result>(
+  *withLock<Result>(
     location: ItemLocation,
     settings: RequestSettings,
     work: (found: FoundItem, settings: TimedSettings) => Steps<Result>,
   ): Steps<Result> {
     const keys = [location.recordKey];
-    const timed = yield* this.enter(keys, this.timed('map', settings));
+    const withDeadline = yield* this.lock(keys, this.withDeadline('map', settings));
     try {
-      return yield* work(yield* this.current(location, timed), timed);
+      return yield* work(yield* this.current(location, withDeadline), withDeadline);
     } finally {
       this.queue.free(keys);
     }
@@ -382,16 +395,16 @@ export class Sequencer {
 
   /** Waits until all changes have ended that have begun by now. */
   *awaitChanges(settings: RequestSettings): Steps<void> {
-    const timed = yield* this.enter([], this.timed('map', settings));
+    const withDeadline = yield* this.lock([], this.withDeadline('map', settings));
     const keys = this.queue.takenKeys as readonly RecordKey[];
-    yield* all(keys.map((key) => this.passThrough(key, timed)));
+    yield* all(keys.map((key) => this.passThrough(key, withDeadline)));
     for (const { location } of [...this.unfinished.values()]) {
-      yield* this.whileHeld(location, settings, function* () {});
+      yield* this.withLock(location, settings, function* () {});
     }
   }
 
   private *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
-    yield* this.waitFor([key], settings);
+    yield* this.waitForLocks([key], settings);
     this.queue.free([key]);
   }
 
@@ -401,7 +414,7 @@ export class Sequencer {
   }
 
   /** The items that may be gone from the nodes before {@link changes} tells of it. */
-  get untoldRemovals(): readonly ItemLocation[] {
+  get unpublishedRemovals(): readonly ItemLocation[] {
     return [...this.removals, ...Array.from(this.unfinished.values(), ({ location }) => location)];
   }
 
@@ -411,7 +424,7 @@ export class Sequencer {
    * @returns {@link isSettled}
    */
   *ready(settings: RequestSettings): Steps<boolean> {
-    if (!this.recovery.isDone) yield* this.recovery.complete(this.timed('scan', settings));
+    if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
     return this.isSettled;
   }
 
@@ -434,9 +447,9 @@ export class Sequencer {
    * Refuses all further changes.
    *
    * @returns `false` if some are under way or in doubt, so that the next process must look for them, or
-   * if there is nothing to tell it. Otherwise {@link noteClose} tells it.
+   * if there is nothing to tell it. Otherwise {@link recordCleanShutdown} tells it.
    */
-  end(): boolean {
+  close(): boolean {
     const isFirst = !this.isClosed;
     this.isClosed = true;
     this.inDoubtWrites.end();
@@ -444,8 +457,8 @@ export class Sequencer {
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
 
-  noteClose(): Steps<void> {
-    return this.tickets.close(this.ownSettings(CLOSE_TIMEOUT_MS));
+  recordCleanShutdown(): Steps<void> {
+    return this.tickets.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
   }
 
   // --------------------------------------------------------------------------------- changes
@@ -455,28 +468,28 @@ export class Sequencer {
    *
    * @param bytes Of a value that stays in memory meanwhile.
    */
-  private *enter(
+  private *lock(
     keys: readonly RecordKey[],
     settings: TimedSettings,
     bytes = 0,
   ): Steps<TimedSettings> {
     if (this.isClosed) throw closedError(settings.caller);
-    const timed = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
-    if (!this.queue.takeFree(keys)) yield* this.waitFor(keys, timed, bytes);
-    return timed;
+    const withDeadline = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
+    if (!this.queue.takeFree(keys)) yield* this.waitForLocks(keys, withDeadline, bytes);
+    return withDeadline;
   }
 
-  private waitFor(
+  private waitForLocks(
     keys: readonly RecordKey[],
     { caller: operation, endMs, signal }: TimedSettings,
     bytes = 0,
   ): Steps<void> {
     const caller = { operation, endMs, signal, bytes };
-    return wait<void>((begin, refuse) => this.queue.take(keys, caller, begin, refuse));
+    return wait<void>((begin, reject) => this.queue.take(keys, caller, begin, reject));
   }
 
   /** The time of a call begins here, before it waits for anything. */
-  timed(caller: string, settings: RequestSettings): TimedSettings {
+  withDeadline(caller: string, settings: RequestSettings): TimedSettings {
     const { replication, timeoutMs, signal, required, coordinatorId } = settings;
     const endMs = this.environment.time.nowMs + timeoutMs;
     return { replication, timeoutMs, signal, required, coordinatorId, caller, endMs };
@@ -498,7 +511,10 @@ export class Sequencer {
   }
 
   /** As {@link current}; `null` if nobody can read the item. It may be replaced all the same. */
-  private *look(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
+  private *currentUnlessCorrupt(
+    location: ItemLocation,
+    settings: TimedSettings,
+  ): Steps<FoundItem | null> {
     try {
       return yield* this.current(location, settings);
     } catch (error) {
@@ -520,7 +536,7 @@ export class Sequencer {
   }
 
   /** @throws {RingletError} definite: nothing but what was there is written */
-  private *settle(
+  private *writeBack(
     locations: readonly ItemLocation[],
     found: readonly FoundItem[],
     settings: TimedSettings,
@@ -540,7 +556,7 @@ export class Sequencer {
   /** @throws {RingletError} if nothing more may be written; definite */
   private nextSequenceNumber(above: number, settings: TimedSettings): number {
     if (this.environment.time.nowMs >= settings.endMs) {
-      throw refusal(
+      throw rejection(
         settings,
         'RINGLET_TIMEOUT',
         'timed out before the write was sent',
@@ -551,7 +567,7 @@ export class Sequencer {
       const problem = `${this.unfinished.size} earlier writes have an unknown outcome and must be completed first`;
       const advice =
         'Check `cluster.events.recent` for nodes that are down, and retry when they are back.';
-      throw refusal(settings, 'RINGLET_OVERLOADED', problem, advice);
+      throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);
     }
     return this.tickets.take(above);
   }
@@ -603,7 +619,7 @@ export class Sequencer {
     this.changes.publish(written);
   }
 
-  private *storeTogether(
+  private *storeAtomically(
     ticket: number,
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
@@ -622,7 +638,8 @@ export class Sequencer {
       this.appliedIntents.add({ location: record, context }, writes);
       for (const written of writes) this.changes.publish(written);
     });
-    const complete = (settings: TimedSettings) => this.carryOut(transaction, record, settings);
+    const complete = (settings: TimedSettings) =>
+      this.applyTransaction(transaction, record, settings);
     // From here on, a caller that wants one of the items first completes all of them.
     for (const { location } of writes) {
       this.unfinished.set(location.recordKey, { location, complete });
@@ -649,14 +666,14 @@ export class Sequencer {
     for (const { location } of writes) this.unfinished.delete(location.recordKey);
   }
 
-  private *carryOut(
+  private *applyTransaction(
     transaction: Transaction,
     { recordKey }: ItemLocation,
     settings: TimedSettings,
   ): Steps<void> {
     // One at a time: the slower one of two would write items that others have changed and deleted since.
     const keys = [recordKey];
-    yield* this.waitFor(keys, settings);
+    yield* this.waitForLocks(keys, settings);
     try {
       yield* transaction.complete(settings);
     } finally {
@@ -683,7 +700,11 @@ export class Sequencer {
   private *finishAll(): Steps<void> {
     for (const { location } of [...this.unfinished.values()]) {
       try {
-        yield* this.changeInTime([location], () => [null], this.ownSettings(FINISH_TIMEOUT_MS));
+        yield* this.changeByDeadline(
+          [location],
+          () => [null],
+          this.backgroundSettings(FINISH_TIMEOUT_MS),
+        );
       } catch (error) {
         if (isRingletError(error, 'RINGLET_CLOSED')) this.unfinished.clear();
       }
@@ -693,11 +714,11 @@ export class Sequencer {
   }
 
   /** The settings of work that no caller waits for. */
-  ownSettings(timeoutMs: number): TimedSettings {
+  backgroundSettings(timeoutMs: number): TimedSettings {
     const { client, replication } = this.environment;
     const quorums = majorityOf(replication, client.ring);
     const settings = { replication: quorums, timeoutMs, signal: null, required: NOTHING };
-    return this.timed('maps', settings);
+    return this.withDeadline('maps', settings);
   }
 }
 
@@ -705,7 +726,7 @@ function awaited<Result>(promise: Promise<Result>): Steps<Result> {
   return wait<Result>((onDone, onFailed) => promise.then(onDone, onFailed));
 }
 
-function refusal(
+function rejection(
   { caller }: TimedSettings,
   code: ErrorCode,
   problem: string,

@@ -34,18 +34,18 @@ export function* defineIndexes(
 ): Steps<void> {
   const { indexes } = sequencer;
   yield* sequencer.ready(settings);
-  yield* indexes.define(map, [first!], sequencer.timed('define', settings));
+  yield* indexes.define(map, [first!], sequencer.withDeadline('define', settings));
   for (let fill = indexes.beginFill(map); fill !== null; fill = indexes.beginFill(map)) {
     yield* sequencer.awaitChanges(settings);
     for (const [index, location] of locations.entries()) {
       if (index === locations.length - 1) {
-        yield* indexes.define(map, [second!], sequencer.timed('define', settings));
+        yield* indexes.define(map, [second!], sequencer.withDeadline('define', settings));
       }
-      yield* sequencer.whileHeld(location, settings, (found, timed) =>
+      yield* sequencer.withLock(location, settings, (found, timed) =>
         indexes.fill(location, found, sessionIndexer, timed),
       );
     }
-    yield* indexes.endFill(map, fill, sequencer.timed('define', settings));
+    yield* indexes.endFill(map, fill, sequencer.withDeadline('define', settings));
   }
 }
 
@@ -57,7 +57,7 @@ export function missingEntry(
   settings: RequestSettings,
 ): Steps<string | null> {
   const { name } = splitRecordKey(location.recordKey);
-  return sequencer.whileHeld(location, settings, function* ({ value }, timed) {
+  return sequencer.withLock(location, settings, function* ({ value }, timed) {
     const whole = sequencer.indexes.indexesOf(name).filter(({ isWhole }) => isWhole);
     if (value === null) return null;
     for (const index of whole) {

@@ -63,7 +63,7 @@ export function openIndexes(
           yield* sequencer.ready(settings);
           // Each question asks for the indexes, and need not wait for others then.
           if (wanted.length > 0) {
-            yield* indexes.define(map, wanted, sequencer.timed('map', settings));
+            yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
           }
           return indexes.indexesOf(map);
         })(),
@@ -72,11 +72,11 @@ export function openIndexes(
       promised(
         (function* () {
           yield* sequencer.ready(settings);
-          return yield* indexes.drop(map, name, sequencer.timed('map', settings));
+          return yield* indexes.drop(map, name, sequencer.withDeadline('map', settings));
         })(),
       ),
     forget: (map, id, settings) =>
-      promised(indexes.forget(map, id, sequencer.timed('map', settings))),
+      promised(indexes.forget(map, id, sequencer.withDeadline('map', settings))),
     beginFill: (map, settings) =>
       promised(
         (function* () {
@@ -87,15 +87,15 @@ export function openIndexes(
       ),
     fill: (item, indexer, settings) =>
       promised(
-        sequencer.whileHeld(item, settings, (found, timed) =>
+        sequencer.withLock(item, settings, (found, timed) =>
           indexes.fill(item, found, indexer, timed),
         ),
       ),
     endFill: (map, fill, settings) =>
-      promised(indexes.endFill(map, fill, sequencer.timed('map', settings))),
+      promised(indexes.endFill(map, fill, sequencer.withDeadline('map', settings))),
     check: (item, entry, indexer, settings) =>
       promised(
-        sequencer.whileHeld(item, settings, (found, timed) =>
+        sequencer.withLock(item, settings, (found, timed) =>
           indexes.check(item, found, entry, indexer, timed),
         ),
       ),

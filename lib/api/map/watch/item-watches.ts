@@ -188,7 +188,7 @@ export class ItemWatches {
   private readerFor({ from, to, watch }: OpenWatch, home: PartitionId) {
     const { client } = this.environment;
     const noteRemovals = () => {
-      for (const { partition, recordKey } of this.sequencer.untoldRemovals) {
+      for (const { partition, recordKey } of this.sequencer.unpublishedRemovals) {
         if (partition === home && recordKey >= from && recordKey < to) watch.mayMiss(recordKey);
       }
     };
