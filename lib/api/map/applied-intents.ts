@@ -229,7 +229,7 @@ export class AppliedIntents {
   private removeAgain(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, time } = this.options;
     const write = removalWith(intent.removalSequenceNumber, time.wallMs);
-    return requests.completeNewest(intent.location, write, intent.context, settings);
+    return requests.completeInDoubt(intent.location, write, intent.context, settings);
   }
 
   private forget(intent: AppliedIntent): void {

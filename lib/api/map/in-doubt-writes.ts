@@ -91,7 +91,11 @@ export class InDoubtWrites {
     const endMs = Math.min(nowMs + SILENT_MS, (nowMs + settings.endMs) / 2);
     try {
       // An excused owner has no acknowledged write that the others lack, but it may have a leftover.
-      const found = yield* requests.askAll(location, { ...settings, endMs, countsExcused: true });
+      const found = yield* requests.readAllReplicas(location, {
+        ...settings,
+        endMs,
+        countsExcused: true,
+      });
       // If no owner has a record of the item, none can turn up later.
       return found.ticket === 0 ? { ...found, isOnMajority: true } : found;
     } catch (error) {
@@ -105,7 +109,7 @@ export class InDoubtWrites {
   *settle(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const { requests, nextSequenceNumber, time } = this.options;
     const whole = yield* this.look(location, settings);
-    const found = whole ?? (yield* requests.ask(location, settings));
+    const found = whole ?? (yield* requests.read(location, settings));
     // Nothing that an owner may still bring is newer than a write of this process.
     const isNewest = whole !== null || found.ticket > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
@@ -154,7 +158,7 @@ export class InDoubtWrites {
     const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
     yield* wait<void>((onDone) =>
       run(
-        requests.ask(location, settings()),
+        requests.read(location, settings()),
         () => onDone(),
         () => onDone(),
       ),

@@ -97,7 +97,7 @@ export class IntentRecords {
    * before most owners had the record. Then others may not find it, unless it is stored anew.
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
-    const found = yield* this.requests.ask(location, settings);
+    const found = yield* this.requests.read(location, settings);
     const { value, ticket, context, isOnMajority: isStored } = found;
     if (value === null) return null;
     return { location, isStored, ticket, context, writes: decodeWrites(copyBytes(value)) };

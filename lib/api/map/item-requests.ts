@@ -57,20 +57,20 @@ export class ItemRequests {
    * Reads an item from R nodes. If some of them have lost records, all owners must answer: one of the
    * others may have the only copy of the last write.
    */
-  *ask(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+  *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const found = yield* this.get(location, settings);
     if (found.isWhole) return findItem(found.record, found.isAgreed);
-    return yield* this.askAll(location, settings);
+    return yield* this.readAllReplicas(location, settings);
   }
 
   /** Reads an item from all its owners, except those that are excused: others have all their writes. */
-  *askAll(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+  *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const count = Math.min(settings.replication.n, this.client.ring.members.length);
-    return yield* this.askSome(location, count, settings);
+    return yield* this.readReplicas(location, count, settings);
   }
 
   /** Reads an item from this many of its owners. */
-  *askSome(location: ItemLocation, count: number, settings: TimedSettings): Steps<FoundItem> {
+  *readReplicas(location: ItemLocation, count: number, settings: TimedSettings): Steps<FoundItem> {
     const replication = { ...settings.replication, r: count };
     const { record, isAgreed } = yield* this.get(location, { ...settings, replication });
     return findItem(record, isAgreed);
@@ -84,7 +84,7 @@ export class ItemRequests {
   }
 
   /** Makes sure that every later read finds what was found, or something newer. */
-  *settle(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
+  *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
     const isNothing = found.ticket === 0;
     if (!found.isOnMajority && !isNothing) {
       yield* this.store(location, found, found.context, settings);
@@ -92,9 +92,9 @@ export class ItemRequests {
   }
 
   /** Makes sure that a write is stored, unless there is a newer one. */
-  *complete(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<void> {
-    const found = yield* this.ask(location, settings);
-    if (found.ticket >= write.ticket) yield* this.settle(location, found, settings);
+  *ensureStored(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<void> {
+    const found = yield* this.read(location, settings);
+    if (found.ticket >= write.ticket) yield* this.writeBack(location, found, settings);
     else yield* this.store(location, write, found.context, settings);
   }
 
@@ -104,14 +104,14 @@ export class ItemRequests {
    *
    * @param context The context of the first attempt.
    */
-  *completeNewest(
+  *completeInDoubt(
     location: ItemLocation,
     write: ItemWrite,
     context: FoundItem['context'],
     settings: TimedSettings,
   ): Steps<void> {
     try {
-      yield* this.complete(location, write, settings);
+      yield* this.ensureStored(location, write, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       yield* this.store(location, write, context, settings);
@@ -154,11 +154,11 @@ export class ItemRequests {
       this.coordinators[location.partition] = undefined;
       // After an attempt that may have been stored, a later refusal says nothing about it.
       if (reason === null || reason.definite) reason = error;
-      const mayRetry = isForgotten(error) || (!reason.definite && isTransient(error));
+      const mayRetry = isUnknownDot(error) || (!reason.definite && isTransient(error));
       if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
       yield* sleep(this.time, delayMs);
       try {
-        const found = yield* this.ask(location, settings);
+        const found = yield* this.read(location, settings);
         if (found.ticket >= newest.ticket) {
           if (found.isOnMajority) return found;
           newest = found;
@@ -207,6 +207,6 @@ export class ItemRequests {
 }
 
 /** A coordinator found out that it had forgotten a write. Another attempt succeeds. */
-function isForgotten(error: unknown): boolean {
+function isUnknownDot(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CONTEXT_UNKNOWN_DOT');
 }

@@ -44,14 +44,14 @@ export async function* scanItems(
   if (limit === 0) return;
   const client = {
     get: environment.client.get.bind(environment.client),
-    scan: askAll(environment.client),
+    scan: scanAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
-  const readAlone = (found: ScannedRecord) => readItem(environment, found, settings);
+  const readOne = (found: ScannedRecord) => readItem(environment, found, settings);
   const keys = scanRecords({ ...environment, client }, all, settings);
   let count = 0;
   for await (const part of partsOf(keys, PARALLEL_COUNT)) {
-    for (const found of await Promise.all(part.map(readAlone))) {
+    for (const found of await Promise.all(part.map(readOne))) {
       if (found === null) continue;
       yield found;
       if (++count === limit) return;
@@ -75,7 +75,7 @@ async function readItem(
 }
 
 /** Asks all replica nodes for a page, or only a quorum if some of them do not respond. */
-function askAll(client: ItemScanEnvironment['client']): Client['scan'] {
+function scanAllReplicas(client: ItemScanEnvironment['client']): Client['scan'] {
   return async (wanted, settings) => {
     const { replication, timeoutMs } = settings;
     const r = Math.min(replication.n, client.ring.members.length);

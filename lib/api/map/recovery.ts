@@ -116,7 +116,7 @@ export class Recovery {
       yield* new Transaction(requests, intent).complete(settings);
     }
     // Transactions of this process will use the record, and then nobody else may remove it.
-    const { context } = yield* requests.ask(location, settings);
+    const { context } = yield* requests.read(location, settings);
     yield* requests.store(location, this.removalAfter(intent.ticket), context, settings);
   }
 

@@ -129,7 +129,7 @@ export class SequenceNumbers {
   /** If every copy of the record is damaged, the clock has to do. */
   private *findUndamaged(settings: TimedSettings): Steps<FoundItem> {
     try {
-      return yield* this.options.requests.askSome(this.location, 1, settings);
+      return yield* this.options.requests.readReplicas(this.location, 1, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       return NONE;
@@ -140,7 +140,7 @@ export class SequenceNumbers {
     const { requests } = this.options;
     let none: FoundItem;
     try {
-      none = yield* requests.ask(this.location, settings);
+      none = yield* requests.read(this.location, settings);
       if (none.ticket > 0) return none;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
@@ -150,7 +150,7 @@ export class SequenceNumbers {
       // With fewer copies than now, one owner alone may have it. Half of the time is for the rest.
       const { nowMs } = this.options.time;
       const endMs = nowMs + (settings.endMs - nowMs) / 2;
-      return yield* requests.askAll(this.location, { ...settings, endMs });
+      return yield* requests.readAllReplicas(this.location, { ...settings, endMs });
     } catch {
       return { ...NONE, isOnMajority: none.isOnMajority };
     }

@@ -182,7 +182,7 @@ export class Sequencer {
         return this.itemOf(latest);
       const found = this.inDoubtWrites.mayBeIn(location.partition)
         ? yield* this.inDoubtWrites.look(location, withDeadline)
-        : yield* this.requests.ask(location, withDeadline);
+        : yield* this.requests.read(location, withDeadline);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
     // Somebody is writing, or did not get to the end.
@@ -502,7 +502,7 @@ export class Sequencer {
     if (latest !== null) return latest;
     yield* this.finishFirst(recordKey, settings);
     if (!this.inDoubtWrites.mayBeIn(location.partition))
-      return yield* this.requests.ask(location, settings);
+      return yield* this.requests.read(location, settings);
     try {
       return yield* this.inDoubtWrites.settle(location, settings);
     } catch (error) {
@@ -544,7 +544,9 @@ export class Sequencer {
     if (found.every(({ isOnMajority }) => isOnMajority)) return;
     try {
       yield* all(
-        locations.map((location, index) => this.requests.settle(location, found[index]!, settings)),
+        locations.map((location, index) =>
+          this.requests.writeBack(location, found[index]!, settings),
+        ),
       );
     } catch (error) {
       throw asDefinite(error);
@@ -615,7 +617,7 @@ export class Sequencer {
     context: FoundItem['context'],
     settings: TimedSettings,
   ): Steps<void> {
-    yield* this.requests.completeNewest(written.location, written.write, context, settings);
+    yield* this.requests.completeInDoubt(written.location, written.write, context, settings);
     this.changes.publish(written);
   }
 

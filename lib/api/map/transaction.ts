@@ -87,7 +87,7 @@ export class Transaction {
     else if (isFirst) {
       const stored = yield* this.requests.store(location, write, context, settings);
       this.firstStored.push([location.recordKey, stored]);
-    } else yield* this.requests.completeNewest(location, write, context, settings);
+    } else yield* this.requests.completeInDoubt(location, write, context, settings);
   }
 
   /**
@@ -96,7 +96,7 @@ export class Transaction {
    */
   private *replay({ location, write }: LocatedWrite, settings: TimedSettings): Steps<void> {
     try {
-      yield* this.requests.complete(location, write, settings);
+      yield* this.requests.ensureStored(location, write, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
     }
@@ -121,7 +121,7 @@ export class Transaction {
   /** Stores an intent that some nodes may have, unless the record has a newer write. */
   private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
     const { location } = this.intent;
-    const found = yield* this.requests.ask(location, settings);
+    const found = yield* this.requests.read(location, settings);
     const newest = found.ticket > write.ticket ? found : write;
     return yield* this.requests.store(location, newest, found.context, settings);
   }

@@ -152,7 +152,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: requests,
         replace:
-          '    if (found.ticket >= write.ticket) yield* this.settle(location, found, settings);\n    else yield*',
+          '    if (found.ticket >= write.ticket) yield* this.writeBack(location, found, settings);\n    else yield*',
         by: '    yield*',
       },
     ],

@@ -21,7 +21,7 @@ for (const isOnMajority of [true, false]) {
       expiresMs: 0,
     };
     const requests = {
-      *ask(): Steps<FoundItem> {
+      *read(): Steps<FoundItem> {
         yield* [];
         return found;
       },

@@ -13,8 +13,8 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
   let stored: FoundItem = findItem(null, true);
   let isDown = false;
   const requests = {
-    ask: () => wait((onDone) => onDone(stored)),
-    askAll: () => wait((onDone) => onDone(stored)),
+    read: () => wait((onDone) => onDone(stored)),
+    readAllReplicas: () => wait((onDone) => onDone(stored)),
     store: (_place: unknown, write: ItemWrite) =>
       wait((onDone, onFailed) => {
         if (isDown) return onFailed(new Error('down'));
@@ -53,8 +53,8 @@ test('an owner that does not answer leaves the first write half of its time', (t
   const time = { nowMs: 100, wallMs: 1e12 };
   let storedMs = 0;
   const requests = {
-    ask: () => wait((onDone) => onDone(findItem(null, true))),
-    askAll: (_place: unknown, { endMs }: TimedSettings) =>
+    read: () => wait((onDone) => onDone(findItem(null, true))),
+    readAllReplicas: (_place: unknown, { endMs }: TimedSettings) =>
       wait((_onDone, onFailed) => {
         time.nowMs = endMs;
         onFailed(new Error('no answer in time'));

@@ -174,7 +174,7 @@ export class ItemIndexes {
     const write = removalWith(ticket, time.wallMs);
     // Without the context of the entry it would have to be read, or a newer one could be replaced.
     const known = latest.takeVersion(place.recordKey);
-    if (known === null) yield* requests.complete(place, write, settings);
+    if (known === null) yield* requests.ensureStored(place, write, settings);
     // The item may have the entry again by now, so this is not remembered as the last write.
     else yield* requests.store(place, write, known.context, settings);
   }
@@ -206,7 +206,7 @@ export class ItemIndexes {
     }
     const entry = { ticket: found.ticket, value: NO_BYTES, expiresMs: found.expiresMs };
     const { requests } = this.options;
-    yield* all(places.map((place) => requests.complete(place, entry, settings)));
+    yield* all(places.map((place) => requests.ensureStored(place, entry, settings)));
   }
 
   /** Removes an entry unless it is one of the item's. The caller must have the item. */
@@ -231,7 +231,7 @@ export class ItemIndexes {
   /** Learns which indexes a map has. An earlier process has stored that. */
   *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
     const name = recordKey.slice(INDEXED_PREFIX.length);
-    const { value } = yield* this.options.requests.ask(this.placeOf(name), settings);
+    const { value } = yield* this.options.requests.read(this.placeOf(name), settings);
     if (value !== null) this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
   }
 
@@ -348,7 +348,7 @@ export class ItemIndexes {
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
     const { requests, nextSequenceNumber, time } = this.options;
     const place = this.placeOf(map.name);
-    const { ticket, context } = yield* requests.ask(place, settings);
+    const { ticket, context } = yield* requests.read(place, settings);
     const next = nextSequenceNumber(ticket, settings);
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(place, removalWith(next, time.wallMs), context, settings);
