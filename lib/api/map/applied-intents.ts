@@ -33,7 +33,7 @@ interface AppliedIntentsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly tickets: Pick<SequenceNumbers, 'take'>;
-  readonly records: Pick<IntentRecords, 'giveBack'>;
+  readonly records: Pick<IntentRecords, 'release'>;
   /** The settings of background requests. */
   readonly settings: () => TimedSettings;
   /** Retries a failed removal in the background until it succeeds. */
@@ -218,7 +218,7 @@ export class AppliedIntents {
     try {
       const write = removalWith(removalSequenceNumber, time.wallMs);
       const removed = yield* requests.store(location, write, context, settings);
-      records.giveBack({ location, context: removed.context });
+      records.release({ location, context: removed.context });
     } catch (error) {
       intent.isInDoubt = true;
       retry(location, (settings) => this.remove(intent, settings));

@@ -26,7 +26,7 @@ import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { run, runAside, type Steps, sleep, wait } from './steps.ts';
 
-interface LeftoversOptions {
+interface InDoubtWritesOptions {
   readonly client: Pick<Client, 'startRepair'>;
   readonly requests: ItemRequests;
   readonly time: StepTime;
@@ -39,24 +39,24 @@ interface LeftoversOptions {
 }
 
 /** An owner that has not answered for this long is taken for one that cannot be reached. */
-const SILENT_MS = 500;
+const REPLICA_TIMEOUT_MS = 500;
 /** For this time nobody waits for a silent owner again. */
-const SILENCE_MS = 5000;
+const UNRESPONSIVE_MS = 5000;
 
 /** The backoff between background passes over the unresolved partitions. */
 const BACKOFF: Backoff = { firstMs: 100, maxMs: 10_000 };
 const COMPARISON_TIMEOUT_MS = 30_000;
 
 export class InDoubtWrites {
-  private readonly options: LeftoversOptions;
+  private readonly options: InDoubtWritesOptions;
   /** The partitions that may have any. */
   private readonly partitions = new Set<PartitionId>();
   /** The greatest ticket of earlier processes. */
   private earlierMax = 0;
-  private silentUntilMs = 0;
-  private isEnded = false;
+  private unresponsiveUntilMs = 0;
+  private isClosed = false;
 
-  constructor(options: LeftoversOptions) {
+  constructor(options: InDoubtWritesOptions) {
     this.options = options;
   }
 
@@ -77,18 +77,18 @@ export class InDoubtWrites {
   }
 
   /** Ends the work in the background. */
-  end(): void {
-    this.isEnded = true;
+  close(): void {
+    this.isClosed = true;
   }
 
   /**
    * Reads an item from all its owners. @returns `null` if one of them does not answer
    */
-  *look(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
+  *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
     const { requests, time } = this.options;
     const { nowMs } = time;
-    if (nowMs < this.silentUntilMs) return null;
-    const endMs = Math.min(nowMs + SILENT_MS, (nowMs + settings.endMs) / 2);
+    if (nowMs < this.unresponsiveUntilMs) return null;
+    const endMs = Math.min(nowMs + REPLICA_TIMEOUT_MS, (nowMs + settings.endMs) / 2);
     try {
       // An excused owner has no acknowledged write that the others lack, but it may have a leftover.
       const found = yield* requests.readAllReplicas(location, {
@@ -100,18 +100,18 @@ export class InDoubtWrites {
       return found.ticket === 0 ? { ...found, isOnMajority: true } : found;
     } catch (error) {
       if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      if (time.nowMs >= endMs) this.silentUntilMs = time.nowMs + SILENCE_MS;
+      if (time.nowMs >= endMs) this.unresponsiveUntilMs = time.nowMs + UNRESPONSIVE_MS;
       return null;
     }
   }
 
   /** Reads an item for the caller that has its key. The result stays true until the next change. */
-  *settle(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
+  *resolve(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const { requests, nextSequenceNumber, time } = this.options;
-    const whole = yield* this.look(location, settings);
-    const found = whole ?? (yield* requests.read(location, settings));
+    const fromAll = yield* this.readAllReplicas(location, settings);
+    const found = fromAll ?? (yield* requests.read(location, settings));
     // Nothing that an owner may still bring is newer than a write of this process.
-    const isNewest = whole !== null || found.ticket > this.earlierMax;
+    const isNewest = fromAll !== null || found.ticket > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
     const { value, context } = found;
@@ -123,7 +123,7 @@ export class InDoubtWrites {
   private *compareAll(): Steps<void> {
     for (let retryCount = 0; ; retryCount++) {
       for (const partition of [...this.partitions]) {
-        if (this.isEnded) return;
+        if (this.isClosed) return;
         if (yield* this.compare(partition)) this.partitions.delete(partition);
       }
       if (this.partitions.size === 0) return;

@@ -24,7 +24,7 @@ import { decodeWrites, type Intent } from './transaction.ts';
 /** A record that no transaction uses, and what the next one replaces in it. */
 export type FreeRecord = Pick<Intent, 'location' | 'context'>;
 
-interface LeftRecords {
+interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
   /** See `ItemIndexes.load`. */
   readonly indexed: readonly ItemLocation[];
@@ -49,7 +49,7 @@ export class IntentRecords {
   }
 
   /** A record for the next transaction. */
-  take(): FreeRecord {
+  allocate(): FreeRecord {
     const record = this.free.pop();
     if (record !== undefined) return record;
     return {
@@ -59,12 +59,12 @@ export class IntentRecords {
   }
 
   /** Another transaction may take this one. It must have been removed. */
-  giveBack(record: FreeRecord): void {
+  release(record: FreeRecord): void {
     this.free.push(record);
   }
 
   /** The transactions that an earlier process has left, and the maps that have indexes. */
-  *left(settings: TimedSettings): Steps<LeftRecords> {
+  *findRemaining(settings: TimedSettings): Steps<RemainingRecords> {
     const intents: ItemLocation[] = [];
     const indexed: ItemLocation[] = [];
     const to = keyAfterPrefix(INDEXED_PREFIX) as RecordKey;

@@ -32,7 +32,7 @@ export class Recovery {
   private readonly options: RecoveryOptions;
   isDone = false;
   /** When the application first let answers in after it had begun a change. */
-  private pausedMs = 0;
+  private firstYieldMs = 0;
   /** The requests that wait until the recovery has ended. */
   private waiting: ((error: unknown) => void)[] | null = null;
 
@@ -55,11 +55,11 @@ export class Recovery {
         this.waiting.push(onDone);
         if (isFirst) this.begin(settings);
       });
-      if (this.isDone) return this.sincePause(settings);
+      if (this.isDone) return this.extendDeadline(settings);
       // The caller that began may have had less time, or have begun before the nodes were back.
       // If it failed again while this caller waited, it would fail for this caller too.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
-      const isLate = this.options.time.nowMs >= this.sincePause(settings).endMs;
+      const isLate = this.options.time.nowMs >= this.extendDeadline(settings).endMs;
       if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
     }
   }
@@ -74,33 +74,33 @@ export class Recovery {
       this.isDone = true;
       end(null);
     };
-    run(this.carryOut(settings), onDone, (error) => end(asDefinite(error)));
+    run(this.recover(settings), onDone, (error) => end(asDefinite(error)));
   }
 
   /**
    * An application may begin thousands of changes before it lets any answer in. Their time counts from
    * then on.
    */
-  private sincePause(settings: TimedSettings): TimedSettings {
-    const endMs = this.pausedMs + settings.timeoutMs;
+  private extendDeadline(settings: TimedSettings): TimedSettings {
+    const endMs = this.firstYieldMs + settings.timeoutMs;
     return endMs <= settings.endMs ? settings : { ...settings, endMs };
   }
 
-  private *carryOut(change: TimedSettings): Steps<void> {
+  private *recover(change: TimedSettings): Steps<void> {
     const { time, tickets, intents, indexes, inDoubtWrites, settings } = this.options;
     yield* sleep(time, 0);
-    this.pausedMs ||= time.nowMs;
-    const { caller, timeoutMs, endMs } = this.sincePause(change);
+    this.firstYieldMs ||= time.nowMs;
+    const { caller, timeoutMs, endMs } = this.extendDeadline(change);
     const own = { ...settings(), caller, timeoutMs, endMs };
     yield* tickets.reserve(own);
-    const left = yield* intents.left(own);
+    const left = yield* intents.findRemaining(own);
     for (const location of left.indexed) yield* indexes.load(location, own);
-    for (const location of left.intents) yield* this.carryOutOne(location, own);
-    yield* tickets.endEarlier(own);
+    for (const location of left.intents) yield* this.replayIntent(location, own);
+    yield* tickets.markEarlierResolved(own);
     if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierMax);
   }
 
-  private *carryOutOne(location: ItemLocation, settings: TimedSettings): Steps<void> {
+  private *replayIntent(location: ItemLocation, settings: TimedSettings): Steps<void> {
     const { requests, tickets, intents } = this.options;
     let intent: Intent | null;
     try {

@@ -78,7 +78,7 @@ export class SequenceNumbers {
   }
 
   /** Call this when the transactions of earlier processes are carried out. */
-  *endEarlier(settings: TimedSettings): Steps<void> {
+  *markEarlierResolved(settings: TimedSettings): Steps<void> {
     this.resolvedUpTo = this.last;
     yield* this.reserve(settings);
   }
@@ -127,7 +127,7 @@ export class SequenceNumbers {
   }
 
   /** If every copy of the record is damaged, the clock has to do. */
-  private *findUndamaged(settings: TimedSettings): Steps<FoundItem> {
+  private *findIntact(settings: TimedSettings): Steps<FoundItem> {
     try {
       return yield* this.options.requests.readReplicas(this.location, 1, settings);
     } catch (error) {
@@ -144,7 +144,7 @@ export class SequenceNumbers {
       if (none.ticket > 0) return none;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      return yield* this.findUndamaged(settings);
+      return yield* this.findIntact(settings);
     }
     try {
       // With fewer copies than now, one owner alone may have it. Half of the time is for the rest.

@@ -181,7 +181,7 @@ export class Sequencer {
       if (latest !== null && (yield* this.recall(location, withDeadline)))
         return this.itemOf(latest);
       const found = this.inDoubtWrites.mayBeIn(location.partition)
-        ? yield* this.inDoubtWrites.look(location, withDeadline)
+        ? yield* this.inDoubtWrites.readAllReplicas(location, withDeadline)
         : yield* this.requests.read(location, withDeadline);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
@@ -452,7 +452,7 @@ export class Sequencer {
   close(): boolean {
     const isFirst = !this.isClosed;
     this.isClosed = true;
-    this.inDoubtWrites.end();
+    this.inDoubtWrites.close();
     this.appliedIntents.removeAll();
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
@@ -504,7 +504,7 @@ export class Sequencer {
     if (!this.inDoubtWrites.mayBeIn(location.partition))
       return yield* this.requests.read(location, settings);
     try {
-      return yield* this.inDoubtWrites.settle(location, settings);
+      return yield* this.inDoubtWrites.resolve(location, settings);
     } catch (error) {
       throw asDefinite(error);
     }
@@ -632,7 +632,7 @@ export class Sequencer {
     }
     const { outageCount } = this.environment.client;
     const replaced = yield* this.appliedIntents.take(expiringKeys, settings);
-    const { location: record, context } = replaced ?? this.intents.take();
+    const { location: record, context } = replaced ?? this.intents.allocate();
     // The record may have got a greater ticket than that of the items while their entries were stored.
     const own = this.tickets.take(ticket);
     const intent = { location: record, context, isStored: false, ticket: own, writes };
@@ -651,7 +651,7 @@ export class Sequencer {
         yield* this.appliedIntents.replace(replaced, transaction.begin(settings));
       yield* complete(settings);
     } catch (error) {
-      if (transaction.mayTakeEffect) {
+      if (transaction.mayBeCommitted) {
         this.finishLater();
         throw asIndefinite(error, settings);
       }

@@ -61,7 +61,7 @@ export class Transaction {
   }
 
   /** False if it has not taken effect, and never will unless it is completed. */
-  get mayTakeEffect(): boolean {
+  get mayBeCommitted(): boolean {
     return this.state !== 'no';
   }
 

@@ -220,7 +220,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: leftovers,
-        replace: 'const isNewest = whole !== null || found.ticket > this.earlierMax;',
+        replace: 'const isNewest = fromAll !== null || found.ticket > this.earlierMax;',
         by: 'const isNewest = true;',
       },
     ],

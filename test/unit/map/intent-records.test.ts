@@ -32,7 +32,7 @@ for (const isOnMajority of [true, false]) {
       records.read(location, { endMs: 1000 } as Parameters<IntentRecords['read']>[1]),
       (intent) => {
         t.is(intent!.isStored, isOnMajority);
-        t.is(new Transaction(requests, intent!).mayTakeEffect, isOnMajority);
+        t.is(new Transaction(requests, intent!).mayBeCommitted, isOnMajority);
       },
       () => t.fail(),
     );
