@@ -18,7 +18,7 @@ const BYTES_MIN = 4096;
 const COPIED_BYTES_MAX = 4096;
 
 /** The last write to an item. When it is taken, its bytes stay for the next one. */
-interface KeptWrite {
+interface CachedWrite {
   isTaken: boolean;
   /** A long value. `null` for others, which are in the bytes of their half. */
   long: Uint8Array | null;
@@ -38,8 +38,8 @@ interface KeptWrite {
  * because thousands of small arrays burden the garbage collection. And each of them would keep alive the
  * block that it shares with others: 100,000 values of 100 bytes took 200 MiB instead of 16.
  */
-class Half {
-  private readonly writes = new Map<RecordKey, KeptWrite>();
+class Generation {
+  private readonly writes = new Map<RecordKey, CachedWrite>();
   private bytes = new Uint8Array(BYTES_MIN);
   private end = 0;
   private longBytes = 0;
@@ -51,10 +51,10 @@ class Half {
     if (this.end + this.longBytes + length > BYTES_MAX) return false;
     const long = value !== null && length > COPIED_BYTES_MAX ? withOwnBuffer(value) : null;
     const capacity = long === null ? Math.max(0, length) : 0;
-    let kept = this.writes.get(key);
-    this.longBytes += (long?.length ?? 0) - (kept?.long?.length ?? 0);
-    if (kept === undefined || kept.capacity < capacity) {
-      kept = {
+    let cached = this.writes.get(key);
+    this.longBytes += (long?.length ?? 0) - (cached?.long?.length ?? 0);
+    if (cached === undefined || cached.capacity < capacity) {
+      cached = {
         isTaken: false,
         long,
         start: this.end,
@@ -65,19 +65,19 @@ class Half {
         context,
         isOnMajority,
       };
-      this.writes.set(key, kept);
+      this.writes.set(key, cached);
       this.end += capacity;
       if (this.end > this.bytes.length) this.grow();
     } else {
-      kept.isTaken = false;
-      kept.long = long;
-      kept.length = length;
-      kept.ticket = ticket;
-      kept.expiresMs = expiresMs;
-      kept.context = context;
-      kept.isOnMajority = isOnMajority;
+      cached.isTaken = false;
+      cached.long = long;
+      cached.length = length;
+      cached.ticket = ticket;
+      cached.expiresMs = expiresMs;
+      cached.context = context;
+      cached.isOnMajority = isOnMajority;
     }
-    if (value !== null && long === null) this.bytes.set(value, kept.start);
+    if (value !== null && long === null) this.bytes.set(value, cached.start);
     return true;
   }
 
@@ -88,19 +88,19 @@ class Half {
   }
 
   /** Returns a write that stays as it is until the next one. */
-  take(key: RecordKey): KeptWrite | null {
-    const kept = this.writes.get(key);
-    if (kept === undefined || kept.isTaken) return null;
-    kept.isTaken = true;
-    return kept;
+  take(key: RecordKey): CachedWrite | null {
+    const cached = this.writes.get(key);
+    if (cached === undefined || cached.isTaken) return null;
+    cached.isTaken = true;
+    return cached;
   }
 
   /** @param isTaken What becomes of the write. */
   copy(key: RecordKey, isTaken: boolean): FoundItem | null {
-    const kept = this.take(key);
-    if (kept === null) return null;
-    kept.isTaken = isTaken;
-    const { long, start, length, ticket, expiresMs, context, isOnMajority } = kept;
+    const cached = this.take(key);
+    if (cached === null) return null;
+    cached.isTaken = isTaken;
+    const { long, start, length, ticket, expiresMs, context, isOnMajority } = cached;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
     // A codec may change the bytes that it decodes, so no reader gets those that stay here.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
@@ -118,16 +118,16 @@ export class LatestWrites {
   private readonly outages: { readonly outageCount: number };
   private outageCount = 0;
   /** When the younger half is full, the older one begins anew. */
-  private young = new Half();
-  private old = new Half();
+  private young = new Generation();
+  private old = new Generation();
 
   constructor(outages: LatestWrites['outages']) {
     this.outages = outages;
   }
 
   /** Nobody may change the bytes of a value any more. */
-  keep(key: RecordKey, found: FoundItem): void {
-    if (this.outages.outageCount !== this.outageCount) this.forget();
+  put(key: RecordKey, found: FoundItem): void {
+    if (this.outages.outageCount !== this.outageCount) this.invalidate();
     if (this.young.add(key, found)) return;
     [this.young, this.old] = [this.old, this.young];
     this.young.clear();
@@ -136,23 +136,23 @@ export class LatestWrites {
 
   /** Removes and returns the last write; `null` if it is not known. */
   take(key: RecordKey): FoundItem | null {
-    if (this.outages.outageCount !== this.outageCount) this.forget();
+    if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.copy(key, true) ?? this.old.copy(key, true);
   }
 
   /** Returns the last write and keeps it; `null` if it is not known, or another one may be under way. */
   peek(key: RecordKey): FoundItem | null {
-    if (this.outages.outageCount !== this.outageCount) this.forget();
+    if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.copy(key, false) ?? this.old.copy(key, false);
   }
 
   /** As {@link take}, without the value. */
   takeVersion(key: RecordKey): Pick<FoundItem, 'ticket' | 'context'> | null {
-    if (this.outages.outageCount !== this.outageCount) this.forget();
+    if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.take(key) ?? this.old.take(key);
   }
 
-  private forget(): void {
+  private invalidate(): void {
     this.outageCount = this.outages.outageCount;
     this.young.clear();
     this.old.clear();

@@ -244,7 +244,7 @@ export class Sequencer {
         (yield* this.addEntries([{ location, write, before: found, ...next }], withDeadline));
       const written = { location, write, before: found, seenMs };
       const stored = yield* this.store(written, latest?.context ?? null, withDeadline);
-      if (shouldCache) this.latest.keep(recordKey, stored);
+      if (shouldCache) this.latest.put(recordKey, stored);
       for (const remove of cleanups ?? []) remove();
       return write.ticket;
     } finally {
@@ -297,7 +297,7 @@ export class Sequencer {
       const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, withDeadline);
       if (writes.length > 1) yield* this.storeAtomically(ticket, writes, withDeadline);
       else
-        this.latest.keep(
+        this.latest.put(
           first.location.recordKey,
           yield* this.store(first, first.context, withDeadline),
         );
@@ -661,7 +661,7 @@ export class Sequencer {
     this.forget(writes);
     // Nodes that went down meanwhile may have lost the items that were written first.
     if (this.environment.client.outageCount !== outageCount) return;
-    for (const [key, stored] of transaction.firstStored) this.latest.keep(key, stored);
+    for (const [key, stored] of transaction.firstStored) this.latest.put(key, stored);
   }
 
   private forget(writes: readonly LocatedWrite[]): void {

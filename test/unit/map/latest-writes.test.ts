@@ -12,8 +12,8 @@ const keyOf = (index: number) => `k${index}` as RecordKey;
 test('a write comes back once, with the bytes that it had', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array([1, 2, 3]);
-  latest.keep(keyOf(1), write(5, value));
-  latest.keep(keyOf(2), write(6, null));
+  latest.put(keyOf(1), write(5, value));
+  latest.put(keyOf(2), write(6, null));
   value.fill(0);
   t.deepEqual(latest.take(keyOf(1)), write(5, new Uint8Array([1, 2, 3])));
   t.deepEqual(latest.take(keyOf(2)), write(6, null));
@@ -23,7 +23,7 @@ test('a write comes back once, with the bytes that it had', (t) => {
 test('readers find a write until the next change takes it, or a node goes down', (t) => {
   const outages = { outageCount: 0 };
   const latest = new LatestWrites(outages);
-  for (const index of [1, 2]) latest.keep(keyOf(index), write(5, null));
+  for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
   t.deepEqual(latest.peek(keyOf(1)), write(5, null));
   t.is(latest.takeVersion(keyOf(1))?.ticket, 5);
   t.is(latest.peek(keyOf(1)), null);
@@ -34,7 +34,7 @@ test('readers find a write until the next change takes it, or a node goes down',
 test('a reader that changes the bytes of a value changes them for nobody else', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   for (const length of [1, 5000]) {
-    latest.keep(keyOf(1), write(5, new Uint8Array(length)));
+    latest.put(keyOf(1), write(5, new Uint8Array(length)));
     latest.peek(keyOf(1))!.value!.fill(1);
     t.is(latest.take(keyOf(1))!.value![0], 0);
   }
@@ -44,8 +44,8 @@ test('a long value is not copied, unless it is part of a larger buffer', (t) => 
   const latest = new LatestWrites({ outageCount: 0 });
   const buffer = new Uint8Array(100_000).fill(1);
   const part = buffer.subarray(10, 20_000);
-  latest.keep(keyOf(1), write(5, buffer));
-  latest.keep(keyOf(2), write(6, part));
+  latest.put(keyOf(1), write(5, buffer));
+  latest.put(keyOf(2), write(6, part));
   t.is(latest.take(keyOf(1))?.value, buffer);
   const kept = latest.take(keyOf(2))?.value;
   t.deepEqual(kept, part);
@@ -54,10 +54,10 @@ test('a long value is not copied, unless it is part of a larger buffer', (t) => 
 
 test('a key that is written again and again leaves room for others', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
-  latest.keep(keyOf(0), write(1, Uint8Array.of(1)));
+  latest.put(keyOf(0), write(1, Uint8Array.of(1)));
   for (const length of [1024 * 1024, 7]) {
     const value = new Uint8Array(length);
-    for (let ticket = 2; ticket < 100; ticket++) latest.keep(keyOf(1), write(ticket, value));
+    for (let ticket = 2; ticket < 100; ticket++) latest.put(keyOf(1), write(ticket, value));
   }
   t.is(latest.take(keyOf(0))?.ticket, 1);
 });
@@ -71,7 +71,7 @@ test('a later write has its own bytes and version, longer or shorter than those 
       const value = length === null ? null : new Uint8Array(length + index).fill(ticket);
       return { value, ticket, expiresMs: ticket, context: [], isOnMajority: ticket % 2 === 0 };
     });
-    for (const [index, one] of writes.entries()) latest.keep(keyOf(index), one);
+    for (const [index, one] of writes.entries()) latest.put(keyOf(index), one);
     t.is(latest.takeVersion(keyOf(1))?.ticket, writes[1]!.ticket);
     t.deepEqual(
       [0, 1, 2].map((index) => latest.take(keyOf(index))),
@@ -83,12 +83,12 @@ test('a later write has its own bytes and version, longer or shorter than those 
 test('the oldest writes go when there is no more room', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array(1024 * 1024).fill(1);
-  for (let index = 0; index < 100; index++) latest.keep(keyOf(index), write(index, value));
+  for (let index = 0; index < 100; index++) latest.put(keyOf(index), write(index, value));
   const kept = Array.from({ length: 100 }, (_, index) => latest.take(keyOf(index))?.ticket);
   t.is(kept[99], 99);
   const oldest = kept.findIndex((ticket) => ticket !== undefined);
   t.true(oldest >= 100 - 32 && oldest <= 100 - 16, `${oldest}`);
-  latest.keep(keyOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
+  latest.put(keyOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
   t.is(latest.take(keyOf(0)), null, 'it is too large');
 });
 
@@ -98,7 +98,7 @@ test('nothing is remembered after a node was down', (t) => {
   // So many that the first ones are in the older half.
   const value = new Uint8Array(1024 * 1024);
   const keys = Array.from({ length: 20 }, (_, index) => keyOf(index));
-  for (const key of keys) latest.keep(key, write(5, value));
+  for (const key of keys) latest.put(key, write(5, value));
   outages.outageCount++;
   t.deepEqual(
     keys.filter((key) => latest.take(key) !== null),

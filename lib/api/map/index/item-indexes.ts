@@ -182,7 +182,7 @@ export class ItemIndexes {
   private *store(place: ItemLocation, entry: ItemWrite, settings: TimedSettings): Steps<void> {
     const { latest, requests } = this.options;
     const context = latest.takeVersion(place.recordKey)?.context ?? null;
-    latest.keep(place.recordKey, yield* requests.store(place, entry, context, settings));
+    latest.put(place.recordKey, yield* requests.store(place, entry, context, settings));
   }
 
   /**
