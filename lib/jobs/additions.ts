@@ -155,8 +155,8 @@ export class Additions<Task> {
   }
 
   private async storeWaiting(): Promise<void> {
-    const { stepCountMax = COUNT_MAX } = this.store.environment;
-    const parts = partsOf(this.waiting, stepCountMax).reverse();
+    const { transactionItemCountMax = COUNT_MAX } = this.store.environment;
+    const parts = partsOf(this.waiting, transactionItemCountMax).reverse();
     this.waiting = [];
     try {
       for (; parts.length > 0; parts.pop()) await this.storePart(parts.at(-1)!);

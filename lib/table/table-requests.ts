@@ -92,7 +92,7 @@ export class TableRequests {
   /** The same by signals: a listener for each wait would make Node.js warn of a leak. */
   private readonly listeners = new WeakMap<AbortSignal, Set<() => void>>();
   private hasAnswered = false;
-  private underWayCount = 0;
+  private inFlightCount = 0;
   /** Each lets a request begin, the oldest first. */
   private readonly waiting = new Set<() => void>();
 
@@ -180,7 +180,7 @@ export class TableRequests {
       }
       await this.pause(count, call, doubt);
     }
-    if (count === 0 && failure === null && this.underWayCount === UNDER_WAY_COUNT_MAX) {
+    if (count === 0 && failure === null && this.inFlightCount === UNDER_WAY_COUNT_MAX) {
       const problem = `${call.operation}(): timed out before the request was sent, because ${UNDER_WAY_COUNT_MAX} other requests to the table "${this.table}" were in flight`;
       const advice = 'Make fewer calls concurrently, check the network, or increase the timeout.';
       const definite = doubt?.isRaised !== true;
@@ -194,8 +194,8 @@ export class TableRequests {
     this.checkMayGoOn(call, doubt);
     const leftMs = call.endMs - hostTime.nowMs;
     if (leftMs <= 0) return false;
-    if (this.underWayCount < UNDER_WAY_COUNT_MAX) {
-      this.underWayCount++;
+    if (this.inFlightCount < UNDER_WAY_COUNT_MAX) {
+      this.inFlightCount++;
       return true;
     }
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -208,7 +208,7 @@ export class TableRequests {
 
   private endTurn(): void {
     const [next] = this.waiting;
-    if (next === undefined) this.underWayCount--;
+    if (next === undefined) this.inFlightCount--;
     else if (this.waiting.delete(next)) next();
   }
 

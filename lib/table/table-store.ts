@@ -131,7 +131,7 @@ const partitionCounts = [2, 4, 8, 16, 32, 64, 128, 256];
 const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
 
 /** Leaves room for an index entry and a guard for each item. */
-const stepCountMax = Math.floor(RECORD_COUNT_MAX / 3);
+const transactionItemCountMax = Math.floor(RECORD_COUNT_MAX / 3);
 
 /** Maps in which `maps()` looks for an item at the same time. */
 const MAP_COUNT_MAX = 8;
@@ -278,7 +278,16 @@ export class TableStore extends MapAccess implements MapStore {
       watch: (...request) => polled.open(...request),
     };
     const time = hostTime;
-    this.mapEnvironment = { ring, items, reads, limits, stepCountMax, queues, random, time };
+    this.mapEnvironment = {
+      ring,
+      items,
+      reads,
+      limits,
+      transactionItemCountMax,
+      queues,
+      random,
+      time,
+    };
   }
 
   /**

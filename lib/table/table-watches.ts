@@ -44,9 +44,9 @@ const FAILED_COUNT_MAX = 12;
 const EXPIRING_COUNT_MAX = 8;
 
 /** The pause after a failure that may pass. */
-const PAUSE_MS = 1000;
+const RETRY_DELAY_MS = 1000;
 /** The pause of a list while its reader has enough to do. */
-const READER_PAUSE_MS = 5;
+const BACKPRESSURE_DELAY_MS = 5;
 
 export class TableWatches {
   private readonly options: TableWatchesOptions;
@@ -195,7 +195,7 @@ export class TableWatches {
     try {
       for await (const { key, record } of this.recordsOf(watch, false, settings)) {
         watch.list(key, record);
-        while (!queue.isShort && !queue.hasEnded) await hostTime.sleep(READER_PAUSE_MS);
+        while (!queue.hasRoom && !queue.hasEnded) await hostTime.sleep(BACKPRESSURE_DELAY_MS);
       }
       watch.endList();
     } catch (error) {
@@ -213,7 +213,7 @@ export class TableWatches {
         if (map.hasEnds) for await (const _ of this.recordsOf(watch, true, settings));
         return;
       } catch (error) {
-        if (isTransient(error)) await hostTime.sleep(PAUSE_MS, true);
+        if (isTransient(error)) await hostTime.sleep(RETRY_DELAY_MS, true);
         else watch.queue.close(error);
       }
     }
@@ -263,7 +263,7 @@ export class TableWatches {
         this.trackExpiry(location, await this.options.expire(location), true);
       } catch (error) {
         if (isTransient(error))
-          this.expiries.scheduleIfEarlier(location, hostTime.wallMs + PAUSE_MS);
+          this.expiries.scheduleIfEarlier(location, hostTime.wallMs + RETRY_DELAY_MS);
         else for (const watch of this.begun) if (watch.has(key)) watch.queue.close(error);
       }
     }
@@ -339,7 +339,7 @@ class TableWatch {
     const ticket = this.listed === null ? REACHED : (this.listed.get(recordKey) ?? 0);
     if (ticket !== REACHED && ticket !== write.before.ticket) return;
     this.listed?.set(recordKey, REACHED);
-    this.tell(write);
+    this.notify(write);
   }
 
   private hold(write: StreamedWrite): void {
@@ -353,7 +353,7 @@ class TableWatch {
     this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
   }
 
-  private tell({ location: { recordKey }, before: old, record }: StreamedWrite): void {
+  private notify({ location: { recordKey }, before: old, record }: StreamedWrite): void {
     const isForgotten = record.ticket === 0 && old.expiresMs <= hostTime.wallMs;
     const hadEnded = old.value !== null && (record.followsEnd === true || isForgotten);
     if (hadEnded && old.expiresMs > this.sinceMs) {

@@ -26,7 +26,7 @@ import type { FreeRecord, IntentRecords } from './intent-records.ts';
 import { removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
-import { all, runAside, type Steps, wait } from './steps.ts';
+import { all, runInBackground, type Steps, wait } from './steps.ts';
 import type { LocatedWrite } from './transaction.ts';
 
 interface AppliedIntentsOptions {
@@ -193,7 +193,7 @@ export class AppliedIntents {
   }
 
   private removeInBackground(intent: AppliedIntent): void {
-    runAside(this.remove(intent, this.options.settings()));
+    runInBackground(this.remove(intent, this.options.settings()));
   }
 
   private *remove(intent: AppliedIntent, settings: TimedSettings): Steps<void> {

@@ -51,7 +51,7 @@ import type { ItemAccess } from './item-access.ts';
 import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import type { PlannedWrite } from './many-writes.ts';
-import type { MapParts, StoreEnvironment } from './map-environment.ts';
+import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 import { MapReads } from './map-reads.ts';
 import {
@@ -88,7 +88,7 @@ import type { ItemRange } from './watch/change-source.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './watch/changes.ts';
 
 /** An item of a map in a transaction: how it is found, read and written. */
-export interface Part<T> {
+export interface ItemHandle<T> {
   /** The cluster that has the item, as the map reaches it. */
   readonly items: ItemAccess;
   readonly location: ItemLocation;
@@ -106,8 +106,8 @@ export interface Part<T> {
 const CLEARED_COUNT = 64;
 
 /** These read private members, for transactions and `internal.ts`. */
-export let partOf: <T>(map: ClusterMap<T>, key: ItemKey) => Part<T>;
-export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
+export let handleOf: <T>(map: ClusterMap<T>, key: ItemKey) => ItemHandle<T>;
+export let environmentOfMap: <T>(map: ClusterMap<T>) => MapServices;
 
 /**
  * A collection of items whose single-key reads and writes are atomic and linearizable. Open one
@@ -122,7 +122,7 @@ export let environmentOfMap: <T>(map: ClusterMap<T>) => MapParts;
 export class ClusterMap<T> {
   /** The map's name. */
   readonly name: string;
-  private readonly environment: MapParts;
+  private readonly environment: MapServices;
   private readonly format: MapFormat;
   private readonly valueFormat: ValueFormat<T>;
   /** When values expire that are written without an end of their own. */
@@ -134,7 +134,7 @@ export class ClusterMap<T> {
 
   static {
     environmentOfMap = (map) => map.environment;
-    partOf = (map, key) => ({
+    handleOf = (map, key) => ({
       items: map.environment.items,
       location: map.format.locate(key),
       settingsOf: (options) => map.reads.settingsOf(options),

@@ -24,7 +24,7 @@ import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
-import { run, runAside, type Steps, sleep, wait } from './steps.ts';
+import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 
 interface InDoubtWritesOptions {
   readonly client: Pick<Client, 'startRepair'>;
@@ -65,7 +65,7 @@ export class InDoubtWrites {
     this.earlierMax = earlierMax;
     const { partitionCount } = this.options.ring;
     for (let id = 0; id < partitionCount; id++) this.partitions.add(id as PartitionId);
-    runAside(this.compareAll());
+    runInBackground(this.compareAll());
   }
 
   get mayExist(): boolean {

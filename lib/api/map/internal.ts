@@ -1,15 +1,18 @@
 /** An inner entry, which the package does not export: what the job queue and `ringlet move` need of maps, and no application does. */
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
-import { ClusterMap, environmentOfMap, partOf } from './cluster-map.ts';
+import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
 import type { WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
-import type { MapParts, StoreEnvironment } from './map-environment.ts';
+import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
 
 export { pageOptionNames, readPage } from '../bucket/page.ts';
 
-export type Environment = Pick<MapParts, 'time' | 'random' | 'limits' | 'stepCountMax' | 'queues'>;
+export type Environment = Pick<
+  MapServices,
+  'time' | 'random' | 'limits' | 'transactionItemCountMax' | 'queues'
+>;
 
 /** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
 export function environmentOf<T>(map: ClusterMap<T>): Environment {
@@ -18,7 +21,7 @@ export function environmentOf<T>(map: ClusterMap<T>): Environment {
 
 /** The bytes that a map would store. @throws {RingletError} what is wrong with the key or the value */
 export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8Array {
-  return partOf(map, key).encode(value, noOptions).value!;
+  return handleOf(map, key).encode(value, noOptions).value!;
 }
 
 /** See `ItemAccess.setEphemeral`. */
@@ -27,7 +30,7 @@ export function setEphemeral<T>(
   key: ItemKey,
   isEphemeral: boolean,
 ): Promise<SequencerEpoch> {
-  const { items, location, settingsOf } = partOf(map, key);
+  const { items, location, settingsOf } = handleOf(map, key);
   return items.setEphemeral(location, isEphemeral, settingsOf(noOptions));
 }
 
@@ -53,7 +56,7 @@ export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
 
 /** The indexes that are stored with a map, whoever has declared them. @throws {RingletError} as `map.indexNames` */
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly WantedIndex[]> {
-  const { items, settingsOf } = partOf(map, 'k');
+  const { items, settingsOf } = handleOf(map, 'k');
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));
 }
 

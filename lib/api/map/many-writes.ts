@@ -38,7 +38,7 @@ export function writeMany(
   return new Promise((resolve, reject) => {
     const rest = writes[Symbol.iterator]();
     let nextIndex = firstIndex;
-    let underWayCount = 0;
+    let inFlightCount = 0;
     let bytes = 0;
     let isOver = false;
     let failure: { readonly error: unknown } | null = null;
@@ -56,13 +56,13 @@ export function writeMany(
     const begin = (write: PlannedWrite) => {
       const index = nextIndex++;
       const size = write.next.value?.length ?? 0;
-      underWayCount++;
+      inFlightCount++;
       bytes += size;
       const end = () => {
-        underWayCount--;
+        inFlightCount--;
         bytes -= size;
         // A write that ends at once is followed by the loop that has begun it.
-        if (!isBeginning) goOn();
+        if (!isBeginning) advance();
       };
       const onStored = () => {
         mayHaveStored = true;
@@ -75,10 +75,10 @@ export function writeMany(
       };
       writer.begin(write, onStored, onFailed);
     };
-    const goOn = () => {
+    const advance = () => {
       isBeginning = true;
       try {
-        while (!isOver && underWayCount < writer.countMax && bytes < BYTES_MAX) {
+        while (!isOver && inFlightCount < writer.countMax && bytes < BYTES_MAX) {
           const write = rest.next();
           if (write.done === true) isOver = true;
           else begin(write.value);
@@ -88,10 +88,10 @@ export function writeMany(
         fail(error);
       }
       isBeginning = false;
-      if (!isOver || underWayCount > 0) return;
+      if (!isOver || inFlightCount > 0) return;
       if (failure === null) resolve();
       else reject(mayHaveStored ? indefinite(failure.error) : failure.error);
     };
-    goOn();
+    advance();
   });
 }

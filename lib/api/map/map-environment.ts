@@ -22,20 +22,20 @@ export interface QueueSupport {
 }
 
 /** The parts that maps use of any store. */
-export interface MapParts {
+export interface MapServices {
   /** Tells the partition of a key. */
   readonly ring: Ring;
   readonly items: ItemAccess;
   readonly limits: Limits;
   /** The items that one transaction should take. @default 256 */
-  readonly stepCountMax?: number;
+  readonly transactionItemCountMax?: number;
   readonly queues?: QueueSupport;
   readonly random: Prng;
   readonly time: HostTime;
 }
 
 /** The internal services that the maps of a cluster share. Applications do not use this type. */
-export interface MapEnvironment extends MapParts {
+export interface MapEnvironment extends MapServices {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
@@ -45,4 +45,4 @@ export interface MapEnvironment extends MapParts {
  * The internal services that the maps of a cluster or a table share. A table provides its own reads
  * and scans.
  */
-export type StoreEnvironment = MapEnvironment | (MapParts & { readonly reads: ItemReads });
+export type StoreEnvironment = MapEnvironment | (MapServices & { readonly reads: ItemReads });

@@ -16,7 +16,7 @@ import { findItem, type Item, itemAt } from './item.ts';
 import type { ItemReader, ItemReads, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { scanItems } from './item-scan.ts';
-import type { MapEnvironment, MapParts, StoreEnvironment } from './map-environment.ts';
+import type { MapEnvironment, MapServices, StoreEnvironment } from './map-environment.ts';
 import type { Bounds, MapFormat } from './map-format.ts';
 import {
   type ItemListOptions,
@@ -30,7 +30,7 @@ import { type CopyChoice, checkCopy, SingleReplicaReads } from './single-replica
 import type { ItemRange } from './watch/change-source.ts';
 
 export class MapReads {
-  private readonly environment: MapParts;
+  private readonly environment: MapServices;
   private readonly store: ItemReads;
   private readonly format: MapFormat;
 

@@ -7,7 +7,7 @@ import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
 import { type ItemWriter, writeMany } from './many-writes.ts';
 import { REMOVAL, Sequencer, type SequencerEnvironment } from './sequencer.ts';
-import { type Resume, run, runAside, type Steps } from './steps.ts';
+import { type Resume, run, runInBackground, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
 interface AccessEnvironment extends SequencerEnvironment {
@@ -68,7 +68,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     },
     deleteEphemeral: (location) => {
       if (keepsEphemeral) return;
-      runAside(
+      runInBackground(
         sequencer.set(
           'delete',
           location,

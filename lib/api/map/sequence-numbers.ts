@@ -11,7 +11,7 @@ import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { FoundItem } from './item.ts';
 import type { ItemRequests, TimedSettings } from './item-requests.ts';
-import { runAside, type Steps } from './steps.ts';
+import { runInBackground, type Steps } from './steps.ts';
 
 /** Tickets for each millisecond. They follow the clock. */
 const NUMBERS_PER_MS = 1024;
@@ -72,7 +72,7 @@ export class SequenceNumbers {
     this.last = Math.max(this.last + 1, above + 1, atLeast);
     if (this.last > half && !this.isReserving) {
       // If this fails, the next ticket tries again.
-      runAside(this.reserve(this.options.settings()));
+      runInBackground(this.reserve(this.options.settings()));
     }
     return this.last;
   }

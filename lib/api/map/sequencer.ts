@@ -40,7 +40,7 @@ import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
 import { SharedKeyMap } from './shared-key-map.ts';
-import { all, runAside, type Steps, wait } from './steps.ts';
+import { all, runInBackground, type Steps, wait } from './steps.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -83,7 +83,7 @@ interface Unfinished {
 type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
 
 /** The pause between attempts to finish what callers have given up, and how long one takes. */
-const FINISH_PAUSE_MS = 1000;
+const FINISH_DELAY_MS = 1000;
 const FINISH_TIMEOUT_MS = 5000;
 
 /** Closing a cluster takes no longer, even if its nodes do not answer. */
@@ -694,9 +694,9 @@ export class Sequencer {
   private finishLater(): void {
     if (this.isFinishing) return;
     this.isFinishing = true;
-    const finish = () => runAside(this.finishAll());
+    const finish = () => runInBackground(this.finishAll());
     // A process need not wait for this after it has closed the cluster.
-    void this.environment.time.sleep(FINISH_PAUSE_MS, true).then(finish);
+    void this.environment.time.sleep(FINISH_DELAY_MS, true).then(finish);
   }
 
   private *finishAll(): Steps<void> {

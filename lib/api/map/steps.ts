@@ -44,7 +44,7 @@ export function run<Result>(
   /** How the last thing ended that the procedure has waited for. */
   let hasFailed = false;
   let given: unknown;
-  const goOn = (): void => {
+  const advance = (): void => {
     // Steps that end at once go on in this loop, so that long procedures do not fill the stack.
     do {
       let next: IteratorResult<Begin<unknown>, Result>;
@@ -67,18 +67,18 @@ export function run<Result>(
   const end = (result: unknown): void => {
     given = result;
     if (state === 'running') state = 'ended';
-    else if (resume === null) goOn();
-    else resume(goOn);
+    else if (resume === null) advance();
+    else resume(advance);
   };
   const fail = (error: unknown): void => {
     hasFailed = true;
     end(error);
   };
-  goOn();
+  advance();
 }
 
 /** Runs a procedure that nobody waits for. A caller that needs its work tries again if it fails. */
-export function runAside(steps: Steps<unknown>): void {
+export function runInBackground(steps: Steps<unknown>): void {
   const ignore = () => {};
   run(steps, ignore, ignore);
 }

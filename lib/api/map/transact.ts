@@ -12,7 +12,7 @@ import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
 import { RingletError } from '../../core/errors.ts';
 import { refusePromise } from '../bucket/entry.ts';
-import { ClusterMap, type Part, partOf } from './cluster-map.ts';
+import { ClusterMap, handleOf, type ItemHandle } from './cluster-map.ts';
 import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
@@ -118,7 +118,7 @@ export async function transact<Items extends readonly ItemOf[]>(
 /** @throws {RingletError} what is wrong with the value, and whose it is */
 function encodeAt(
   index: number,
-  part: Part<unknown>,
+  part: ItemHandle<unknown>,
   value: unknown,
   expiry: ExpiryOptions,
 ): NewValue {
@@ -139,15 +139,15 @@ function isSame(item: Item, next: NewValue, { ttlMs, expiresMs }: ExpiryOptions)
   return keepsExpiry && ttlMs === undefined && equalBytes(item.value, next.value);
 }
 
-function readItem(item: unknown): Part<unknown> {
+function readItem(item: unknown): ItemHandle<unknown> {
   const isItem = Array.isArray(item) && item.length === 2 && item[0] instanceof ClusterMap;
-  if (isItem) return partOf(item[0], item[1]);
+  if (isItem) return handleOf(item[0], item[1]);
   const got = Array.isArray(item) ? shorten(`[${item.map(show).join(', ')}]`) : show(item);
   const problem = `Invalid transaction item: got ${got}, expected a [map, key] pair`;
   throw new RingletError('RINGLET_OPTION_INVALID', problem);
 }
 
-function checkItems(parts: readonly Part<unknown>[]): void {
+function checkItems(parts: readonly ItemHandle<unknown>[]): void {
   const { length } = parts;
   if (length === 0 || length > ITEM_COUNT_MAX) {
     const problem = `transaction(): got ${length} items, expected 1 to ${ITEM_COUNT_MAX}`;

@@ -104,7 +104,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: indexes,
         replace: 'yield* all(added.map(([, place]) => this.store(place, entry, settings)));',
-        by: 'runAside(all(added.map(([, place]) => this.store(place, entry, settings))));',
+        by: 'runInBackground(all(added.map(([, place]) => this.store(place, entry, settings))));',
       },
     ],
     plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },

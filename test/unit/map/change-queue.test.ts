@@ -32,10 +32,10 @@ for (const isLatestOnly of [false, true]) {
   test(`a reader of ${which} has all its room again once it has taken them`, async (t) => {
     const { queue, takeKeys } = open(2 * (EMPTY_BYTES + 100), isLatestOnly);
     for (let round = 0; round < 10; round++) {
-      t.true(queue.isShort);
+      t.true(queue.hasRoom);
       const keys = round % 2 === 0 ? ['a', 'b'] : ['b', 'a'];
       for (const key of keys) queue.add(changeOf(key, 60, 40));
-      t.false(queue.isShort);
+      t.false(queue.hasRoom);
       t.deepEqual(await takeKeys(), keys);
     }
   });

@@ -22,7 +22,7 @@ import type { Ring } from '../../../core/ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LatestWrites } from '../latest-writes.ts';
-import { all, runAside, type Steps, wait } from '../steps.ts';
+import { all, runInBackground, type Steps, wait } from '../steps.ts';
 import {
   type DeclaredIndexes,
   entryPlaces,
@@ -130,7 +130,7 @@ export class ItemIndexes {
     }
     const left = [...old].filter(([key]) => !next.has(key));
     return () => {
-      for (const [, place] of left) runAside(this.remove(place, write.ticket, settings));
+      for (const [, place] of left) runInBackground(this.remove(place, write.ticket, settings));
     };
   }
 

@@ -24,7 +24,7 @@ import type { Item } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
 import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
-import type { MapParts } from '../map-environment.ts';
+import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
@@ -71,7 +71,7 @@ const PARALLEL_COUNT = 64;
 const fills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
 export class MapIndexes {
-  private readonly environment: MapParts;
+  private readonly environment: MapServices;
   private readonly map: ScannedMap;
   private readonly mapName: string;
   private readonly codec: Codec<never>;
@@ -81,7 +81,7 @@ export class MapIndexes {
   private defining: Promise<void> | null = null;
 
   constructor(
-    environment: MapParts,
+    environment: MapServices,
     format: MapFormat,
     codec: Codec<never>,
     indexer: Indexer,

@@ -70,14 +70,14 @@ export class ChangeFeed {
     if (before !== null && found!.expiresMs <= seenMs) {
       // The item had expired before, and nobody was told.
       const item = { ticket: found!.ticket, value: null, expiresMs: found!.expiresMs };
-      this.tell({ recordKey, item, before, isInitial: false }, location, true);
+      this.notify({ recordKey, item, before, isInitial: false }, location, true);
       before = null;
     }
     if (before === null && write.value === null) return;
-    this.tell({ recordKey, item: write, before, isInitial: false }, location, false);
+    this.notify({ recordKey, item: write, before, isInitial: false }, location, false);
   }
 
-  private tell(change: StoredChange, location: ItemLocation, isExpiry: boolean): void {
+  private notify(change: StoredChange, location: ItemLocation, isExpiry: boolean): void {
     const { recordKey } = change;
     for (const listener of this.listeners) {
       if (recordKey >= listener.from && recordKey < listener.to)

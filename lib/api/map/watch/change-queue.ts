@@ -24,7 +24,7 @@ export class ChangeQueue {
   private readonly options: ChangeQueueOptions;
   private changes: StoredChange[] = [];
   /** With `isLatestOnly`: where the change of an item stands. */
-  private readonly places = new Map<RecordKey, number>();
+  private readonly positions = new Map<RecordKey, number>();
   private bytes = 0;
   /** Why there will be no further changes; `undefined` if there is no reason. */
   private end: { readonly error: unknown } | undefined;
@@ -39,23 +39,23 @@ export class ChangeQueue {
   }
 
   /** True if there is room for much more. */
-  get isShort(): boolean {
+  get hasRoom(): boolean {
     return this.bytes < this.options.bytesMax / 4;
   }
 
   add(change: StoredChange): void {
     if (this.end !== undefined) return;
     const { isLatestOnly, bytesMax } = this.options;
-    const place = isLatestOnly ? this.places.get(change.recordKey) : undefined;
-    if (place === undefined) {
-      if (isLatestOnly) this.places.set(change.recordKey, this.changes.length);
+    const position = isLatestOnly ? this.positions.get(change.recordKey) : undefined;
+    if (position === undefined) {
+      if (isLatestOnly) this.positions.set(change.recordKey, this.changes.length);
       this.changes.push(withOwnBytes(change));
       this.bytes += bytesOf(change);
     } else {
-      const earlier = this.changes[place]!;
+      const earlier = this.changes[position]!;
       const { before, isInitial } = earlier;
       const joined = { ...withOwnBytes(change), before, isInitial };
-      this.changes[place] = joined;
+      this.changes[position] = joined;
       this.bytes += bytesOf(joined) - bytesOf(earlier);
     }
     if (this.bytes > bytesMax) {
@@ -85,7 +85,7 @@ export class ChangeQueue {
     }
     const taken = this.changes;
     this.changes = [];
-    this.places.clear();
+    this.positions.clear();
     this.bytes = 0;
     // An item that came and went meanwhile is nothing to tell.
     return this.options.isLatestOnly ? taken.filter(isChange) : taken;
@@ -96,7 +96,7 @@ export class ChangeQueue {
     if (this.end !== undefined) return;
     this.end = { error };
     this.changes = [];
-    this.places.clear();
+    this.positions.clear();
     this.wake();
     this.options.onEnd();
   }

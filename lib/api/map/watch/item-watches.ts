@@ -57,9 +57,9 @@ const RANGE_COUNT_MAX = 64;
 const EXPIRING_COUNT_MAX = 1024;
 
 /** The pause before the ends of items are asked for again, or an expired item is tried again. */
-const PAUSE_MS = 1000;
+const RETRY_DELAY_MS = 1000;
 /** The pause of a list while its reader has enough to do. */
-const READER_PAUSE_MS = 5;
+const BACKPRESSURE_DELAY_MS = 5;
 
 export class ItemWatches {
   private readonly environment: WatchesEnvironment;
@@ -174,8 +174,8 @@ export class ItemWatches {
       const item = itemAt(findItem(record, true), sinceMs);
       this.trackExpiry({ partition, recordKey: key }, item);
       if (item.value !== null) watch.list(initialChange(key, item), this.sequencer.isChanging(key));
-      while (!queue.isShort && !queue.hasEnded) {
-        await this.environment.time.sleep(READER_PAUSE_MS);
+      while (!queue.hasRoom && !queue.hasEnded) {
+        await this.environment.time.sleep(BACKPRESSURE_DELAY_MS);
       }
       if (queue.hasEnded) return;
     }
@@ -253,7 +253,7 @@ export class ItemWatches {
         return true;
       } catch {
         // Nodes are away. No item can expire before it can be read.
-        await time.sleep(PAUSE_MS, true);
+        await time.sleep(RETRY_DELAY_MS, true);
       } finally {
         this.beingRead = this.beingRead.filter((other) => other !== range);
       }
@@ -264,7 +264,7 @@ export class ItemWatches {
   private expire(location: ItemLocation): void {
     const onDone = (item: Item) => this.trackExpiry(location, item);
     const onFailed = () =>
-      this.expiries.schedule(location, this.environment.time.wallMs + PAUSE_MS);
+      this.expiries.schedule(location, this.environment.time.wallMs + RETRY_DELAY_MS);
     if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
   }
 }
