@@ -226,7 +226,7 @@ export class TableRecords {
    * @returns `null` if it is written; otherwise the record that was in its way
    */
   async put(write: RecordWrite, call: Call): Promise<TableRecord | null> {
-    const doubt = { isRaised: false };
+    const doubt = { mayHaveApplied: false };
     const input = { ...this.putOf(write), ReturnValuesOnConditionCheckFailure: 'ALL_OLD' } as const;
     try {
       await this.requests.write(new PutItemCommand(input), call, doubt);
@@ -257,13 +257,13 @@ export class TableRecords {
       const mayBeArchived = present.ticket === 0 && record.isGuarded === true;
       latest = mayBeArchived ? await this.get(archivedAt(location), call) : present;
     } catch (error) {
-      throw doubt.isRaised ? indefinite(error) : error;
+      throw doubt.mayHaveApplied ? indefinite(error) : error;
     }
     // Even without a doubt: something on the way may have sent it twice.
     const isWritten =
       latest.ticket === record.ticket ||
       (record.writers.length > 0 && hasTakenPlace(record.writers, latest.writers));
-    if (isWritten === null && doubt.isRaised) {
+    if (isWritten === null && doubt.mayHaveApplied) {
       throw tableError(call.operation, this.requests.table, null, false);
     }
     return isWritten ? null : present;
@@ -305,7 +305,7 @@ export class TableRecords {
       })),
       ...removed.map((location) => ({ Delete: { TableName, Key: keyOf(location) } })),
     ];
-    const doubt = { isRaised: false };
+    const doubt = { mayHaveApplied: false };
     try {
       const input = { TransactItems, ClientRequestToken: randomUUID() };
       await this.requests.write(new TransactWriteItemsCommand(input), call, doubt);
@@ -316,7 +316,9 @@ export class TableRecords {
         return false;
       }
       // The service knows a transaction by its token, but only for ten minutes.
-      return doubt.isRaised && (await this.lookFor(writes[0]!, undefined, call, doubt)) === null;
+      return (
+        doubt.mayHaveApplied && (await this.lookFor(writes[0]!, undefined, call, doubt)) === null
+      );
     }
   }
 

@@ -32,7 +32,7 @@ export interface Call {
 
 /** Notes whether an attempt of a write may have taken place without an answer. */
 export interface Doubt {
-  isRaised: boolean;
+  mayHaveApplied: boolean;
 }
 
 /** A client of the SDK, for tables or their streams. */
@@ -115,7 +115,11 @@ export class TableRequests {
   }
 
   /** @throws {RingletError} definite unless the doubt is raised. The `cause` is the SDK's error. */
-  write<Output>(command: Command, call: Call, doubt: Doubt = { isRaised: false }): Promise<Output> {
+  write<Output>(
+    command: Command,
+    call: Call,
+    doubt: Doubt = { mayHaveApplied: false },
+  ): Promise<Output> {
     return this.send(this.client, command, call, this.observe(command, doubt), doubt);
   }
 
@@ -135,7 +139,7 @@ export class TableRequests {
           return result;
         } catch (error) {
           attempts.failure = error as ServiceError;
-          if (doubt !== null && !isRefusal(attempts.failure)) doubt.isRaised = true;
+          if (doubt !== null && !isRefusal(attempts.failure)) doubt.mayHaveApplied = true;
           throw error;
         }
       };
@@ -163,7 +167,7 @@ export class TableRequests {
         // The SDK pauses between its attempts. Otherwise one is under way.
         const giveUp = () => {
           failure = attempts.failure ?? failure;
-          if (doubt !== null && attempts.failure === null) doubt.isRaised = true;
+          if (doubt !== null && attempts.failure === null) doubt.mayHaveApplied = true;
           abort.abort();
         };
         const output = await this.wait(answer, waitMs, call, doubt, giveUp);
@@ -174,7 +178,7 @@ export class TableRequests {
         failure = error as ServiceError;
         const isTransient = isTransientServiceError(failure);
         if (!isTransient && !(this.hasAnswered && mayRenew(failure))) break;
-        if (doubt !== null && isTransient && !isRefusal(failure)) doubt.isRaised = true;
+        if (doubt !== null && isTransient && !isRefusal(failure)) doubt.mayHaveApplied = true;
       } finally {
         this.endTurn();
       }
@@ -183,10 +187,10 @@ export class TableRequests {
     if (count === 0 && failure === null && this.inFlightCount === UNDER_WAY_COUNT_MAX) {
       const problem = `${call.operation}(): timed out before the request was sent, because ${UNDER_WAY_COUNT_MAX} other requests to the table "${this.table}" were in flight`;
       const advice = 'Make fewer calls concurrently, check the network, or increase the timeout.';
-      const definite = doubt?.isRaised !== true;
+      const definite = doubt?.mayHaveApplied !== true;
       throw new RingletError('RINGLET_TIMEOUT', problem, { definite, advice });
     }
-    throw tableError(call.operation, this.table, failure, doubt?.isRaised !== true);
+    throw tableError(call.operation, this.table, failure, doubt?.mayHaveApplied !== true);
   }
 
   /** Waits until a request may be sent. {@link endTurn} must follow. @returns `false` if the time is over before */
@@ -281,7 +285,7 @@ export class TableRequests {
   }
 
   private interruptionOf({ operation, signal }: Call, doubt: Doubt | null): RingletError | null {
-    const definite = doubt?.isRaised !== true;
+    const definite = doubt?.mayHaveApplied !== true;
     if (signal?.aborted === true) return abortError(callName(operation), signal, definite);
     if (!this.isClosed) return null;
     const code = definite ? 'RINGLET_CLOSED' : 'RINGLET_INTERRUPTED';
