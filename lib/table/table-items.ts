@@ -136,7 +136,7 @@ export class TableItems {
     for (const location of locations) checkFits(location);
     const call = callOf(operation, settings);
     const keys = locations.map(({ recordKey }) => recordKey);
-    requests.checkMayGoOn(call);
+    requests.checkNotInterrupted(call);
     return this.queue.run(keys, { ...call, bytes }, async () => {
       for (const key of keys) await awaitWatches(key, call);
       const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;

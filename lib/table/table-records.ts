@@ -121,10 +121,10 @@ export class TableRecords {
     for (let [left, count] = [keys, 0]; ; count++) {
       const input = { RequestItems: { [table]: { Keys: left, ConsistentRead: isLatest } } };
       const command = new BatchGetItemCommand(input);
-      const answer = await requests.read<BatchGetItemCommandOutput>(command, call);
+      const response = await requests.read<BatchGetItemCommandOutput>(command, call);
       // The response has only this table, under its name or its ARN.
-      items.push(...Object.values(answer.Responses ?? {}).flat());
-      left = Object.values(answer.UnprocessedKeys ?? {})[0]?.Keys ?? [];
+      items.push(...Object.values(response.Responses ?? {}).flat());
+      left = Object.values(response.UnprocessedKeys ?? {})[0]?.Keys ?? [];
       if (left.length === 0) return items;
       await requests.pause(count, call);
     }

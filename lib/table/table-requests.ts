@@ -64,7 +64,7 @@ interface Attempts {
 }
 
 /** The SDK has 50 connections. More requests would wait there, and be taken for lost. */
-const UNDER_WAY_COUNT_MAX = 48;
+const IN_FLIGHT_COUNT_MAX = 48;
 
 /** A request without an answer is sent again after a third of its time, but no sooner than this. */
 const ATTEMPT_MS_MIN = 1000;
@@ -74,7 +74,7 @@ const BACKOFF: JitteredBackoff = { firstMs: 4, maxMs: 500, jitter: 1 };
 
 const CLOCK_ERROR_MS_MAX = 60_000;
 
-const LATE = Symbol('late');
+const TIMED_OUT = Symbol('late');
 
 export function callOf(operation: string, { timeoutMs, signal }: RequestSettings): Call {
   return { operation, endMs: hostTime.nowMs + timeoutMs, signal };
@@ -91,7 +91,7 @@ export class TableRequests {
   private readonly interruptions = new Set<() => void>();
   /** The same by signals: a listener for each wait would make Node.js warn of a leak. */
   private readonly listeners = new WeakMap<AbortSignal, Set<() => void>>();
-  private hasAnswered = false;
+  private hasResponded = false;
   private inFlightCount = 0;
   /** Each lets a request begin, the oldest first. */
   private readonly waiting = new Set<() => void>();
@@ -143,8 +143,8 @@ export class TableRequests {
           throw error;
         }
       };
-    const place = { step: 'deserialize', priority: 'high' };
-    command.middlewareStack.add(middleware as never, place as never);
+    const position = { step: 'deserialize', priority: 'high' };
+    command.middlewareStack.add(middleware as never, position as never);
     return attempts;
   }
 
@@ -158,11 +158,11 @@ export class TableRequests {
     const attemptMs = Math.max(ATTEMPT_MS_MIN, (call.endMs - hostTime.nowMs) / 3);
     let failure: ServiceError | null = null;
     let count = 0;
-    for (; await this.takeTurn(call, doubt); count++) {
+    for (; await this.acquire(call, doubt); count++) {
       const abort = new AbortController();
       attempts.failure = null;
       try {
-        const answer = client.send(command as never, { abortSignal: abort.signal });
+        const response = client.send(command as never, { abortSignal: abort.signal });
         const waitMs = backoffMs({ firstMs: attemptMs, maxMs: call.endMs - hostTime.nowMs }, count);
         // The SDK pauses between its attempts. Otherwise one is under way.
         const giveUp = () => {
@@ -170,22 +170,22 @@ export class TableRequests {
           if (doubt !== null && attempts.failure === null) doubt.mayHaveApplied = true;
           abort.abort();
         };
-        const output = await this.wait(answer, waitMs, call, doubt, giveUp);
-        this.hasAnswered ||= output !== LATE;
-        if (output !== LATE) return output as Output;
+        const output = await this.wait(response, waitMs, call, doubt, giveUp);
+        this.hasResponded ||= output !== TIMED_OUT;
+        if (output !== TIMED_OUT) return output as Output;
       } catch (error) {
         if (abort.signal.aborted) throw error;
         failure = error as ServiceError;
         const isTransient = isTransientServiceError(failure);
-        if (!isTransient && !(this.hasAnswered && mayRenew(failure))) break;
+        if (!isTransient && !(this.hasResponded && mayRenew(failure))) break;
         if (doubt !== null && isTransient && !isRefusal(failure)) doubt.mayHaveApplied = true;
       } finally {
-        this.endTurn();
+        this.release();
       }
       await this.pause(count, call, doubt);
     }
-    if (count === 0 && failure === null && this.inFlightCount === UNDER_WAY_COUNT_MAX) {
-      const problem = `${call.operation}(): timed out before the request was sent, because ${UNDER_WAY_COUNT_MAX} other requests to the table "${this.table}" were in flight`;
+    if (count === 0 && failure === null && this.inFlightCount === IN_FLIGHT_COUNT_MAX) {
+      const problem = `${call.operation}(): timed out before the request was sent, because ${IN_FLIGHT_COUNT_MAX} other requests to the table "${this.table}" were in flight`;
       const advice = 'Make fewer calls concurrently, check the network, or increase the timeout.';
       const definite = doubt?.mayHaveApplied !== true;
       throw new RingletError('RINGLET_TIMEOUT', problem, { definite, advice });
@@ -193,24 +193,24 @@ export class TableRequests {
     throw tableError(call.operation, this.table, failure, doubt?.mayHaveApplied !== true);
   }
 
-  /** Waits until a request may be sent. {@link endTurn} must follow. @returns `false` if the time is over before */
-  private async takeTurn(call: Call, doubt: Doubt | null): Promise<boolean> {
-    this.checkMayGoOn(call, doubt);
+  /** Waits until a request may be sent. {@link release} must follow. @returns `false` if the time is over before */
+  private async acquire(call: Call, doubt: Doubt | null): Promise<boolean> {
+    this.checkNotInterrupted(call, doubt);
     const leftMs = call.endMs - hostTime.nowMs;
     if (leftMs <= 0) return false;
-    if (this.inFlightCount < UNDER_WAY_COUNT_MAX) {
+    if (this.inFlightCount < IN_FLIGHT_COUNT_MAX) {
       this.inFlightCount++;
       return true;
     }
     const { promise, resolve } = Promise.withResolvers<void>();
     this.waiting.add(resolve);
     const leave = () => {
-      if (!this.waiting.delete(resolve)) this.endTurn();
+      if (!this.waiting.delete(resolve)) this.release();
     };
-    return (await this.wait(promise, leftMs, call, doubt, leave)) !== LATE;
+    return (await this.wait(promise, leftMs, call, doubt, leave)) !== TIMED_OUT;
   }
 
-  private endTurn(): void {
+  private release(): void {
     const [next] = this.waiting;
     if (next === undefined) this.inFlightCount--;
     else if (this.waiting.delete(next)) next();
@@ -243,7 +243,7 @@ export class TableRequests {
     call: Call,
     doubt: Doubt | null,
     giveUp?: () => void,
-  ): Promise<Result | typeof LATE> {
+  ): Promise<Result | typeof TIMED_OUT> {
     return new Promise((resolve, reject) => {
       const listeners = call.signal === null ? null : this.listenersOf(call.signal);
       const end = (): boolean => {
@@ -255,7 +255,7 @@ export class TableRequests {
         if (!end()) return;
         giveUp?.();
         const error = this.interruptionOf(call, doubt);
-        if (error === null) resolve(LATE);
+        if (error === null) resolve(TIMED_OUT);
         else reject(error);
       };
       const timer = setDeadline(interrupt, Math.max(0, waitMs));
@@ -279,7 +279,7 @@ export class TableRequests {
   }
 
   /** @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED, RINGLET_INTERRUPTED */
-  checkMayGoOn(call: Call, doubt: Doubt | null = null): void {
+  checkNotInterrupted(call: Call, doubt: Doubt | null = null): void {
     const error = this.interruptionOf(call, doubt);
     if (error !== null) throw error;
   }

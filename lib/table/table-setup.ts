@@ -223,9 +223,9 @@ async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promis
   let detail: string | undefined;
   try {
     const command = new DescribeTimeToLiveCommand({ TableName });
-    const answer = await requests.read<DescribeTimeToLiveCommandOutput>(command, nextCall());
+    const response = await requests.read<DescribeTimeToLiveCommandOutput>(command, nextCall());
     const { TimeToLiveStatus: status = '', AttributeName: name } =
-      answer.TimeToLiveDescription ?? {};
+      response.TimeToLiveDescription ?? {};
     if (status.startsWith('ENABL')) {
       if (name === TIME_TO_LIVE) return;
       const problem = `openTable(): the table "${TableName}" has TTL enabled on the attribute "${name}", but Ringlet requires "${TIME_TO_LIVE}"`;
@@ -259,8 +259,8 @@ async function disableTimeToLive({ requests, nextCall, mayCreate }: Setup): Prom
   const { table: TableName } = requests;
   try {
     const command = new DescribeTimeToLiveCommand({ TableName });
-    const answer = await requests.read<DescribeTimeToLiveCommandOutput>(command, nextCall());
-    const { TimeToLiveStatus: status = '', AttributeName } = answer.TimeToLiveDescription ?? {};
+    const response = await requests.read<DescribeTimeToLiveCommandOutput>(command, nextCall());
+    const { TimeToLiveStatus: status = '', AttributeName } = response.TimeToLiveDescription ?? {};
     if (!status.startsWith('ENABL')) return;
     if (!mayCreate) {
       const problem = `openTable(): the table "${TableName}" has TTL enabled, but ScyllaDB's TTL can erase an item that was written again after it was deleted or had expired`;
