@@ -41,14 +41,14 @@ export class IndexEntries {
   }
 
   /**
-   * @param strays Entries that earlier attempts of this write have added apart.
+   * @param orphanedEntries Entries that earlier attempts of this write have added apart.
    * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_UNREADABLE, RINGLET_KEY_TOO_LARGE
    */
   async changesOf(
     { location, before, record }: RecordWrite,
     indexes: readonly MapIndex[],
     indexer: Indexer,
-    strays: readonly ItemLocation[],
+    orphanedEntries: readonly ItemLocation[],
   ): Promise<EntryChanges> {
     const next = await this.placesOf(location, record.value, indexes, indexer);
     for (const place of next.values()) checkFits(place);
@@ -64,7 +64,7 @@ export class IndexEntries {
       writtenMs,
     };
     const added = [...next.values()].filter(({ recordKey }) => isLonger || !old.has(recordKey));
-    for (const place of strays) old.set(place.recordKey, place);
+    for (const place of orphanedEntries) old.set(place.recordKey, place);
     return {
       added: added.map((place) => ({ location: place, record: entry })),
       removed: [...old.values()].filter((place) => !next.has(place.recordKey) && fits(place)),
@@ -105,7 +105,10 @@ export class IndexEntries {
    * @returns a function that deletes the removed ones once the items are written. It never fails.
    * @throws {RingletError} definite
    */
-  async addApart({ added, removed }: EntryChanges, call: Call): Promise<() => Promise<unknown>> {
+  async addSeparately(
+    { added, removed }: EntryChanges,
+    call: Call,
+  ): Promise<() => Promise<unknown>> {
     const { records } = this;
     const locations = [...added.map(({ location }) => location), ...removed];
     try {
@@ -124,7 +127,7 @@ export class IndexEntries {
     const { records } = this;
     for (let found: TableRecord | null = before; found !== null; ) {
       const record = {
-        ticket: records.takeTicket(),
+        ticket: records.newEtag(),
         value: NO_BYTES,
         expiresMs: Math.max(endMs, found.expiresMs),
         writers: NO_BYTES,
@@ -160,7 +163,7 @@ export class IndexEntries {
         { cause: error, advice },
       );
     }
-    await this.addApart({ added, removed: [] }, call);
+    await this.addSeparately({ added, removed: [] }, call);
   }
 
   /** Deletes an entry unless it is one of its item's, or may become one. */

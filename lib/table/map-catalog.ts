@@ -33,7 +33,7 @@ export interface MapRecord extends DeclaredIndexes {
   readonly archivesFromMs?: number;
 }
 
-export interface KnownMap {
+export interface CachedMap {
   /** {@link NO_MAP} if there is no record. */
   readonly map: MapRecord;
   /** Until then it may be used, by the monotonic clock. */
@@ -81,7 +81,7 @@ export class MapCatalog {
   readonly queueMaps = new Set<string>();
   private readonly records: TableRecords;
   private readonly raiseFormat: (call: Call) => Promise<void>;
-  private readonly known = new Map<string, KnownMap>();
+  private readonly known = new Map<string, CachedMap>();
   private readonly onEmptied: (call: Call) => Promise<void>;
   private readonly queue = new KeyQueue({ time: hostTime });
 
@@ -103,29 +103,29 @@ export class MapCatalog {
   }
 
   /** The record if it may still be used at a moment; `null` if it has to be read. */
-  recent(name: string, timeMs = hostTime.nowMs): KnownMap | null {
+  recent(name: string, timeMs = hostTime.nowMs): CachedMap | null {
     const known = this.known.get(name);
     return known !== undefined && known.untilMs > timeMs ? known : null;
   }
 
   /** Reads the record as it is now. Callers that wait at the same time share a request. */
-  read(name: string, call: Call): Promise<KnownMap> {
+  read(name: string, call: Call): Promise<CachedMap> {
     const untilMs = hostTime.nowMs + this.leaseMs;
     const ask = async () =>
-      this.recent(name, untilMs) ?? this.changeAlone(name, call, (map) => map);
+      this.recent(name, untilMs) ?? this.changeLocked(name, call, (map) => map);
     return this.queue.run([name], call, ask);
   }
 
   /** Changes the record, or makes it. @param change Returns the same object to leave it. It may be called again. */
-  change(name: string, call: Call, change: (map: MapRecord) => MapRecord): Promise<KnownMap> {
-    return this.queue.run([name], call, () => this.changeAlone(name, call, change));
+  change(name: string, call: Call, change: (map: MapRecord) => MapRecord): Promise<CachedMap> {
+    return this.queue.run([name], call, () => this.changeLocked(name, call, change));
   }
 
   /** Call this before an item is written. @throws {RingletError} definite */
-  async prepare(name: string, hasEnd: boolean, call: Call): Promise<KnownMap> {
+  async prepare(name: string, hasExpiry: boolean, call: Call): Promise<CachedMap> {
     const complete = (map: MapRecord) =>
-      map === NO_MAP || (hasEnd && !map.hasEnds) || this.lacksGuards(name, map)
-        ? { ...map, hasEnds: map.hasEnds || hasEnd }
+      map === NO_MAP || (hasExpiry && !map.hasEnds) || this.lacksGuards(name, map)
+        ? { ...map, hasEnds: map.hasEnds || hasExpiry }
         : map;
     // If reads take longer than a lease, none would be recent when it arrives.
     const { nowMs } = hostTime;
@@ -134,7 +134,7 @@ export class MapCatalog {
       return known !== null && complete(known.map) === known.map ? known : null;
     };
     // Writes that wait in the queue use the record that the first one has read.
-    const ask = async () => usable() ?? this.changeAlone(name, call, complete);
+    const ask = async () => usable() ?? this.changeLocked(name, call, complete);
     try {
       return usable() ?? (await this.queue.run([name], call, ask));
     } catch (error) {
@@ -156,11 +156,11 @@ export class MapCatalog {
     return map.archivesFromMs === undefined && this.queueMaps.has(name);
   }
 
-  private async changeAlone(
+  private async changeLocked(
     name: string,
     call: Call,
     change: (map: MapRecord) => MapRecord,
-  ): Promise<KnownMap> {
+  ): Promise<CachedMap> {
     const { records } = this;
     const location: ItemLocation = {
       partition: HOME,
@@ -173,7 +173,7 @@ export class MapCatalog {
       const found: MapRecord = before.value ? decode(before.value) : NO_MAP;
       map = change(await this.recover(name, found, call));
       if (map === found) break;
-      if (found === NO_MAP) map = { ...map, origin: records.takeTicket() };
+      if (found === NO_MAP) map = { ...map, origin: records.newEtag() };
       if (this.lacksGuards(name, map)) {
         await this.raiseFormat(call);
         const informedMs = Math.ceil(hostTime.wallMs + 2 * this.leaseMs + CLOCK_SKEW_MS);

@@ -97,7 +97,7 @@ export class PolledWatches {
     const { request, known, written } = watch;
     const { from, to, partition: home } = request;
     const range = { from, to, ...(home !== null && { home, isHomeOnly: true }) };
-    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isLatest: true } as const;
+    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isConsistent: true } as const;
     const missing = new Set(known.keys());
     written.clear();
     const listing = this.options.lists.list({ ...range, ...all, keysOnly: false }, settings);

@@ -11,7 +11,7 @@ import type { ItemLocation } from '../api/map/item-requests.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { inParallel } from '../core/base/parallel.ts';
 import { RingletError } from '../core/errors.ts';
-import { refusalOf, rewatchAdvice } from './table-errors.ts';
+import { rejectionOf, rewatchAdvice } from './table-errors.ts';
 import {
   type Attributes,
   isRecord,
@@ -191,7 +191,7 @@ export class StreamReader {
     try {
       return await this.requests.read<Output>(command, call, this.access.client);
     } catch (error) {
-      const cause = refusalOf(error, 'ExpiredIteratorException', 'TrimmedDataAccessException');
+      const cause = rejectionOf(error, 'ExpiredIteratorException', 'TrimmedDataAccessException');
       if (cause === null) throw error;
       const problem =
         "watch(): changes may have been missed because the table's stream was not read for too long";

@@ -18,7 +18,7 @@ const conflicts: ReadonlySet<string> = new Set([
 /** No connection was made. */
 const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', 'ENOTFOUND']);
 
-type Verdict = readonly [code: ErrorCode, problem: string, advice: string];
+type Diagnosis = readonly [code: ErrorCode, problem: string, advice: string];
 
 const rightsAdvice =
   "Check the client's credentials, and grant the IAM permissions listed in docs/migrate-to-dynamodb.md.";
@@ -33,14 +33,14 @@ export function reasonsOf({ name, CancellationReasons: reasons }: ServiceError):
 }
 
 /** The server's refusal behind an error of {@link tableError}, if it has one of these reasons. */
-export function refusalOf(error: unknown, ...reasons: readonly string[]): ServiceError | null {
+export function rejectionOf(error: unknown, ...reasons: readonly string[]): ServiceError | null {
   const cause = isRingletError(error) ? (error.cause as ServiceError | undefined) : undefined;
   if (cause?.$metadata === undefined) return null;
   return reasonsOf(cause).some((reason) => reasons.includes(reason)) ? cause : null;
 }
 
 /** True if the attempt has surely changed nothing. */
-export function isRefusal(error: ServiceError): boolean {
+export function isRejection(error: ServiceError): boolean {
   const status = error.$metadata?.httpStatusCode ?? 0;
   return (status >= 400 && status < 500) || unreachable.has(codeOf(error) ?? '');
 }
@@ -68,7 +68,7 @@ export function tableError(
   cause: ServiceError | null,
   definite: boolean,
 ): RingletError {
-  const [code, problem, advice] = verdictOn(cause, table);
+  const [code, problem, advice] = diagnose(cause, table);
   const detail = cause === null ? '' : `: ${cause.message || codeOf(cause) || messageOf(cause)}`;
   return new RingletError(code, `${operation}(): the table "${table}" ${problem}${detail}`, {
     definite,
@@ -77,7 +77,7 @@ export function tableError(
   });
 }
 
-function verdictOn(error: ServiceError | null, table: string): Verdict {
+function diagnose(error: ServiceError | null, table: string): Diagnosis {
   if (error === null) {
     return [
       'RINGLET_TIMEOUT',

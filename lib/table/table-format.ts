@@ -43,7 +43,7 @@ export type Attributes = Record<string, AttributeValue>;
 /** A record as the table has it, ended or not. */
 export interface TableRecord extends ItemWrite {
   readonly writers: Uint8Array;
-  readonly followsEnd?: boolean;
+  readonly replacesExpired?: boolean;
   readonly writtenMs?: number | undefined;
   readonly isGuarded?: boolean | undefined;
   /** When the record may be removed without a trace. It is set only on records that were read. */
@@ -156,7 +156,7 @@ export function itemLocationOf({ p, s }: Attributes): ItemLocation | null {
 
 export function attributesOf(
   location: ItemLocation,
-  { ticket, value, expiresMs, writers, followsEnd, writtenMs, isGuarded }: TableRecord,
+  { ticket, value, expiresMs, writers, replacesExpired, writtenMs, isGuarded }: TableRecord,
   wallMs: number,
 ): Attributes {
   const attributes: Attributes = { ...keyOf(location), t: numberOf(ticket) };
@@ -167,7 +167,7 @@ export function attributesOf(
     attributes[TIME_TO_LIVE] = numberOf(Math.ceil(forgottenMs / 1000));
   }
   if (writers.length > 0) attributes.w = { B: writers };
-  if (followsEnd === true) attributes.o = { BOOL: true };
+  if (replacesExpired === true) attributes.o = { BOOL: true };
   if (writtenMs !== undefined) attributes.c = numberOf(writtenMs);
   if (isGuarded === true) attributes.g = { BOOL: true };
   return attributes;
@@ -192,7 +192,7 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
     value: expiresMs === 0 ? null : (v?.B ?? NO_BYTES),
     expiresMs,
     writers: w?.B ?? NO_BYTES,
-    followsEnd: o !== undefined,
+    replacesExpired: o !== undefined,
     writtenMs: c === undefined ? undefined : Number(c.N),
     isGuarded: g !== undefined,
     removableMs: e === undefined ? undefined : 1000 * Number(e.N),

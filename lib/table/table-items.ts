@@ -20,7 +20,7 @@ import { KeyQueue } from '../core/base/key-queue.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../core/errors.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
-import type { KnownMap, MapCatalog } from './map-catalog.ts';
+import type { CachedMap, MapCatalog } from './map-catalog.ts';
 import { checkFits, NO_RECORD, type TableRecord } from './table-format.ts';
 import {
   type FoundRecord,
@@ -54,7 +54,7 @@ interface Change {
   /** A single item as it may still be. The next attempt begins with that instead of a read. */
   guess: TableRecord | undefined;
   /** For each item the entries that attempts have added apart. */
-  readonly strays: Map<RecordKey, ItemLocation[]>;
+  readonly orphanedEntries: Map<RecordKey, ItemLocation[]>;
 }
 
 interface IndexedWrite extends RecordWrite {
@@ -112,8 +112,8 @@ export class TableItems {
     let found!: Item;
     const decide: Decide = ([item]) => {
       found = item!;
-      const hasEnded = found.value === null && found.expiresMs > 0;
-      return [hasEnded ? { value: null, ttlMs: 0, expiresMs: 0 } : null];
+      const hasExpired = found.value === null && found.expiresMs > 0;
+      return [hasExpired ? { value: null, ttlMs: 0, expiresMs: 0 } : null];
     };
     await this.change('watch', [location], decide, settings);
     return found;
@@ -141,11 +141,17 @@ export class TableItems {
       for (const key of keys) await awaitWatches(key, call);
       const own = keys.length === 1 ? (this.written.get(keys[0]!) ?? guess) : undefined;
       for (const key of keys) this.written.delete(key);
-      return this.insist({ locations, decide, call, guess: own, strays: new Map() });
+      return this.retryOnConflict({
+        locations,
+        decide,
+        call,
+        guess: own,
+        orphanedEntries: new Map(),
+      });
     });
   }
 
-  private async insist(change: Change): Promise<readonly number[]> {
+  private async retryOnConflict(change: Change): Promise<readonly number[]> {
     const { call } = change;
     for (let count = 0; ; count++) {
       const tickets = await this.attempt(change);
@@ -167,7 +173,7 @@ export class TableItems {
     const { records } = this.options;
     const { locations, call, guess } = change;
     change.guess = undefined;
-    const found = guess === undefined ? await records.getTogether(locations, call) : [guess];
+    const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
     const { wallMs } = hostTime;
     // Without a write, no condition verifies a single item that was guessed or read by a plain get.
     const isConfirmed = async () => {
@@ -186,7 +192,7 @@ export class TableItems {
       if (await isConfirmed()) throw error;
       return null;
     }
-    const ticket = records.takeTicket();
+    const ticket = records.newEtag();
     const tickets = found.map((record, at) => (decision[at] === null ? record.ticket : ticket));
     const writes: IndexedWrite[] = [];
     const checks: FoundRecord[] = [];
@@ -211,8 +217,11 @@ export class TableItems {
     const endMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
     const isGone = next.value === null || endMs <= wallMs;
     const value = isGone ? { value: null, expiresMs: 0 } : { value: next.value, expiresMs: endMs };
-    const followsEnd = before.value !== null && before.expiresMs <= wallMs;
-    const record = { ...this.options.records.next(before, value, ticket), followsEnd };
+    const replacesExpired = before.value !== null && before.expiresMs <= wallMs;
+    const record = {
+      ...this.options.records.next(before, value, ticket),
+      followsEnd: replacesExpired,
+    };
     return { ...item, record, indexer: next.indexer };
   }
 
@@ -251,12 +260,15 @@ export class TableItems {
     if (hasEntries && records.hasTransactions && isWithinLimits(whole)) {
       isStored = await records.transact(whole, call);
     } else {
-      const removeEntries = hasEntries ? await entries.addApart(whole, call) : null;
+      const removeEntries = hasEntries ? await entries.addSeparately(whole, call) : null;
       for (const [at, { location }] of writes.entries()) {
         const { recordKey } = location;
         const own = each[at]!.added.map((entry) => entry.location);
         if (own.length > 0)
-          change.strays.set(recordKey, [...(change.strays.get(recordKey) ?? []), ...own]);
+          change.orphanedEntries.set(recordKey, [
+            ...(change.orphanedEntries.get(recordKey) ?? []),
+            ...own,
+          ]);
       }
       if (isSingle) change.guess = (await records.put(writes[0]!, call)) ?? undefined;
       isStored = isSingle
@@ -266,26 +278,29 @@ export class TableItems {
     }
     if (!isStored) return false;
     for (const write of writes) onWrite(write);
-    await Promise.all(writes.map((write, at) => this.settle(write, maps[at]!, call)));
+    await Promise.all(writes.map((write, at) => this.cacheOrArchive(write, maps[at]!, call)));
     await Promise.all(writes.map((write, at) => this.catchUp(write, maps[at]!, call)));
     return true;
   }
 
   /** `null` if the write needs no record of its map. */
-  private mapOf({ location, record, indexer }: IndexedWrite, call: Call): Promise<KnownMap> | null {
+  private mapOf(
+    { location, record, indexer }: IndexedWrite,
+    call: Call,
+  ): Promise<CachedMap> | null {
     if (indexer === undefined) return null;
-    const hasEnd = record.value !== null && record.expiresMs !== NO_EXPIRY;
-    return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasEnd, call);
+    const hasExpiry = record.value !== null && record.expiresMs !== NO_EXPIRY;
+    return this.options.catalog.prepare(splitRecordKey(location.recordKey).name, hasExpiry, call);
   }
 
-  private entriesOf({ strays }: Change, write: IndexedWrite, known: KnownMap | null) {
+  private entriesOf({ orphanedEntries }: Change, write: IndexedWrite, known: CachedMap | null) {
     if (known === null || known.map.indexes.length === 0) return NO_ENTRIES;
-    const own = strays.get(write.location.recordKey) ?? [];
+    const own = orphanedEntries.get(write.location.recordKey) ?? [];
     return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own);
   }
 
   /** Gives an item its entries in indexes whose fill may have passed it while its write was slow. */
-  private async catchUp(write: IndexedWrite, known: KnownMap | null, call: Call): Promise<void> {
+  private async catchUp(write: IndexedWrite, known: CachedMap | null, call: Call): Promise<void> {
     const { catalog, entries } = this.options;
     const { location, record, indexer } = write;
     if (known === null || record.value === null) return;
@@ -300,7 +315,11 @@ export class TableItems {
   }
 
   /** Archives the tombstone of a deleted item if its map allows that, and otherwise caches the write. */
-  private settle(write: RecordWrite, known: KnownMap | null, call: Call): Promise<void> | void {
+  private cacheOrArchive(
+    write: RecordWrite,
+    known: CachedMap | null,
+    call: Call,
+  ): Promise<void> | void {
     const { location, record } = write;
     const isArchivable = record.value === null && record.isGuarded === true;
     if (!isArchivable || known === null || !mayArchive(known.map)) return this.remember(write);

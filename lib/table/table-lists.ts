@@ -27,7 +27,7 @@ export interface RecordScan extends ItemScan {
   /** All values come empty. */
   readonly keysOnly: boolean;
   /** If false the records may be old, and cost half. */
-  readonly isLatest: boolean;
+  readonly isConsistent: boolean;
 }
 
 export interface ListedTableRecord {
@@ -69,7 +69,7 @@ export class TableLists {
   }
 
   private async *listPartition(
-    { from, to, order, limit, keysOnly, isLatest }: RecordScan,
+    { from, to, order, limit, keysOnly, isConsistent }: RecordScan,
     partition: PartitionId,
     settings: RequestSettings,
   ): AsyncGenerator<ListedTableRecord, undefined, void> {
@@ -77,7 +77,7 @@ export class TableLists {
     const query = {
       TableName: this.requests.table,
       ...keyConditionOf(start, partition, from, to),
-      ConsistentRead: isLatest,
+      ConsistentRead: isConsistent,
       ScanIndexForward: order === 'ascending',
       ProjectionExpression: keysOnly ? KEY_PROJECTION : undefined,
     };
@@ -92,7 +92,7 @@ export class TableLists {
         if (key < from || key >= to) continue;
         const record = recordOf(item);
         if (record.expiresMs <= hostTime.wallMs)
-          this.sweeper.note({ partition, recordKey: key }, record);
+          this.sweeper.enqueue({ partition, recordKey: key }, record);
         yield { key, partition, record };
       }
       after = page.LastEvaluatedKey;

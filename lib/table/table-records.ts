@@ -25,7 +25,7 @@ import { binaryStringOf } from '../core/base/bytes.ts';
 import { inParallel } from '../core/base/parallel.ts';
 import type { Prng } from '../core/base/prng.ts';
 import { indefinite, RingletError } from '../core/errors.ts';
-import { refusalOf, tableError } from './table-errors.ts';
+import { rejectionOf, tableError } from './table-errors.ts';
 import {
   type Attributes,
   archivedAt,
@@ -85,10 +85,10 @@ export class TableRecords {
 
   // ------------------------------------------------------------------------------- reads
 
-  /** @param isLatest If false the record may be old, and costs half. */
-  async get(location: ItemLocation, call: Call, isLatest = true): Promise<TableRecord> {
+  /** @param isConsistent If false the record may be old, and costs half. */
+  async get(location: ItemLocation, call: Call, isConsistent = true): Promise<TableRecord> {
     const { requests } = this;
-    const input = { TableName: requests.table, Key: keyOf(location), ConsistentRead: isLatest };
+    const input = { TableName: requests.table, Key: keyOf(location), ConsistentRead: isConsistent };
     const { Item } = await requests.read<GetItemCommandOutput>(new GetItemCommand(input), call);
     return recordOf(Item);
   }
@@ -97,7 +97,7 @@ export class TableRecords {
   async getMany(
     locations: readonly ItemLocation[],
     nextCall: () => Call,
-    isLatest = true,
+    isConsistent = true,
   ): Promise<TableRecord[]> {
     const keys = locations.map(keyOf);
     // A batch must not have a key twice.
@@ -107,19 +107,23 @@ export class TableRecords {
     );
     const found = new Map<string, TableRecord>();
     await inParallel(batches, BATCH_COUNT_MAX, async (batch) => {
-      for (const item of await this.getBatch(batch, nextCall(), isLatest)) {
+      for (const item of await this.getBatch(batch, nextCall(), isConsistent)) {
         found.set(nameOf(item), recordOf(item));
       }
     });
     return keys.map((key) => found.get(nameOf(key)) ?? NO_RECORD);
   }
 
-  private async getBatch(keys: Attributes[], call: Call, isLatest: boolean): Promise<Attributes[]> {
+  private async getBatch(
+    keys: Attributes[],
+    call: Call,
+    isConsistent: boolean,
+  ): Promise<Attributes[]> {
     const { requests } = this;
     const { table } = requests;
     const items: Attributes[] = [];
     for (let [left, count] = [keys, 0]; ; count++) {
-      const input = { RequestItems: { [table]: { Keys: left, ConsistentRead: isLatest } } };
+      const input = { RequestItems: { [table]: { Keys: left, ConsistentRead: isConsistent } } };
       const command = new BatchGetItemCommand(input);
       const response = await requests.read<BatchGetItemCommandOutput>(command, call);
       // The response has only this table, under its name or its ARN.
@@ -134,14 +138,14 @@ export class TableRecords {
    * Reads up to {@link RECORD_COUNT_MAX} records as a consistent snapshot. Plain reads cannot do
    * that, because they can see some writes of a transaction before the others.
    */
-  async getTogether(locations: readonly ItemLocation[], call: Call): Promise<TableRecord[]> {
+  async getSnapshot(locations: readonly ItemLocation[], call: Call): Promise<TableRecord[]> {
     if (locations.length === 1) return [await this.get(locations[0]!, call)];
     try {
       const found = await this.transactGet(locations, call);
       if (found !== null) return found;
     } catch (error) {
       // DynamoDB rejects a transaction whose items exceed its size limit.
-      if (refusalOf(error, 'ValidationException', 'ValidationError') === null) throw error;
+      if (rejectionOf(error, 'ValidationException', 'ValidationError') === null) throw error;
     }
     // Tickets never repeat, so records that are read twice were all current between the two reads.
     let found = await this.withHistory(locations, await this.getMany(locations, () => call), call);
@@ -192,30 +196,26 @@ export class TableRecords {
       const { Responses = [] } = await requests.read<TransactGetItemsCommandOutput>(command, call);
       return locations.map((_, at) => recordOf(Responses[at]?.Item));
     } catch (error) {
-      this.noteLack(error);
+      this.detectNoTransactions(error);
       return null;
     }
   }
 
   /** @throws the error, unless it says that the server has no transactions */
-  private noteLack(error: unknown): void {
-    if (refusalOf(error, 'UnknownOperationException') === null) throw error;
+  private detectNoTransactions(error: unknown): void {
+    if (rejectionOf(error, 'UnknownOperationException') === null) throw error;
     this.hasTransactions = false;
   }
 
   // ------------------------------------------------------------------------------- writes
 
   /** A ticket is a whole number from 1 on, of which no two writes of a record have the same. */
-  takeTicket(): number {
+  newEtag(): number {
     return 1 + Math.floor(this.random.float() * (Number.MAX_SAFE_INTEGER - 1));
   }
 
   /** The record that follows another. */
-  next(
-    before: TableRecord,
-    { value, expiresMs }: ItemValue,
-    ticket = this.takeTicket(),
-  ): TableRecord {
+  next(before: TableRecord, { value, expiresMs }: ItemValue, ticket = this.newEtag()): TableRecord {
     const writers = withWrite(before.writers, this.writer, ticket);
     return { ticket, value, expiresMs, writers, isGuarded: before.isGuarded };
   }
@@ -232,9 +232,9 @@ export class TableRecords {
       await this.requests.write(new PutItemCommand(input), call, doubt);
       return null;
     } catch (error) {
-      const refusal = refusalOf(error, 'ConditionalCheckFailedException');
-      if (refusal === null) throw error;
-      return this.lookFor(write, (refusal as { Item?: Attributes }).Item, call, doubt);
+      const rejection = rejectionOf(error, 'ConditionalCheckFailedException');
+      if (rejection === null) throw error;
+      return this.resolveOutcome(write, (rejection as { Item?: Attributes }).Item, call, doubt);
     }
   }
 
@@ -244,7 +244,7 @@ export class TableRecords {
    * @param returned The record, if the server has sent it along.
    * @returns as {@link put}
    */
-  private async lookFor(
+  private async resolveOutcome(
     { location, record }: RecordWrite,
     returned: Attributes | undefined,
     call: Call,
@@ -262,7 +262,7 @@ export class TableRecords {
     // Even without a doubt: something on the way may have sent it twice.
     const isWritten =
       latest.ticket === record.ticket ||
-      (record.writers.length > 0 && hasTakenPlace(record.writers, latest.writers));
+      (record.writers.length > 0 && wasApplied(record.writers, latest.writers));
     if (isWritten === null && doubt.mayHaveApplied) {
       throw tableError(call.operation, this.requests.table, null, false);
     }
@@ -275,7 +275,7 @@ export class TableRecords {
     try {
       await this.requests.write(new DeleteItemCommand(input), call);
     } catch (error) {
-      if (refusalOf(error, 'ConditionalCheckFailedException') === null) throw error;
+      if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;
     }
   }
 
@@ -311,13 +311,14 @@ export class TableRecords {
       await this.requests.write(new TransactWriteItemsCommand(input), call, doubt);
       return true;
     } catch (error) {
-      if (refusalOf(error, 'ConditionalCheckFailed') === null) {
-        this.noteLack(error);
+      if (rejectionOf(error, 'ConditionalCheckFailed') === null) {
+        this.detectNoTransactions(error);
         return false;
       }
       // The service knows a transaction by its token, but only for ten minutes.
       return (
-        doubt.mayHaveApplied && (await this.lookFor(writes[0]!, undefined, call, doubt)) === null
+        doubt.mayHaveApplied &&
+        (await this.resolveOutcome(writes[0]!, undefined, call, doubt)) === null
       );
     }
   }
@@ -377,7 +378,7 @@ function withWrite(writes: Uint8Array, writer: number, ticket: number): Uint8Arr
  * @param found Those that the record has now.
  * @returns `null` if so many others have written that no trace of it would be left
  */
-function hasTakenPlace(sent: Uint8Array, found: Uint8Array): boolean | null {
+function wasApplied(sent: Uint8Array, found: Uint8Array): boolean | null {
   const [own, ...earlier] = split(sent);
   const present = new Set(split(found));
   if (present.has(own!)) return true;

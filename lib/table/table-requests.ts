@@ -15,7 +15,7 @@ import type { Prng } from '../core/base/prng.ts';
 import { abortError, RingletError } from '../core/errors.ts';
 import {
   clockAdvice,
-  isRefusal,
+  isRejection,
   isTransientServiceError,
   mayRenew,
   type ServiceError,
@@ -139,7 +139,7 @@ export class TableRequests {
           return result;
         } catch (error) {
           attempts.failure = error as ServiceError;
-          if (doubt !== null && !isRefusal(attempts.failure)) doubt.mayHaveApplied = true;
+          if (doubt !== null && !isRejection(attempts.failure)) doubt.mayHaveApplied = true;
           throw error;
         }
       };
@@ -178,7 +178,7 @@ export class TableRequests {
         failure = error as ServiceError;
         const isTransient = isTransientServiceError(failure);
         if (!isTransient && !(this.hasResponded && mayRenew(failure))) break;
-        if (doubt !== null && isTransient && !isRefusal(failure)) doubt.mayHaveApplied = true;
+        if (doubt !== null && isTransient && !isRejection(failure)) doubt.mayHaveApplied = true;
       } finally {
         this.release();
       }

@@ -18,7 +18,7 @@ import { hostTime } from '../../workers/system/host-time.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { problemOf, RingletError } from '../core/errors.ts';
 import { fitPartitions, isOwnItem } from './emptied-table.ts';
-import { refusalOf } from './table-errors.ts';
+import { rejectionOf } from './table-errors.ts';
 import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
 import type { Call, TableRequests } from './table-requests.ts';
 
@@ -82,7 +82,7 @@ export async function raiseFormat(requests: TableRequests, call: Call): Promise<
     ExpressionAttributeValues: { ':format': Item.format },
   });
   await requests.write(put, call).catch((error: unknown) => {
-    if (refusalOf(error, 'ConditionalCheckFailedException') === null) throw error;
+    if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;
   });
 }
 
@@ -97,7 +97,7 @@ async function findTable(setup: Setup): Promise<TableDescription> {
       // A table that is being deleted still accepts requests, but would lose all that is written.
       if (Table?.TableStatus !== 'CREATING' && Table?.TableStatus !== 'DELETING') return Table!;
     } catch (error) {
-      if (!mayCreate || refusalOf(error, 'ResourceNotFoundException') === null) throw error;
+      if (!mayCreate || rejectionOf(error, 'ResourceNotFoundException') === null) throw error;
       // A new table would belong to the client's account and region, which need not be those in the ARN.
       if (requests.table.startsWith('arn:')) throw error;
       if (!isMade) await create(setup, true);
@@ -129,9 +129,9 @@ async function create(setup: Setup, hasStream: boolean): Promise<void> {
     await requests.write(command, nextCall());
   } catch (error) {
     // ScyllaDB refuses streams unless they are switched on. Only watches need one.
-    if (hasStream && refusalOf(error, 'ValidationException') !== null) await create(setup, false);
+    if (hasStream && rejectionOf(error, 'ValidationException') !== null) await create(setup, false);
     // Another process was quicker, or an attempt whose answer got lost.
-    else if (refusalOf(error, 'ResourceInUseException') === null) throw error;
+    else if (rejectionOf(error, 'ResourceInUseException') === null) throw error;
   }
 }
 
@@ -192,7 +192,7 @@ async function addSettings(
   const input = { TableName: requests.table, Item: { ...SETTINGS_KEY, ...own } };
   const put = new PutItemCommand({ ...input, ConditionExpression: 'attribute_not_exists(p)' });
   await requests.write(put, nextCall()).catch((error: unknown) => {
-    if (refusalOf(error, 'ConditionalCheckFailedException') === null) throw error;
+    if (rejectionOf(error, 'ConditionalCheckFailedException') === null) throw error;
   });
 }
 
@@ -240,9 +240,9 @@ async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promis
     }
   } catch (error) {
     // The server has none, or it was switched on just now.
-    if (refusalOf(error, 'UnknownOperationException', 'ValidationException') !== null) return;
+    if (rejectionOf(error, 'UnknownOperationException', 'ValidationException') !== null) return;
     // The check is advisory, and DynamoDB throttles it when many processes start at once.
-    if (!isTransient(error) && refusalOf(error, 'AccessDeniedException') === null) throw error;
+    if (!isTransient(error) && rejectionOf(error, 'AccessDeniedException') === null) throw error;
     detail = problemOf(error);
   }
   process.emitWarning(
@@ -272,7 +272,8 @@ async function disableTimeToLive({ requests, nextCall, mayCreate }: Setup): Prom
     await requests.write(update, nextCall());
   } catch (error) {
     // The server has no TTL, or another process has just disabled it.
-    if (refusalOf(error, 'UnknownOperationException', 'ValidationException') === null) throw error;
+    if (rejectionOf(error, 'UnknownOperationException', 'ValidationException') === null)
+      throw error;
   }
 }
 

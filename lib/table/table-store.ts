@@ -252,7 +252,7 @@ export class TableStore extends MapAccess implements MapStore {
       archive,
       onWrite: (write) => polled.onWrite(write),
       heldBytesMax: limits.clientHeldBytesMax,
-      awaitWatches: (key, call) => watches.awaitBeginning(key, keyAfter(key), call),
+      awaitWatches: (key, call) => watches.awaitStart(key, keyAfter(key), call),
     });
     const reads = openTableReads(records, lists, watches, settings);
     const items: ItemAccess = {
@@ -375,8 +375,13 @@ async function loadStreams(
   const endpoint = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`;
   // With the same connections there is nothing to close.
   const { region, credentials, requestHandler } = client.config;
-  const place = AWS_HOST.test(hostname) ? {} : { endpoint };
-  const own = new commands.DynamoDBStreamsClient({ region, credentials, requestHandler, ...place });
+  const endpointOption = AWS_HOST.test(hostname) ? {} : { endpoint };
+  const own = new commands.DynamoDBStreamsClient({
+    region,
+    credentials,
+    requestHandler,
+    ...endpointOption,
+  });
   return { commands, client: own };
 }
 
@@ -388,13 +393,13 @@ function openTableReads(
   defaultSettings: RequestSettings,
 ): ItemReads {
   function readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
-    const isLatest = copy === undefined;
+    const isConsistent = copy === undefined;
     const nextCall = () => callOf('get', settings);
     async function* existing(scan: ItemScan, keysOnly: boolean) {
       if (scan.limit === 0) return;
-      await watches.awaitBeginning(scan.from, scan.to, callOf('scan', settings));
+      await watches.awaitStart(scan.from, scan.to, callOf('scan', settings));
       let count = 0;
-      for await (const found of lists.list({ ...scan, keysOnly, isLatest }, settings)) {
+      for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
         const item = itemAt(found.record, hostTime.wallMs);
         if (item.value === null) continue;
         yield { key: found.key, partition: found.partition, item, isKnownToExist: true };
@@ -406,18 +411,18 @@ function openTableReads(
       keys: (scan) => existing(scan, true),
       async read(location) {
         const call = nextCall();
-        await watches.awaitBeginning(location.recordKey, keyAfter(location.recordKey), call);
-        return itemAt(await records.get(location, call, isLatest), hostTime.wallMs);
+        await watches.awaitStart(location.recordKey, keyAfter(location.recordKey), call);
+        return itemAt(await records.get(location, call, isConsistent), hostTime.wallMs);
       },
       async readMany(locations, name) {
         if (locations.length === 0) return [];
         if (name !== null) checkEach(name, locations, keyOf);
         const keys: RecordKey[] = locations.map(({ recordKey }) => recordKey).sort();
-        await watches.awaitBeginning(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
-        const found = await records.getMany(locations, nextCall, isLatest);
+        await watches.awaitStart(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
+        const found = await records.getMany(locations, nextCall, isConsistent);
         return found.map((record) => itemAt(record, hostTime.wallMs));
       },
-      mayBeStale: !isLatest,
+      mayBeStale: !isConsistent,
     };
   }
   return { settings: defaultSettings, readerOf };

@@ -52,7 +52,7 @@ export class TableWatches {
   private readonly options: TableWatchesOptions;
   /** The watches that have not begun, each with a promise for that. */
   private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
-  private readonly begun = new Set<TableWatch>();
+  private readonly started = new Set<TableWatch>();
   private readonly expiries: ExpiryQueue;
   /** Items that have ended and wait to be deleted. */
   private readonly due = new Map<RecordKey, ItemLocation>();
@@ -69,7 +69,7 @@ export class TableWatches {
       time: hostTime,
       onDue: (location) => this.expire(location),
       onReloadNeeded: () => {
-        for (const watch of this.begun) void this.loadExpiries(watch);
+        for (const watch of this.started) void this.loadExpiries(watch);
       },
     });
   }
@@ -94,7 +94,7 @@ export class TableWatches {
   }
 
   /** Waits until the watches of some keys have begun. @returns `null` if they have */
-  awaitBeginning(from: RecordKey, to: RecordKey, call: Call): Promise<void> | null {
+  awaitStart(from: RecordKey, to: RecordKey, call: Call): Promise<void> | null {
     if (this.opening.size === 0) return null;
     const awaited = [...this.opening]
       .filter(([{ request }]) => request.from < to && request.to > from)
@@ -107,7 +107,7 @@ export class TableWatches {
   private remove(watch: TableWatch): void {
     this.opening.get(watch)?.resolve();
     this.opening.delete(watch);
-    this.begun.delete(watch);
+    this.started.delete(watch);
     if (this.all.length > 0) return;
     this.expiries.clear();
     this.due.clear();
@@ -115,7 +115,7 @@ export class TableWatches {
   }
 
   private get all(): TableWatch[] {
-    return [...this.opening.keys(), ...this.begun];
+    return [...this.opening.keys(), ...this.started];
   }
 
   /** Ends all watches. @param error `null` if the store closes */
@@ -132,8 +132,8 @@ export class TableWatches {
     this.failedCount = 0;
     try {
       const reader = await StreamReader.open(requests, loadStreams, nextCall());
-      this.begin([...this.opening.keys()]);
-      while (this.begun.size + this.opening.size > 0) {
+      this.start([...this.opening.keys()]);
+      while (this.started.size + this.opening.size > 0) {
         this.wake = Promise.withResolvers();
         const isAtEnd = await this.readOnce(reader, nextCall);
         if (isAtEnd) await requests.sleep(pollMs, nextCall(), this.wake.promise);
@@ -149,7 +149,7 @@ export class TableWatches {
     const startMs = hostTime.nowMs;
     const waiting = [...this.opening.keys()];
     // These tell the writes from before by their tickets.
-    this.begin(waiting.filter(({ request }) => request.isInitial));
+    this.start(waiting.filter(({ request }) => request.isInitial));
     try {
       const isAtEnd = await reader.read((write) => this.onWrite(write), nextCall);
       this.failedCount = 0;
@@ -167,21 +167,21 @@ export class TableWatches {
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;
     }
-    for (const watch of this.begun) watch.onReadUntil(startMs);
-    this.begin(waiting);
+    for (const watch of this.started) watch.onReadUntil(startMs);
+    this.start(waiting);
     return true;
   }
 
-  private begin(watches: readonly TableWatch[]): void {
+  private start(watches: readonly TableWatch[]): void {
     for (const watch of watches) {
       this.opening.get(watch)?.resolve();
-      if (this.opening.delete(watch)) this.begun.add(watch);
+      if (this.opening.delete(watch)) this.started.add(watch);
     }
   }
 
   private onWrite(write: StreamedWrite): void {
     const { location, record } = write;
-    for (const watch of this.begun) {
+    for (const watch of this.started) {
       if (!watch.has(location.recordKey)) continue;
       this.trackExpiry(location, record);
       watch.onWrite(write);
@@ -228,7 +228,7 @@ export class TableWatches {
     if (queue.hasEnded) return;
     const { from, to, partition: home } = request;
     const range = { from, to, ...(home !== null && { home, isHomeOnly: true }) };
-    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isLatest: true } as const;
+    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isConsistent: true } as const;
     for await (const found of this.options.lists.list({ ...range, ...all, keysOnly }, settings)) {
       if (queue.hasEnded) return;
       const { key: recordKey, partition, record } = found;
@@ -264,7 +264,7 @@ export class TableWatches {
       } catch (error) {
         if (isTransient(error))
           this.expiries.scheduleIfEarlier(location, hostTime.wallMs + RETRY_DELAY_MS);
-        else for (const watch of this.begun) if (watch.has(key)) watch.queue.close(error);
+        else for (const watch of this.started) if (watch.has(key)) watch.queue.close(error);
       }
     }
     this.expiringCount--;
@@ -355,12 +355,12 @@ class TableWatch {
 
   private notify({ location: { recordKey }, before: old, record }: StreamedWrite): void {
     const isForgotten = record.ticket === 0 && old.expiresMs <= hostTime.wallMs;
-    const hadEnded = old.value !== null && (record.followsEnd === true || isForgotten);
-    if (hadEnded && old.expiresMs > this.sinceMs) {
+    const hadExpired = old.value !== null && (record.replacesExpired === true || isForgotten);
+    if (hadExpired && old.expiresMs > this.sinceMs) {
       const item = { ...old, value: null };
       this.queue.add({ recordKey, item, before: old.value, isInitial: false });
     }
-    const before = hadEnded ? null : old.value;
+    const before = hadExpired ? null : old.value;
     if (before === null && record.value === null) return;
     this.queue.add({ recordKey, item: record, before, isInitial: false });
   }

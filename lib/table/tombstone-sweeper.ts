@@ -44,7 +44,7 @@ export class TombstoneSweeper {
   }
 
   /** Takes a tombstone or an expired item that a scan has read, possibly without its value. */
-  note(location: ItemLocation, record: TableRecord): void {
+  enqueue(location: ItemLocation, record: TableRecord): void {
     const { catalog, hasSafeTtl } = this.options;
     const { value, isGuarded, removableMs = Number.POSITIVE_INFINITY } = record;
     const { wallMs, nowMs } = hostTime;
