@@ -5,6 +5,8 @@
 export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
 export { spaceNames } from '../lib/core/store/place.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
+export { probeCluster } from './directory/cluster-search.ts';
+export { checkMounted } from './directory/directory-layout.ts';
 export {
   checkName,
   isWritable,
@@ -13,8 +15,6 @@ export {
   storePathIn,
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
-export { checkMounted } from './directory/folder-layout.ts';
-export { probeCluster } from './directory/folder-search.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';

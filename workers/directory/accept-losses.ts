@@ -11,6 +11,7 @@ import { copyStore } from '../store/store-copy.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
 import { type ClusterFile, findCluster, findSpare, writeCluster } from './cluster-file.ts';
+import { isSameDirectory, lookInto, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -26,7 +27,6 @@ import {
   storeFilesIn,
   syncNames,
 } from './directory-names.ts';
-import { isSameFolder, lookInto, OF_OTHER_CLUSTER } from './folder-search.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitDepartures } from './hold-cluster.ts';
 
@@ -64,11 +64,11 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
     }
     for (const { path, status, nodes } of folders.reports) {
       const isNeeded = nodes.some((id) => !moves.has(id));
-      if (status === 'foreign' && isNeeded) await setFolderAside(path, cluster.clusterId);
+      if (status === 'foreign' && isNeeded) await setDirectoryAside(path, cluster.clusterId);
     }
     for (const [id, folder] of moves) await moveNode(directory, id, folder);
     for (const id of lost) {
-      await folders.renewFolderOf(id, moves.has(id));
+      await folders.recreateDirectoryOf(id, moves.has(id));
       notes.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
       // Without its mark a store opens with what it has left.
@@ -95,7 +95,7 @@ async function whileHeld(name: string, work: (directory: string) => void): Promi
 }
 
 /** Renames what an earlier state of this cluster has left in a folder. Its deleted keys would come back. */
-async function setFolderAside(name: string, clusterId: string): Promise<void> {
+async function setDirectoryAside(name: string, clusterId: string): Promise<void> {
   const old = findCluster(name);
   if (old?.clusterId !== clusterId) {
     const advice = "Give this cluster's nodes another directory with `--folder NODE=PATH`.";
@@ -116,7 +116,7 @@ async function setFolderAside(name: string, clusterId: string): Promise<void> {
 async function moveNode(directory: DataDirectory, id: string, folder: string): Promise<void> {
   const { folders } = directory;
   const source = folders.pathOf(id);
-  if (isSameFolder(source, folder)) return;
+  if (isSameDirectory(source, folder)) return;
   const mayRemove = folders.isUsable(id);
   await folders.addNode({ id, weight: 1, rack: null, folder }, async (target) => {
     attempt(target, () => setAsideFiles(target, id));

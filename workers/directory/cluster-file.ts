@@ -18,7 +18,7 @@ import type { StoreNote } from '../../lib/core/store/opening.ts';
 import { randomBytes } from '../system/random.ts';
 import { createPrivateFile, publishFile } from '../system/sync-files.ts';
 import { attempt, directoryError } from './directory-error.ts';
-import { CLUSTER_FILE, MARKS_FOLDER } from './directory-names.ts';
+import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
 /** The newest version of `cluster.json` that this Ringlet can read. It writes this version. */
@@ -53,7 +53,7 @@ export interface StartedNote extends StoreNote {
 }
 
 /** One of several folders of a cluster. */
-export interface ClusterFolder {
+export interface DirectoryInfo {
   /** Random. A folder that is made in the place of a lost one gets another. */
   readonly id: string;
   /** Absolute. */
@@ -78,7 +78,7 @@ interface ClusterHistory {
   readonly savedMs: number;
   readonly started: readonly StartedNote[];
   /** Empty if all nodes are in the folder of this file. */
-  readonly folders: readonly ClusterFolder[];
+  readonly folders: readonly DirectoryInfo[];
   /** The one of {@link folders} that has this file. */
   readonly folderId: string | null;
   readonly cover: CoverState;
@@ -127,7 +127,7 @@ function exists(file: string): boolean {
  */
 export function findSpare(directory: string): ClusterFile | null {
   try {
-    const spare = findCluster(path.join(directory, MARKS_FOLDER));
+    const spare = findCluster(path.join(directory, MARKS_DIRECTORY));
     // Once there are several folders it is kept up to date no more: each of them has the file.
     return spare?.folders.length === 0 ? spare : null;
   } catch {
@@ -137,7 +137,7 @@ export function findSpare(directory: string): ClusterFile | null {
 
 /** It is not synced: the cluster opens without it, and writes it again then. */
 export function writeSpare(directory: string, cluster: ClusterFile): void {
-  const file = path.join(directory, MARKS_FOLDER, CLUSTER_FILE);
+  const file = path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE);
   try {
     fs.rmSync(file, { force: true });
     createPrivateFile(file, textOfCluster(cluster));
@@ -163,8 +163,8 @@ export function checkUnused(directory: string): void {
     );
   }
   if (hasMarks(directory)) {
-    const problem = `the file and the nodes' stores are missing, but the \`${MARKS_FOLDER}\` subdirectory shows that a cluster was here`;
-    const advice = `Restore the files from a backup, or delete \`${MARKS_FOLDER}\` too to start an empty cluster.`;
+    const problem = `the file and the nodes' stores are missing, but the \`${MARKS_DIRECTORY}\` subdirectory shows that a cluster was here`;
+    const advice = `Restore the files from a backup, or delete \`${MARKS_DIRECTORY}\` too to start an empty cluster.`;
     throw directoryError('RINGLET_STORE_ROLLED_BACK', file, problem, advice);
   }
 }
@@ -230,12 +230,12 @@ function hasStores(directory: string): boolean {
 }
 
 function hasMarks(directory: string): boolean {
-  return namesIn(path.join(directory, MARKS_FOLDER)).some((name) => name.endsWith('.mark'));
+  return namesIn(path.join(directory, MARKS_DIRECTORY)).some((name) => name.endsWith('.mark'));
 }
 
 function namesIn(folder: string): string[] {
-  const isFolder = fs.statSync(folder, { throwIfNoEntry: false })?.isDirectory() === true;
-  return isFolder ? listWithoutSystemEntries(folder) : [];
+  const isDirectory = fs.statSync(folder, { throwIfNoEntry: false })?.isDirectory() === true;
+  return isDirectory ? listWithoutSystemEntries(folder) : [];
 }
 
 function writeFileAtomically(file: string, text: string): void {

@@ -1,6 +1,6 @@
 /**
  * The data folder of a cluster: `cluster.json`, the files of the nodes, and the lock. A cluster may have
- * several, on different disks: see `cluster-folders.ts`.
+ * several, on different disks: see `cluster-directories.ts`.
  *
  * Invariants:
  * 1. A folder has one owner at a time: see `workers/directory/directory-lock.ts`.
@@ -19,6 +19,7 @@ import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
 import {
   asCopy,
   type ClusterFile,
@@ -30,13 +31,13 @@ import {
   startedNote,
   writeCluster,
 } from './cluster-file.ts';
-import { ClusterFolders, type HeldCluster } from './cluster-folders.ts';
+import type { ShapeOptions } from './cluster-search.ts';
 import { attempt } from './directory-error.ts';
 import {
   CLUSTER_FILE,
   checkNodeLinks,
-  createMarksFolder,
-  MARKS_FOLDER,
+  createMarksDirectory,
+  MARKS_DIRECTORY,
   prepareDirectory,
   storeFiles,
   storeFilesIn,
@@ -44,7 +45,6 @@ import {
   syncNames,
   UNFINISHED_FILE,
 } from './directory-names.ts';
-import type { ShapeOptions } from './folder-search.ts';
 import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
@@ -64,7 +64,7 @@ export interface DataDirectory {
   readonly isNew: boolean;
   /** Identifies the boot of the machine: see {@link readBootId}. */
   readonly bootId: string;
-  readonly folders: ClusterFolders;
+  readonly folders: ClusterDirectories;
   readonly notes: StartedNotes;
   /** @throws {RingletError} RINGLET_NODE_ID */
   filesOf(nodeId: string): StoreFiles;
@@ -127,12 +127,12 @@ export function openDataDirectory(
 ): DataDirectory {
   checkEnvironment();
   const held = holdCluster(name, options, holdOptions);
-  const folders = new ClusterFolders(held, holdOptions);
+  const folders = new ClusterDirectories(held, holdOptions);
   try {
     for (const { id } of held.cluster.members) {
       if (folders.isUsable(id)) checkFiles(folders.pathOf(id), id);
     }
-    for (const directory of folders.paths) createMarksFolder(directory);
+    for (const directory of folders.paths) createMarksDirectory(directory);
     return directoryOf(held, folders, name === null);
   } catch (error) {
     folders.close();
@@ -143,7 +143,7 @@ export function openDataDirectory(
 /** @param isTemporary Nobody opens the folder again, so its `cluster.json` needs no notes. */
 function directoryOf(
   { cluster, home, isNew }: HeldCluster,
-  folders: ClusterFolders,
+  folders: ClusterDirectories,
   isTemporary: boolean,
 ): DataDirectory {
   const { clusterId, seed, partitions, nodes, replicationFactor } = cluster;
@@ -200,7 +200,7 @@ function beginCopy(name: string, cluster: () => ClusterFile): DirectoryCopy {
   }
   attempt(name, () => {
     createPrivateFile(unfinished);
-    createMarksFolder(directory);
+    createMarksDirectory(directory);
   });
   try {
     fs.writeFileSync(unfinished, JSON.stringify({ clusterId: cluster().clusterId }));
@@ -219,7 +219,7 @@ function beginCopy(name: string, cluster: () => ClusterFile): DirectoryCopy {
     discard(nodeIds) {
       const files = [CLUSTER_FILE, `${CLUSTER_FILE}.new`, ...nodeIds.flatMap(storeFiles)];
       for (const file of files) fs.rmSync(path.join(directory, file), { force: true });
-      fs.rmSync(path.join(directory, MARKS_FOLDER), { recursive: true, force: true });
+      fs.rmSync(path.join(directory, MARKS_DIRECTORY), { recursive: true, force: true });
       fs.rmSync(unfinished, { force: true });
     },
   };
@@ -267,7 +267,7 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   const home = { path: directory, lost, stopSharing: () => {}, close: () => {} };
   const held = { cluster, home, folders: [], isNew: true };
   return {
-    ...directoryOf(held, new ClusterFolders(held, {}), true),
+    ...directoryOf(held, new ClusterDirectories(held, {}), true),
     saveMembers: () => {},
     beginCopy: () => {
       throw new RingletError(
@@ -293,11 +293,11 @@ interface NodeProgress {
  * far each node had got, so that the other folders show when one was set back as a whole.
  */
 class StartedNotes {
-  private readonly folders: ClusterFolders;
+  private readonly folders: ClusterDirectories;
   private readonly isTemporary: boolean;
 
   /** @param isTemporary The notes stay in memory. */
-  constructor(folders: ClusterFolders, isTemporary: boolean) {
+  constructor(folders: ClusterDirectories, isTemporary: boolean) {
     this.folders = folders;
     this.isTemporary = isTemporary;
   }

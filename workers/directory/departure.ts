@@ -9,7 +9,7 @@ import path from 'node:path';
 import { hostTime } from '../system/host-time.ts';
 import { type FileIdentity, findOpener, hasOpen } from '../system/processes.ts';
 import { CHECK_MS, lockedError } from './directory-lock.ts';
-import { LOCK_FILE, MARKS_FOLDER } from './directory-names.ts';
+import { LOCK_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { mayBeElsewhere, readCopy, tryFile } from './lock-owner.ts';
 import type { Owner } from './owner.ts';
 import { askSocket } from './socket-path.ts';
@@ -94,7 +94,7 @@ function findElsewhere(directory: string): Owner | null {
 
 /** The sizes and times of the files of nodes, which change with every write. */
 function describeFiles(directory: string): string {
-  const names = [directory, path.join(directory, MARKS_FOLDER)].flatMap((folder) =>
+  const names = [directory, path.join(directory, MARKS_DIRECTORY)].flatMap((folder) =>
     fs.existsSync(folder) ? fs.readdirSync(folder).map((name) => path.join(folder, name)) : [],
   );
   const files = names.filter((name) => /\.(db.*|mark)$/.test(name));

@@ -29,7 +29,7 @@ export const LOCK_FILE = 'ringlet.lock';
  * The folder of the high-water marks. They are kept apart from the stores. If somebody restores an
  * older copy of a node's files, the newer mark stays, and shows that the copy is old.
  */
-export const MARKS_FOLDER = 'marks';
+export const MARKS_DIRECTORY = 'marks';
 
 /**
  * Checks a name, creates the directory if it is missing, and returns its real path.
@@ -169,7 +169,7 @@ export function storeFilesIn(directory: string, nodeId: string): StoreFiles {
 }
 
 function markFile(nodeId: string): string {
-  return path.join(MARKS_FOLDER, `${nodeId}.mark`);
+  return path.join(MARKS_DIRECTORY, `${nodeId}.mark`);
 }
 
 /**
@@ -177,8 +177,8 @@ function markFile(nodeId: string): string {
  *
  * @throws {RingletError} RINGLET_DATADIR_LINK
  */
-export function createMarksFolder(directory: string): void {
-  const folder = path.join(directory, MARKS_FOLDER);
+export function createMarksDirectory(directory: string): void {
+  const folder = path.join(directory, MARKS_DIRECTORY);
   const status = fs.lstatSync(folder, { throwIfNoEntry: false });
   if (status === undefined) {
     createPrivateDirectory(folder);
@@ -195,7 +195,7 @@ export function createMarksFolder(directory: string): void {
 
 /** Makes durable which files there are. */
 export function syncNames(directory: string): void {
-  syncDirectory(path.join(directory, MARKS_FOLDER));
+  syncDirectory(path.join(directory, MARKS_DIRECTORY));
   syncDirectory(directory);
 }
 

@@ -8,27 +8,27 @@
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
-import type { HeldCluster } from './cluster-folders.ts';
-import { awaitDeparture } from './departure.ts';
-import { isUnmounted, mountPointOf } from './devices.ts';
-import { directoryError, troubleError } from './directory-error.ts';
-import type { HeldDirectory, LockOptions } from './directory-lock.ts';
-import { checkName } from './directory-names.ts';
-import { HANGING, hangsOnReads, isHanging, untilAnswering } from './disk-probes.ts';
-import { withNodes } from './folder-layout.ts';
 import {
+  directoryOfNode,
   type FoundCluster,
-  type FoundFolder,
+  type FoundDirectory,
   findFittingCluster,
-  folderNames,
-  folderOf,
+  givenDirectories,
   probeCluster,
   type ShapeOptions,
   searchCluster,
-} from './folder-search.ts';
+} from './cluster-search.ts';
+import { awaitDeparture } from './departure.ts';
+import { isUnmounted, mountPointOf } from './devices.ts';
+import { directoryError, troubleError } from './directory-error.ts';
+import { withNodes } from './directory-layout.ts';
+import type { HeldDirectory, LockOptions } from './directory-lock.ts';
+import { checkName } from './directory-names.ts';
+import { HANGING, hangsOnReads, isHanging, untilAnswering } from './disk-probes.ts';
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
-import { troubleBy } from './node-folder.ts';
+import { troubleBy } from './node-directory.ts';
 import type { Owner } from './owner.ts';
 
 /** The owners that have gone, by the paths of their folders. A folder whose disk hangs is not locked. */
@@ -41,7 +41,7 @@ export interface HoldOptions extends LockOptions {
 
 /** `awaitDeparture` for all folders of a cluster. */
 export async function awaitDepartures(name: string, options: ShapeOptions): Promise<Departures> {
-  const given = folderNames(name, options).map((folder) => path.resolve(folder));
+  const given = givenDirectories(name, options).map((folder) => path.resolve(folder));
   await probeCluster(given);
   const found = searchQuietly(given)?.folders.map((folder) => folder.path) ?? [];
   const waits = [...new Set([...given, ...found])].map(async (folder) => {
@@ -72,15 +72,16 @@ export function holdCluster(
 ): HeldCluster {
   const locks = new Locks(holdOptions);
   try {
-    const given = name === null ? [] : folderNames(name, options);
+    const given = name === null ? [] : givenDirectories(name, options);
     for (const folder of given) checkName(folder);
-    const hasFolders = options.shape.nodes.some(({ folder }) => folder !== undefined);
-    const isSeveral = hasFolders || (searchQuietly(given)?.folders.length ?? 0) > 0;
+    const hasNodeDirectories = options.shape.nodes.some(({ folder }) => folder !== undefined);
+    const isSeveral = hasNodeDirectories || (searchQuietly(given)?.folders.length ?? 0) > 0;
     // A folder that has to be there is not created in the place of one that has gone.
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
       name !== null && (isSeveral || isExpected) ? findFittingCluster(name, options) : null;
-    if (name !== null && seen === null && hasFolders) return foundSeveral(name, options, locks);
+    if (name !== null && seen === null && hasNodeDirectories)
+      return foundSeveral(name, options, locks);
     if (seen !== null && seen.folders.length > 0) return holdSeveral(seen, name!, options, locks);
     const home = name === null ? locks.takeTemporary() : locks.take(seen?.home ?? name);
     const found = findFittingCluster(home.path, options);
@@ -103,7 +104,7 @@ function holdSeveral(
   locks: Locks,
 ): HeldCluster {
   // The process that founded the cluster died before it had made all folders.
-  const isUnmade = ({ path, mountPoint, trouble }: FoundFolder) =>
+  const isUnmade = ({ path, mountPoint, trouble }: FoundDirectory) =>
     seen.cluster.revision === 0 &&
     trouble?.status === 'missing' &&
     (mountPoint === null || !isUnmounted(path, mountPoint));
@@ -139,7 +140,11 @@ function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCl
   for (const folder of entries) checkUnused(folder.path);
   const folders = entries.map((folder) => locks.take(folder.path));
   if (searchCluster(entries.map((folder) => folder.path)) !== null) throw changedError(name);
-  const nodes = placed.map(({ id, weight }) => ({ id, weight, rack: folderOf(entries, id)!.disk }));
+  const nodes = placed.map(({ id, weight }) => ({
+    id,
+    weight,
+    rack: directoryOfNode(entries, id)!.disk,
+  }));
   const shape: ClusterShape = { ...options.shape, nodes };
   const cluster = { ...newCluster(shape), folders: entries };
   for (const { id, path } of entries) writeCluster(path, { ...cluster, folderId: id });

@@ -14,10 +14,10 @@ import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
-import { MARKS_FOLDER } from './directory-names.ts';
+import { MARKS_DIRECTORY } from './directory-names.ts';
 
 export const SOCKET_FILE = 'ringlet.sock';
-const SPARE_FILE = path.join(MARKS_FOLDER, SOCKET_FILE);
+const SPARE_FILE = path.join(MARKS_DIRECTORY, SOCKET_FILE);
 
 /** Systems take no longer path for a socket; some have room for 108 bytes, others for 104. */
 const PATH_BYTES_MAX = 100;
@@ -110,7 +110,7 @@ export function removeSocket(directory: string): void {
   if (isWindows) return;
   fs.rmSync(path.join(directory, SOCKET_FILE), { force: true });
   // A link would lead to the socket of another folder.
-  const marks = fs.lstatSync(path.join(directory, MARKS_FOLDER), { throwIfNoEntry: false });
+  const marks = fs.lstatSync(path.join(directory, MARKS_DIRECTORY), { throwIfNoEntry: false });
   if (marks?.isDirectory() === true) fs.rmSync(path.join(directory, SPARE_FILE), { force: true });
 }
 

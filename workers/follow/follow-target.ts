@@ -12,10 +12,10 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
+import { realPathOf } from '../directory/cluster-search.ts';
 import { awaitDeparture } from '../directory/departure.ts';
 import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
 import { CLUSTER_FILE, checkName } from '../directory/directory-names.ts';
-import { realPathOf } from '../directory/folder-search.ts';
 import { holdDirectory } from '../directory/held-directory.ts';
 import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';

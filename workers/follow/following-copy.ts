@@ -8,9 +8,9 @@ import { asCopy, type ClusterFile, findCluster, writeCluster } from '../director
 import { type Lock, lockDirectory, tryLock } from '../directory/directory-lock.ts';
 import {
   CLUSTER_FILE,
-  createMarksFolder,
+  createMarksDirectory,
   LOCK_FILE,
-  MARKS_FOLDER,
+  MARKS_DIRECTORY,
 } from '../directory/directory-names.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -81,7 +81,7 @@ export class FollowingCopy {
 
   /** Removes what cannot be used, and the nodes that have left. Call this first, under the lock. */
   prepare({ clusterId, members }: ClusterFile): void {
-    createMarksFolder(this.path);
+    createMarksDirectory(this.path);
     if (this.manifest?.clusterId !== clusterId) this.save(emptyManifest(clusterId));
     for (const node of this.nodes) {
       const store = this.storeOf(node.id);
@@ -90,7 +90,7 @@ export class FollowingCopy {
       else this.forget(node.id);
     }
     const kept = this.nodes.flatMap(({ id }) => Object.values(this.storeOf(id).files));
-    for (const folder of [this.path, path.join(this.path, MARKS_FOLDER)]) {
+    for (const folder of [this.path, path.join(this.path, MARKS_DIRECTORY)]) {
       for (const name of fs.readdirSync(folder)) {
         const owner = /^.+\.(db|mark)/.exec(name)?.[0];
         if (owner === undefined || kept.includes(path.join(folder, owner))) continue;
@@ -109,7 +109,7 @@ export class FollowingCopy {
 
   /** Puts a node into the manifest whose files are durable, but not their names. */
   private add(node: CopiedNode): void {
-    syncDirectory(path.join(this.path, MARKS_FOLDER));
+    syncDirectory(path.join(this.path, MARKS_DIRECTORY));
     syncDirectory(this.path);
     this.save({ ...this.manifest!, nodes: [...this.nodes, node] });
   }
@@ -277,7 +277,7 @@ export async function copyState(
   const { clusterId, nodes, absentIds } = copy.manifest!;
   const cluster = findCluster(copy.path)!;
   createPrivateDirectory(folder);
-  createMarksFolder(folder);
+  createMarksDirectory(folder);
   const isSame = () => copy.changeCount === changeCount && copy.judge() === 'sound';
   try {
     for (const node of nodes) {
@@ -293,7 +293,7 @@ export async function copyState(
     if (isSame()) throw error;
   }
   if (!isSame()) return false;
-  syncDirectory(path.join(folder, MARKS_FOLDER));
+  syncDirectory(path.join(folder, MARKS_DIRECTORY));
   writeCluster(folder, asCopy(cluster));
   return true;
 }

@@ -85,7 +85,7 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
 
 /** True if one node's disk or folder gives trouble. A lack of descriptors would stop the program too. */
 function isTransientDiskError(error: unknown): boolean {
-  return (isDiskTrouble(error) && !tellsOfFileLimit(error)) || isFolderTrouble(error);
+  return (isDiskTrouble(error) && !tellsOfFileLimit(error)) || isDirectoryError(error);
 }
 
 /** True for errors that are, or may be, the fault of the disk. */
@@ -95,7 +95,7 @@ export function isDiskTrouble(error: unknown): boolean {
   );
 }
 
-function isFolderTrouble(error: unknown): error is RingletError {
+function isDirectoryError(error: unknown): error is RingletError {
   return isRingletError(error, 'RINGLET_DATADIR');
 }
 
@@ -118,7 +118,7 @@ export function beginsEmpty({ status }: { readonly status: string }): boolean {
  */
 function refusalOf(errors: readonly unknown[]): unknown {
   const losses = errors.filter(isStoreLoss);
-  const away = errors.find(isFolderTrouble);
+  const away = errors.find(isDirectoryError);
   const first = away ?? losses[0];
   if (first === undefined || (away === undefined && losses.length === 1)) return first ?? errors[0];
   const lack =

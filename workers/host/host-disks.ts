@@ -15,7 +15,7 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
-import { FIRST_DISK } from '../directory/folder-layout.ts';
+import { FIRST_DISK } from '../directory/directory-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { canHaveAllWrites } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
@@ -32,7 +32,7 @@ const NOTE_MS = 5000;
 const CATCH_UP_MS_MAX = 6000;
 const CATCH_UP_PAUSE_MS = 100;
 
-type FolderNews = Pick<Extract<HostEvent, { type: 'folder' }>, 'status' | 'detail'>;
+type DirectoryStatus = Pick<Extract<HostEvent, { type: 'folder' }>, 'status' | 'detail'>;
 
 interface HostDisksOptions extends HostParts {
   readonly supervisor: NodeSupervisor;
@@ -55,7 +55,7 @@ export class HostDisks {
 
   constructor(options: HostDisksOptions) {
     this.options = options;
-    options.directory.folders.listener = (folder) => this.onFolder(folder);
+    options.directory.folders.listener = (folder) => this.onDirectoryStatus(folder);
   }
 
   /** A backup has one folder, and yet the disks of its original. */
@@ -280,7 +280,7 @@ export class HostDisks {
 
   // -------------------------------------------------------------------------------- folders
 
-  private async onFolder(folder: FolderReport): Promise<void> {
+  private async onDirectoryStatus(folder: FolderReport): Promise<void> {
     if (this.timer === null) return;
     const { config, directory, nodes, supervisor } = this.options;
     this.tellOf(folder);
@@ -296,7 +296,7 @@ export class HostDisks {
     await Promise.all(running.map(([address]) => supervisor.stopForDisk(address, reason)));
   }
 
-  private tellOf(folder: FolderReport, { status, detail }: FolderNews = folder): void {
+  private tellOf(folder: FolderReport, { status, detail }: DirectoryStatus = folder): void {
     const [member] =
       this.options.nodes.entries.find(([, { id }]) => folder.nodes.includes(id)) ?? [];
     if (member === undefined) return;

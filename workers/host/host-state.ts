@@ -9,8 +9,8 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
 import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
+import { directoryOfNode } from '../directory/cluster-search.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
-import { folderOf } from '../directory/folder-search.ts';
 import type { NodeState } from '../transport/thread-messages.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
@@ -129,7 +129,7 @@ export class HostedNodes {
   chooseThread(threadCount: number, folders: readonly FolderReport[], id: string): number {
     const used = folders.filter(({ nodes }) => nodes.length > 0);
     const disks = [...new Set(used.map(({ disk }) => disk))];
-    const own = Math.max(0, disks.indexOf(folderOf(used, id)?.disk ?? ''));
+    const own = Math.max(0, disks.indexOf(directoryOfNode(used, id)?.disk ?? ''));
     const step = Math.max(1, Math.min(disks.length, threadCount));
     const counts = Array.from({ length: threadCount }, (_, index) =>
       index % step === own % step ? this.onThread(index).length : Number.POSITIVE_INFINITY,

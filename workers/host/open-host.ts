@@ -21,12 +21,12 @@ import { foundMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
+import type { ShapeOptions } from '../directory/cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
   openMissingDirectory,
 } from '../directory/data-directory.ts';
-import type { ShapeOptions } from '../directory/folder-search.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { awaitDepartures } from '../directory/hold-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
@@ -83,7 +83,7 @@ export async function openHost(
 ): Promise<OpenedThreads> {
   let started: StartedHost | undefined;
   try {
-    const directory = await openFolder(options);
+    const directory = await openDirectory(options);
     started = await startHost(options, directory, experiment, workers);
     const { config, ring, host, openEvents, listeners } = started;
     const { client, latencies } = await host.openClient();
@@ -135,23 +135,23 @@ export function environmentOf(
  *
  * @throws {RingletError} as `Cluster.open`
  */
-async function openFolder(options: ClusterOptions): Promise<DataDirectory> {
+async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
   const config = resolveConfig(options, surroundings());
-  const shape = folderOptions(options);
+  const shape = shapeOptionsOf(options);
   try {
     return await openWhenFree(config, shape);
   } catch (error) {
-    const isFolder =
+    const isOfDirectory =
       isRingletError(error, 'RINGLET_DATADIR') || isRingletError(error, 'RINGLET_DISK_FULL');
     // Many containers have no folder that can be written to, and this cluster would have no files there.
     const isNeeded = config.dataDir !== null || config.durability !== 'memory';
-    if (isNeeded || !isFolder) throw error;
+    if (isNeeded || !isOfDirectory) throw error;
     return openMissingDirectory(shape);
   }
 }
 
 /** What a folder must have, and what a new one gets. */
-export function folderOptions(options: ClusterOptions): ShapeOptions {
+export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   const config = resolveConfig(options, surroundings());
   const { seed, partitions, nodes, replication, create } = config;
   return {

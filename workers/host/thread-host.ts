@@ -357,7 +357,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       await this.killNode(address);
       await this.supervisor.tell('forgetNode', address);
       this.phase.checkNotClosed();
-      await directory.folders.renewFolderOf(node.id);
+      await directory.folders.recreateDirectoryOf(node.id);
     } while (node.state !== 'killed');
     this.phase.checkNotClosed();
     directory.removeFiles(node.id);

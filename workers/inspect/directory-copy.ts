@@ -12,10 +12,14 @@ import os from 'node:os';
 import path from 'node:path';
 import { quote, RingletError } from '../../lib/core/errors.ts';
 import { asCopy, writeCluster } from '../directory/cluster-file.ts';
+import { locateNode, searchCluster } from '../directory/cluster-search.ts';
 import { directoryError, explainError, noClusterError } from '../directory/directory-error.ts';
 import type { HeldDirectory } from '../directory/directory-lock.ts';
-import { checkDirectory, createMarksFolder, storeFilesIn } from '../directory/directory-names.ts';
-import { locateNode, searchCluster } from '../directory/folder-search.ts';
+import {
+  checkDirectory,
+  createMarksDirectory,
+  storeFilesIn,
+} from '../directory/directory-names.ts';
 import { openTemporaryDirectory, removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isDiskFull } from '../store/store-errors.ts';
@@ -43,7 +47,7 @@ export async function copyDirectory(
     const found = searchCluster([source]);
     if (found === null) throw noClusterError(source);
     writeCluster(target, asCopy(found.cluster));
-    createMarksFolder(target);
+    createMarksDirectory(target);
     for (const { id } of found.cluster.members) {
       const { path: folder, problem } = locateNode(found, id);
       if (problem === null) await copyNode(folder, target, id, signal);

@@ -26,6 +26,12 @@ import {
 } from '../../lib/core/store/opening.ts';
 import { spaceNames } from '../../lib/core/store/place.ts';
 import { type ClusterFile, findSpare, noteOf, ringOf } from '../directory/cluster-file.ts';
+import {
+  type FoundCluster,
+  type FoundDirectory,
+  locateNode,
+  searchCluster,
+} from '../directory/cluster-search.ts';
 import { findOwner } from '../directory/directory-lock.ts';
 import {
   checkClusterLinks,
@@ -33,12 +39,6 @@ import {
   checkNodeLinks,
   storeFilesIn,
 } from '../directory/directory-names.ts';
-import {
-  type FoundCluster,
-  type FoundFolder,
-  locateNode,
-  searchCluster,
-} from '../directory/folder-search.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
@@ -60,7 +60,7 @@ export interface DirectorySurvey {
   /** The nodes of the cluster. Without `cluster.json`, the nodes whose stores are in the folder. */
   readonly nodes: readonly SurveyedNode[];
   /** All folders of the cluster; empty if it has only this one. */
-  readonly folders: readonly FoundFolder[];
+  readonly folders: readonly FoundDirectory[];
   /** A process has the folder open. */
   readonly isInUse: boolean;
   /** The pid of that process; `null` if there is none, or if it is in another container. */

@@ -26,18 +26,18 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
-import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
-import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import {
   findFittingCluster,
-  folderNames,
+  givenDirectories,
   probeCluster,
   realPathOf,
-} from '../directory/folder-search.ts';
+} from '../directory/cluster-search.ts';
+import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
+import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import { searchQuietly } from '../directory/hold-cluster.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
-import { environmentOf, folderOptions, type OpenedHost } from '../host/open-host.ts';
+import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { attachClient } from '../transport/remote-client.ts';
@@ -115,13 +115,13 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
       "Cluster.open(): `shared: true` cannot be used with durability 'memory', because a failover would lose all data";
     throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `durability`.' });
   }
-  const names = folderNames(dataDir, folderOptions(options));
+  const names = givenDirectories(dataDir, shapeOptionsOf(options));
   for (const name of names) checkName(name);
   await probeCluster(names);
-  if (options.create === false) findFittingCluster(dataDir, folderOptions(options));
+  if (options.create === false) findFittingCluster(dataDir, shapeOptionsOf(options));
   const home = findHome(names) ?? dataDir;
-  if (options.host === false) await awaitFolder(home, options);
-  const folder = new SharedFolder(prepareDirectory(home), options);
+  if (options.host === false) await awaitDirectory(home, options);
+  const folder = new SharedDirectory(prepareDirectory(home), options);
   const { config, endpoint, openEvents } = await folder.open();
   const { requestTimeoutMs = config.requestTimeoutMs } = options;
   const own = { ...config, requestTimeoutMs, dataDir };
@@ -169,7 +169,7 @@ function hasSocket(directory: string): boolean {
  *
  * @throws {RingletError} RINGLET_UNAVAILABLE
  */
-async function awaitFolder(name: string, options: ClusterOptions): Promise<void> {
+async function awaitDirectory(name: string, options: ClusterOptions): Promise<void> {
   const { lockTimeoutMs = 0, requestTimeoutMs = HOST_MS_MAX } = options;
   const endMs = hostTime.nowMs + Math.max(requestTimeoutMs, lockTimeoutMs);
   while (!fs.existsSync(name)) {
@@ -183,7 +183,7 @@ async function awaitFolder(name: string, options: ClusterOptions): Promise<void>
   }
 }
 
-class SharedFolder implements ItemSource {
+class SharedDirectory implements ItemSource {
   /** With several folders it changes when this one is lost. */
   directory: string;
   /** All folders, as they were last seen. */
@@ -226,7 +226,7 @@ class SharedFolder implements ItemSource {
     const base = await this.find(hostTime.nowMs + patienceMs);
     try {
       // This part of the program may have to open the folder itself one day.
-      const found = findFittingCluster(this.directory, folderOptions(this.options));
+      const found = findFittingCluster(this.directory, shapeOptionsOf(this.options));
       this.clusterId = found?.cluster.clusterId ?? null;
       this.others = found?.folders.map(({ path }) => path) ?? [];
     } catch (error) {
@@ -389,7 +389,7 @@ class SharedFolder implements ItemSource {
     const { directory, options, clusterId } = this;
     if (clusterId === null) return;
     try {
-      findFittingCluster(directory, { ...folderOptions(options), clusterId });
+      findFittingCluster(directory, { ...shapeOptionsOf(options), clusterId });
     } catch (error) {
       client.close();
       throw error;
@@ -507,14 +507,14 @@ class SharedFolder implements ItemSource {
     client.close();
   }
 
-  private learnFolders(): void {
+  private refreshDirectories(): void {
     const found = searchQuietly([this.directory, ...this.others]);
     if (found !== null) this.others = found.folders.map(({ path }) => path);
   }
 
   private readonly onEvent = (event: HostEvent): void => {
     // A node may have joined in a new folder.
-    if (event.type === 'up' && event.reason === 'created') this.learnFolders();
+    if (event.type === 'up' && event.reason === 'created') this.refreshDirectories();
     for (const listener of [...this.listeners]) listener(event);
   };
 

@@ -8,7 +8,7 @@ import { messageOf, quote } from '../../lib/core/errors.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
 import { awaitDepartures } from '../directory/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
-import { environmentOf, folderOptions, type StartedHost, startHost } from '../host/open-host.ts';
+import { environmentOf, type StartedHost, shapeOptionsOf, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { endWorkers, startWorkers } from '../host/thread-worker.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
@@ -80,7 +80,7 @@ export class OwnHost {
     options: ClusterOptions,
     clusterId: string | null,
   ): Promise<OwnHost> {
-    const wanted = { ...folderOptions(options), clusterId };
+    const wanted = { ...shapeOptionsOf(options), clusterId };
     const departures = openings.has(directory)
       ? new Map()
       : await awaitDepartures(directory, wanted);

@@ -53,7 +53,7 @@ const OPENED_MS = hostTime.nowMs;
 export class ProcessServer {
   private readonly paths: () => readonly string[];
   /** The key of a listener is the real path of its folder. */
-  private readonly listeners = new Map<string, FolderListener>();
+  private readonly listeners = new Map<string, DirectoryListener>();
   private isClosed = false;
   private timer: HostTimer | null = null;
   private readonly wires = new Set<Wire>();
@@ -89,7 +89,7 @@ export class ProcessServer {
       listeners.delete(path);
     }
     for (const path of paths.filter((one) => !listeners.has(one))) {
-      listeners.set(path, new FolderListener(path, (socket) => this.accept(socket)));
+      listeners.set(path, new DirectoryListener(path, (socket) => this.accept(socket)));
     }
     const outcomes = await Promise.allSettled([...listeners.values()].map((one) => one.listen()));
     const failures = outcomes.filter((outcome) => outcome.status === 'rejected');
@@ -306,7 +306,7 @@ function withoutMemory(notice: ClientNotice<number>): ClientNotice<number> {
 const CONNECTION_COUNT_MAX = 1024;
 
 /** Listens for other processes in one folder of a cluster, and does so anew if somebody has deleted the socket. */
-class FolderListener {
+class DirectoryListener {
   private readonly directory: string;
   private readonly accept: (socket: Socket) => void;
   private server: Server | null = null;

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
-import { lookInto, troubleOf } from '../../../workers/directory/folder-search.ts';
+import { lookInto, troubleOf } from '../../../workers/directory/cluster-search.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';

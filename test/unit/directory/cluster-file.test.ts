@@ -8,7 +8,7 @@ import {
   CLUSTER_FORMAT_VERSION,
   findCluster,
 } from '../../../workers/directory/cluster-file.ts';
-import { searchCluster } from '../../../workers/directory/folder-search.ts';
+import { searchCluster } from '../../../workers/directory/cluster-search.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 function archived(format: number): string {

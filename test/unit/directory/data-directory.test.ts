@@ -9,11 +9,11 @@ import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { ClusterShape } from '../../../workers/directory/cluster-file.ts';
+import type { ShapeOptions } from '../../../workers/directory/cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
 } from '../../../workers/directory/data-directory.ts';
-import type { ShapeOptions } from '../../../workers/directory/folder-search.ts';
 import {
   LABEL_FILE,
   labelTemporary,

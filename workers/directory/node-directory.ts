@@ -15,43 +15,43 @@ import { codeOf, problemOf } from '../../lib/core/errors.ts';
 import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
-import { type ClusterFile, type ClusterFolder, textOfCluster } from './cluster-file.ts';
+import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
+import { hasDiverged, lookInto, MISSING, troubleOf } from './cluster-search.ts';
 import { awaitDeparture } from './departure.ts';
 import { devicesOf } from './devices.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import {
   CLUSTER_FILE,
   checkNodeLinks,
-  createMarksFolder,
-  MARKS_FOLDER,
+  createMarksDirectory,
+  MARKS_DIRECTORY,
 } from './directory-names.ts';
 import { HANGING, isHanging, untilAnswering, untilReadable } from './disk-probes.ts';
-import { hasDiverged, lookInto, MISSING, troubleOf } from './folder-search.ts';
 import { holdDirectory } from './held-directory.ts';
 
 /** A disk with less room counts as full: a node's log grows by as much. */
 const ROOM_BYTES_MIN = 1024 * 1024;
 
 /** The cluster that a folder belongs to. */
-export interface FolderCluster {
+export interface DirectoryContext {
   readonly cluster: ClusterFile;
   readonly lockOptions: LockOptions;
   /** The ids of folders for which `hasDiverged` held when they were locked. */
   readonly diverged: Set<string>;
   /** Called when the trouble of a folder has changed. Resolves when nodes that cannot stay have stopped. */
-  onTrouble(folder: NodeFolder): Promise<void>;
+  onTrouble(folder: NodeDirectory): Promise<void>;
   /** Called if another process has taken a folder. */
   onLost(): void;
 }
 
-export class NodeFolder {
+export class NodeDirectory {
   readonly id: string;
   trouble: FolderTrouble | null;
   /** The revision of `cluster.json` that is durable here; -1 if that is not known. */
   savedRevision = -1;
   /** The devices that stored the directory when it was last locked. */
   devices: readonly string[] = [];
-  private readonly owner: FolderCluster;
+  private readonly owner: DirectoryContext;
   private held: HeldDirectory | null = null;
   /** The folder as it was when it was locked last. */
   private identity: fs.Stats | null = null;
@@ -60,14 +60,14 @@ export class NodeFolder {
   private updating: Promise<void> | null = null;
   private isClosed = false;
 
-  constructor(id: string, owner: FolderCluster, found: HeldDirectory | FolderTrouble) {
+  constructor(id: string, owner: DirectoryContext, found: HeldDirectory | FolderTrouble) {
     this.id = id;
     this.owner = owner;
     this.trouble = 'status' in found ? found : null;
     if (!('status' in found)) this.take(found);
   }
 
-  get entry(): ClusterFolder {
+  get entry(): DirectoryInfo {
     return this.owner.cluster.folders.find(({ id }) => id === this.id)!;
   }
 
@@ -126,7 +126,7 @@ export class NodeFolder {
       const mayGoOn = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
       const name = path.join(this.path, CLUSTER_FILE);
       // The folder may be a mount point, which stays if the disk goes now. That of the marks goes with the disk.
-      const unfinished = path.join(this.path, MARKS_FOLDER, `${CLUSTER_FILE}.new`);
+      const unfinished = path.join(this.path, MARKS_DIRECTORY, `${CLUSTER_FILE}.new`);
       const written = await publishInBackground({ name, unfinished }, text, mayGoOn);
       if (written === null) return MISSING;
       this.fileId = written.ino;
@@ -162,7 +162,7 @@ export class NodeFolder {
     this.take(holdDirectory(entry.path, { ...owner.lockOptions, departed }));
     if (look.file !== null && hasDiverged(look.file, owner.cluster)) owner.diverged.add(this.id);
     checkNodeLinks(this.path, entry.nodes);
-    createMarksFolder(this.path);
+    createMarksDirectory(this.path);
     return null;
   }
 

@@ -9,20 +9,24 @@ import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { randomBytes } from '../system/random.ts';
-import type { ClusterFolder } from './cluster-file.ts';
+import type { DirectoryInfo } from './cluster-file.ts';
+import { type FoundDirectory, isSameDirectory, realPathOf } from './cluster-search.ts';
 import { deviceNumberOf, devicesOf, isUnmounted, mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, unmountedError } from './directory-error.ts';
 import { checkName } from './directory-names.ts';
 import { hangsOnReads } from './disk-probes.ts';
-import { type FoundFolder, isSameFolder, realPathOf } from './folder-search.ts';
 
 /** The disk of a cluster's first folder. */
 export const FIRST_DISK = `${DISK_PREFIX}1`;
 
-export function newFolder(name: string, disk: string, nodes: readonly string[] = []): FoundFolder {
+export function newDirectoryInfo(
+  name: string,
+  disk: string,
+  nodes: readonly string[] = [],
+): FoundDirectory {
   checkName(name);
   const mountPoint = mountPointOf(name);
-  return { id: newFolderId(), path: path.resolve(name), mountPoint, disk, nodes, trouble: null };
+  return { id: newDirectoryId(), path: path.resolve(name), mountPoint, disk, nodes, trouble: null };
 }
 
 /**
@@ -30,11 +34,11 @@ export function newFolder(name: string, disk: string, nodes: readonly string[] =
  *
  * @throws {RingletError} RINGLET_DATADIR if its disk is not mounted
  */
-export function checkMounted({ path: name, mountPoint }: ClusterFolder): void {
+export function checkMounted({ path: name, mountPoint }: DirectoryInfo): void {
   if (mountPoint !== null && isUnmounted(name, mountPoint)) throw unmountedError(name, mountPoint);
 }
 
-export function newFolderId(): string {
+export function newDirectoryId(): string {
   return randomBytes(8).toString('hex');
 }
 
@@ -45,9 +49,9 @@ export function newFolderId(): string {
  * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
  */
 export function withNodes(
-  known: readonly FoundFolder[],
+  known: readonly FoundDirectory[],
   nodes: readonly NodeConfig[],
-): FoundFolder[] {
+): FoundDirectory[] {
   const present = known.filter(({ trouble }) => trouble === null).map((folder) => folder.path);
   const names = [...present, ...nodes.flatMap(({ folder }) => folder ?? [])];
   // If all directories are on one disk, the cluster is an experiment in which each stands for a disk.
@@ -55,7 +59,7 @@ export function withNodes(
   const hasDevices = devices.some((one) => devices.some((other) => !shareDevice(one, other)));
   let folders = [...known];
   for (const node of nodes) {
-    const chosen = chooseFolder(folders, node, hasDevices);
+    const chosen = chooseDirectory(folders, node, hasDevices);
     const disk = diskNamedBy(node);
     if (node.folder !== undefined && disk !== null && disk !== chosen.disk) {
       const problem = `nodes that share this directory must be in the same rack, but one is in rack ${chosen.disk} and node ${node.id} is in rack ${disk}`;
@@ -70,11 +74,11 @@ export function withNodes(
   return folders;
 }
 
-function chooseFolder(
-  folders: readonly FoundFolder[],
+function chooseDirectory(
+  folders: readonly FoundDirectory[],
   node: NodeConfig,
   hasDevices: boolean,
-): FoundFolder {
+): FoundDirectory {
   const { folder: name } = node;
   const disk = diskNamedBy(node);
   const present = folders.filter(({ trouble }) => trouble === null);
@@ -83,7 +87,7 @@ function chooseFolder(
     const byCount = used.toSorted((one, other) => one.nodes.length - other.nodes.length);
     return byCount.find((folder) => folder.disk === disk) ?? byCount[0] ?? folders[0]!;
   }
-  const same = folders.find((folder) => isSameFolder(folder.path, name));
+  const same = folders.find((folder) => isSameDirectory(folder.path, name));
   if (same !== undefined) return same;
   const outer = folders.find(
     (folder) => isWithin(name, folder.path) || isWithin(folder.path, name),
@@ -95,7 +99,7 @@ function chooseFolder(
   }
   const devices = devicesOf(name);
   const near = present.find((folder) => hasDevices && shareDevice(devicesOf(folder.path), devices));
-  return newFolder(name, disk ?? near?.disk ?? freeDisk(folders));
+  return newDirectoryInfo(name, disk ?? near?.disk ?? freeDisk(folders));
 }
 
 /** The rack of a node with a folder is its disk. */
@@ -108,7 +112,7 @@ export function isNumberedDisk(disk: string): boolean {
   return /^\d+$/.test(disk.slice(DISK_PREFIX.length));
 }
 
-function freeDisk(folders: readonly ClusterFolder[]): string {
+function freeDisk(folders: readonly DirectoryInfo[]): string {
   for (let number = 1; ; number++) {
     const name = DISK_PREFIX + number;
     if (folders.every(({ disk }) => disk !== name)) return name;

@@ -2,7 +2,7 @@
  * The folders of an open cluster, and the `cluster.json` that each of them has.
  *
  * A single folder is written to at once. Several are written to in the background, each by itself,
- * because the cluster goes on without a disk that is gone or hangs: see `node-folder.ts`.
+ * because the cluster goes on without a disk that is gone or hangs: see `node-directory.ts`.
  *
  * Invariant: a folder of a cluster that has been open is made only when a node joins in it, or when the
  * user empties one of its nodes.
@@ -13,28 +13,33 @@ import { hostTime } from '../system/host-time.ts';
 import {
   CLUSTER_FORMAT_VERSION,
   type ClusterFile,
-  type ClusterFolder,
   checkUnused,
+  type DirectoryInfo,
   findCluster,
   findSpare,
   writeCluster,
   writeSpare,
 } from './cluster-file.ts';
+import {
+  directoryOfNode,
+  type FoundDirectory,
+  MISSING,
+  OF_OTHER_CLUSTER,
+} from './cluster-search.ts';
 import { mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, troubleError } from './directory-error.ts';
-import type { HeldDirectory, LockOptions } from './directory-lock.ts';
-import { createMarksFolder, prepareDirectory } from './directory-names.ts';
 import {
   checkMounted,
   FIRST_DISK,
   isNumberedDisk,
-  newFolder,
-  newFolderId,
+  newDirectoryId,
+  newDirectoryInfo,
   withNodes,
-} from './folder-layout.ts';
-import { type FoundFolder, folderOf, MISSING, OF_OTHER_CLUSTER } from './folder-search.ts';
+} from './directory-layout.ts';
+import type { HeldDirectory, LockOptions } from './directory-lock.ts';
+import { createMarksDirectory, prepareDirectory } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
-import { type FolderCluster, NodeFolder } from './node-folder.ts';
+import { type DirectoryContext, NodeDirectory } from './node-directory.ts';
 
 /** A cluster with its folders, as it was found and locked. */
 export interface HeldCluster {
@@ -48,18 +53,18 @@ export interface HeldCluster {
   readonly diverged?: readonly string[];
 }
 
-export class ClusterFolders implements FolderCluster {
+export class ClusterDirectories implements DirectoryContext {
   cluster: ClusterFile;
   lockOptions: LockOptions;
   /** Resolves if another process has one of the folders although this one has not closed it. */
   readonly lost: Promise<void>;
   readonly onLost: () => void;
-  /** See {@link FolderCluster.onTrouble}. The host sets it. */
+  /** See {@link DirectoryContext.onTrouble}. The host sets it. */
   listener: (report: FolderReport) => Promise<void> = async () => {};
   readonly diverged: Set<string>;
   private readonly home: HeldDirectory;
   /** Empty while the cluster has only {@link home}. */
-  private folders: readonly NodeFolder[];
+  private folders: readonly NodeDirectory[];
   /** The revision that {@link home} has, while it is the only folder. */
   private savedRevision: number;
 
@@ -72,7 +77,9 @@ export class ClusterFolders implements FolderCluster {
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
-    this.folders = folders.map((found, at) => new NodeFolder(cluster.folders[at]!.id, this, found));
+    this.folders = folders.map(
+      (found, at) => new NodeDirectory(cluster.folders[at]!.id, this, found),
+    );
     void home.lost.then(resolve);
   }
 
@@ -106,36 +113,39 @@ export class ClusterFolders implements FolderCluster {
   }
 
   pathOf(nodeId: string): string {
-    return folderOf(this.folders, nodeId)?.path ?? this.home.path;
+    return directoryOfNode(this.folders, nodeId)?.path ?? this.home.path;
   }
 
   /** True if the node's folder is there, and may be written to unless it is full. */
   isUsable(nodeId: string): boolean {
-    return folderOf(this.folders, nodeId)?.isUsable ?? true;
+    return directoryOfNode(this.folders, nodeId)?.isUsable ?? true;
   }
 
   /** True if the node's files can be copied, though perhaps not written to. */
   isReadable(nodeId: string): boolean {
-    return this.isUsable(nodeId) || folderOf(this.folders, nodeId)!.trouble?.status === 'read-only';
+    return (
+      this.isUsable(nodeId) ||
+      directoryOfNode(this.folders, nodeId)!.trouble?.status === 'read-only'
+    );
   }
 
   /** True if the node's folder has no trouble of any kind. */
   isSound(nodeId: string): boolean {
-    return (folderOf(this.folders, nodeId)?.trouble ?? null) === null;
+    return (directoryOfNode(this.folders, nodeId)?.trouble ?? null) === null;
   }
 
   /** True once for a folder that has come back with writes that it took alone, while others did too. */
   takeDiverged(nodeId: string): boolean {
-    return this.diverged.delete(folderOf(this.folders, nodeId)?.id ?? '');
+    return this.diverged.delete(directoryOfNode(this.folders, nodeId)?.id ?? '');
   }
 
   /** The error for a node that cannot start because of its folder. */
   errorOf(nodeId: string): Error {
-    const { entry, trouble } = folderOf(this.folders, nodeId)!;
+    const { entry, trouble } = directoryOfNode(this.folders, nodeId)!;
     return troubleError(entry.path, trouble ?? MISSING);
   }
 
-  async onTrouble(folder: NodeFolder): Promise<void> {
+  async onTrouble(folder: NodeDirectory): Promise<void> {
     if (folder.nodes.length > 0) await this.listener(reportOf(folder));
     else this.changeIfPossible({});
   }
@@ -190,7 +200,7 @@ export class ClusterFolders implements FolderCluster {
 
   /** True if the node's folder has this revision of `cluster.json`, or a later one. */
   hasRevision(nodeId: string, revision: number): boolean {
-    return (folderOf(this.folders, nodeId)?.savedRevision ?? this.savedRevision) >= revision;
+    return (directoryOfNode(this.folders, nodeId)?.savedRevision ?? this.savedRevision) >= revision;
   }
 
   /** A folder whose nodes have left stays while it is there, because programs may open the cluster by it. */
@@ -211,7 +221,7 @@ export class ClusterFolders implements FolderCluster {
    *
    * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
    */
-  layoutWith(nodes: readonly NodeConfig[]): FoundFolder[] | null {
+  layoutWith(nodes: readonly NodeConfig[]): FoundDirectory[] | null {
     const others = (ids: readonly string[]) =>
       ids.filter((id) => nodes.every((node) => node.id !== id));
     const members = this.cluster.members.map(({ id }) => id);
@@ -221,7 +231,7 @@ export class ClusterFolders implements FolderCluster {
           nodes: others(entry.nodes),
           trouble,
         }))
-      : [newFolder(this.home.path, FIRST_DISK, others(members))];
+      : [newDirectoryInfo(this.home.path, FIRST_DISK, others(members))];
     const layout = withNodes(known, nodes);
     return this.areSeveral || layout.length > 1 ? layout : null;
   }
@@ -235,14 +245,14 @@ export class ClusterFolders implements FolderCluster {
   async addNode(node: NodeConfig, prepare?: (folder: string) => Promise<void>): Promise<void> {
     const layout = this.layoutWith([node]);
     if (layout === null) return;
-    const { trouble, ...entry } = folderOf(layout, node.id)!;
+    const { trouble, ...entry } = directoryOfNode(layout, node.id)!;
     if (trouble !== null) throw troubleError(entry.path, trouble);
-    const folder = this.folders.find(({ id }) => id === entry.id) ?? this.addFolder(entry);
+    const folder = this.folders.find(({ id }) => id === entry.id) ?? this.addDirectory(entry);
     await this.saved();
     if (folder.trouble === null) await prepare?.(folder.path);
     if (folder.trouble !== null) throw troubleError(entry.path, folder.trouble);
     this.removeNode(node.id);
-    const join = (one: ClusterFolder) => ({ ...one, nodes: [...one.nodes, node.id] });
+    const join = (one: DirectoryInfo) => ({ ...one, nodes: [...one.nodes, node.id] });
     this.change({
       folders: this.cluster.folders.map((one) => (one.id === entry.id ? join(one) : one)),
     });
@@ -250,11 +260,11 @@ export class ClusterFolders implements FolderCluster {
   }
 
   /** Makes a folder that has no nodes yet. */
-  private addFolder(entry: ClusterFolder): NodeFolder {
+  private addDirectory(entry: DirectoryInfo): NodeDirectory {
     const held = this.holdEmpty(entry.path);
     if (!this.areSeveral) {
       const members = this.cluster.members.map(({ id }) => id);
-      const { trouble: _, ...first } = newFolder(this.home.path, FIRST_DISK, members);
+      const { trouble: _, ...first } = newDirectoryInfo(this.home.path, FIRST_DISK, members);
       try {
         // Once the new folder names the first one, that must be known by its id.
         this.change({ folders: [first], folderId: first.id });
@@ -263,9 +273,9 @@ export class ClusterFolders implements FolderCluster {
         held.close();
         throw error;
       }
-      this.folders = [new NodeFolder(first.id, this, this.home)];
+      this.folders = [new NodeDirectory(first.id, this, this.home)];
     }
-    const folder = new NodeFolder(entry.id, this, held);
+    const folder = new NodeDirectory(entry.id, this, held);
     this.folders = [...this.folders, folder];
     this.change({ folders: [...this.cluster.folders, { ...entry, nodes: [] }] });
     return folder;
@@ -285,22 +295,22 @@ export class ClusterFolders implements FolderCluster {
    * @param mayChangeDisk The user has confirmed the path, so its disk need not be mounted.
    * @throws {RingletError} RINGLET_DATADIR* if its disk is not mounted, or if it has another problem
    */
-  async renewFolderOf(nodeId: string, mayChangeDisk = false): Promise<void> {
-    await folderOf(this.folders, nodeId)?.update();
-    const old = folderOf(this.folders, nodeId);
+  async recreateDirectoryOf(nodeId: string, mayChangeDisk = false): Promise<void> {
+    await directoryOfNode(this.folders, nodeId)?.update();
+    const old = directoryOfNode(this.folders, nodeId);
     if (old === undefined || old.isUsable) return;
     if (old.trouble?.status !== 'missing') throw this.errorOf(nodeId);
     if (!mayChangeDisk) checkMounted(old.entry);
     const at = this.folders.indexOf(old);
-    const entry = { ...old.entry, id: newFolderId(), mountPoint: mountPointOf(old.entry.path) };
+    const entry = { ...old.entry, id: newDirectoryId(), mountPoint: mountPointOf(old.entry.path) };
     old.close();
     try {
       this.folders = this.folders.with(
         at,
-        new NodeFolder(entry.id, this, this.holdEmpty(entry.path)),
+        new NodeDirectory(entry.id, this, this.holdEmpty(entry.path)),
       );
     } catch (error) {
-      this.folders = this.folders.with(at, new NodeFolder(old.id, this, old.trouble));
+      this.folders = this.folders.with(at, new NodeDirectory(old.id, this, old.trouble));
       throw error;
     }
     const { folders, generation } = this.cluster;
@@ -323,7 +333,7 @@ export class ClusterFolders implements FolderCluster {
       throw directoryError('RINGLET_DATADIR_FOREIGN', name, problem, advice);
     }
     checkUnused(directory);
-    createMarksFolder(directory);
+    createMarksDirectory(directory);
     return holdDirectory(directory, this.lockOptions);
   }
 
@@ -340,7 +350,7 @@ export class ClusterFolders implements FolderCluster {
   }
 }
 
-function reportOf({ entry, trouble }: NodeFolder): FolderReport {
+function reportOf({ entry, trouble }: NodeDirectory): FolderReport {
   const { path, disk, nodes } = entry;
   return { path, disk, nodes, ...(trouble ?? { status: 'ok', detail: '' }) };
 }

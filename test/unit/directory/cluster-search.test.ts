@@ -8,8 +8,8 @@ import {
   findCluster,
   writeCluster,
 } from '../../../workers/directory/cluster-file.ts';
+import { hasDiverged, searchCluster } from '../../../workers/directory/cluster-search.ts';
 import { openDataDirectory } from '../../../workers/directory/data-directory.ts';
-import { hasDiverged, searchCluster } from '../../../workers/directory/folder-search.ts';
 import { unmount } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -45,7 +45,7 @@ test('a replaced directory stays out of the cluster, even with a higher revision
   const { a, b, c, open } = await createCluster(t);
   const mountOld = unmount(c);
   const directory = open();
-  await directory.folders.renewFolderOf('c');
+  await directory.folders.recreateDirectoryOf('c');
   directory.close();
   mountOld();
   edit(c, { revision: 90 });

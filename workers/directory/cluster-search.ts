@@ -16,8 +16,8 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import {
   type ClusterFile,
-  type ClusterFolder,
   type ClusterShape,
+  type DirectoryInfo,
   findCluster,
   noteOf,
 } from './cluster-file.ts';
@@ -26,14 +26,14 @@ import { CLUSTER_FILE, storePathIn } from './directory-names.ts';
 import { HANGING, hangsOnReads, probeReads, untilReadable } from './disk-probes.ts';
 
 /** A folder at the path where it was found, or where it was last. */
-export interface FoundFolder extends ClusterFolder {
+export interface FoundDirectory extends DirectoryInfo {
   readonly trouble: FolderTrouble | null;
 }
 
 export interface FoundCluster {
   readonly cluster: ClusterFile;
   /** Empty if the cluster has only {@link home}. */
-  readonly folders: readonly FoundFolder[];
+  readonly folders: readonly FoundDirectory[];
   /** The first of the given folders that is the cluster's, or another one if none is. */
   readonly home: string;
   /** The ids of folders that have gone on alone while the latest one did too. */
@@ -85,7 +85,7 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   const isOwn = (look: FolderLook): look is ClusterLook => look.file?.clusterId === clusterId;
   const looks = new Map(given.map((look) => [look.path, look]));
   // If all folders are given they may be copies, whose originals are none of their business.
-  const isGiven = ({ id }: ClusterFolder) => given.some(({ file }) => file?.folderId === id);
+  const isGiven = ({ id }: DirectoryInfo) => given.some(({ file }) => file?.folderId === id);
   if (!latestOf(given.filter(isOwn)).file.folders.every(isGiven)) {
     // The loop also reaches the looks that it adds.
     for (const look of looks.values()) {
@@ -97,12 +97,12 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   const own = [...looks.values()].filter(isOwn);
   const latest = latestOf(own);
   checkNotGivenUp(given.filter(isOwn), latest);
-  const folders = latest.file.folders.map((folder): FoundFolder => {
+  const folders = latest.file.folders.map((folder): FoundDirectory => {
     const [found, ...others] = own.filter(({ file }) => file.folderId === folder.id);
     if (found === undefined) {
       return { ...folder, trouble: troubleOf(looks.get(folder.path)!, latest.file, folder) };
     }
-    const original = others.find((other) => !isSameFolder(other.path, found.path));
+    const original = others.find((other) => !isSameDirectory(other.path, found.path));
     if (original === undefined) return { ...folder, path: found.path, trouble: null };
     const problem = `the directory is a copy of ${quote(original.path)}, which is one of several data directories of a cluster`;
     const advice = 'Open the original, or copy every data directory and pass all of the copies.';
@@ -118,7 +118,7 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
 }
 
 /** The one of several folders that has a node's files. */
-export function folderOf<Folder extends Pick<ClusterFolder, 'nodes'>>(
+export function directoryOfNode<Folder extends Pick<DirectoryInfo, 'nodes'>>(
   folders: readonly Folder[],
   nodeId: string,
 ): Folder | undefined {
@@ -130,7 +130,7 @@ export function locateNode(
   { folders, home }: Pick<FoundCluster, 'folders' | 'home'>,
   nodeId: string,
 ) {
-  const { path = home, trouble = null } = folderOf(folders, nodeId) ?? {};
+  const { path = home, trouble = null } = directoryOfNode(folders, nodeId) ?? {};
   return { path, problem: trouble && `${quote(path)}: ${trouble.detail}` };
 }
 
@@ -208,7 +208,7 @@ function withAloneOf(latest: ClusterFile, diverged: readonly ClusterLook[]): Clu
 export function troubleOf(
   { path: name, file, error }: FolderLook,
   { clusterId, generation }: ClusterFile,
-  { id, nodes }: ClusterFolder,
+  { id, nodes }: DirectoryInfo,
 ): FolderTrouble | null {
   if (file !== null) {
     if (file.clusterId !== clusterId) return { status: 'foreign', detail: OF_OTHER_CLUSTER };
@@ -238,7 +238,7 @@ export const MISSING: FolderTrouble = {
 };
 
 /** True for two names of one folder, also if that is yet to be made. */
-export function isSameFolder(one: string, other: string): boolean {
+export function isSameDirectory(one: string, other: string): boolean {
   return realPathOf(one) === realPathOf(other);
 }
 
@@ -270,7 +270,7 @@ export interface ShapeOptions {
 }
 
 /** All folders that the user has named. @param name The `dataDir`. */
-export function folderNames(name: string, { shape }: ShapeOptions): string[] {
+export function givenDirectories(name: string, { shape }: ShapeOptions): string[] {
   return [name, ...shape.nodes.flatMap(({ folder }) => folder ?? [])];
 }
 
@@ -280,7 +280,7 @@ export function folderNames(name: string, { shape }: ShapeOptions): string[] {
  * @throws {RingletError} also RINGLET_DATADIR, RINGLET_DATADIR_FOREIGN, RINGLET_RING_SIZE
  */
 export function findFittingCluster(name: string, options: ShapeOptions): FoundCluster | null {
-  const found = searchCluster(folderNames(name, options));
+  const found = searchCluster(givenDirectories(name, options));
   const { clusterId = null } = options;
   if (clusterId !== null && found?.cluster.clusterId !== clusterId) {
     const problem =
@@ -293,7 +293,7 @@ export function findFittingCluster(name: string, options: ShapeOptions): FoundCl
   if (found === null && options.create === false) throw noClusterError(name);
   if (found !== null) {
     checkShape(found, options);
-    for (const node of options.shape.nodes) checkFolder(found, node);
+    for (const node of options.shape.nodes) checkNodeDirectory(found, node);
   }
   return found;
 }
@@ -333,10 +333,10 @@ function describeNodes(nodes: readonly NodeConfig[], hasDisks: boolean): string 
 }
 
 /** An option moves no files. Without this check the user would rely on a disk that has nothing. */
-function checkFolder(found: FoundCluster, { id, folder }: NodeConfig): void {
+function checkNodeDirectory(found: FoundCluster, { id, folder }: NodeConfig): void {
   if (folder === undefined || found.cluster.members.every((member) => member.id !== id)) return;
   const present = locateNode(found, id);
-  if (present.problem !== null || isSameFolder(present.path, folder)) return;
+  if (present.problem !== null || isSameDirectory(present.path, folder)) return;
   const problem = `node ${id} keeps its files in ${quote(present.path)}, and changing \`folder\` does not move them`;
   const advice = 'Pass the current directory. To move the node, use `cluster.plan().replace()`.';
   throw directoryError('RINGLET_DATADIR_FOREIGN', folder, problem, advice);
