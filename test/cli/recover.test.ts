@@ -140,7 +140,9 @@ test.serial('a node stays where it is until its files are in the new folder', as
   const shape = findCluster(dataDir)!;
   const directory = openDataDirectory(dataDir, { shape, asked: [] });
   const node = { id: 'a', weight: 1, rack: null, folder };
-  await t.throwsAsync(directory.folders.addNode(node, () => Promise.reject(new Error('killed'))));
+  await t.throwsAsync(
+    directory.directories.addNode(node, () => Promise.reject(new Error('killed'))),
+  );
   directory.close();
   t.deepEqual(await readAll(dataDir), [0, 1]);
 });

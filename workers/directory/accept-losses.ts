@@ -52,9 +52,9 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
   const departures = await awaitDepartures(name, options);
   const directory = openDataDirectory(name, options, { departures });
-  const { folders, notes } = directory;
+  const { directories, notes } = directory;
   try {
-    if (folders.cluster.revision !== cluster.revision) {
+    if (directories.cluster.revision !== cluster.revision) {
       throw directoryError(
         'RINGLET_DATADIR_LOCKED',
         name,
@@ -62,22 +62,22 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
         'Stop that process, then run `ringlet recover` again.',
       );
     }
-    for (const { path, status, nodes } of folders.reports) {
+    for (const { path, status, nodes } of directories.reports) {
       const isNeeded = nodes.some((id) => !moves.has(id));
       if (status === 'foreign' && isNeeded) await setDirectoryAside(path, cluster.clusterId);
     }
     for (const [id, folder] of moves) await moveNode(directory, id, folder);
     for (const id of lost) {
-      await folders.recreateDirectoryOf(id, moves.has(id));
+      await directories.recreateDirectoryOf(id, moves.has(id));
       notes.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
       // Without its mark a store opens with what it has left.
-      const folder = folders.pathOf(id);
+      const folder = directories.pathOf(id);
       attempt(folder, () => fs.rmSync(markPathIn(folder, id), { force: true }));
     }
-    folders.change({ generation: folders.cluster.generation + 1 });
-    await folders.saved();
-    for (const { path, status, detail } of folders.reports) {
+    directories.change({ generation: directories.cluster.generation + 1 });
+    await directories.saved();
+    for (const { path, status, detail } of directories.reports) {
       if (status !== 'ok') throw troubleError(path, { status, detail });
     }
   } finally {
@@ -114,13 +114,13 @@ async function setDirectoryAside(name: string, clusterId: string): Promise<void>
 
 /** The node stays where it is until its files are durable in the new folder. */
 async function moveNode(directory: DataDirectory, id: string, folder: string): Promise<void> {
-  const { folders } = directory;
-  const source = folders.pathOf(id);
+  const { directories } = directory;
+  const source = directories.pathOf(id);
   if (isSameDirectory(source, folder)) return;
-  const mayRemove = folders.isUsable(id);
-  await folders.addNode({ id, weight: 1, rack: null, folder }, async (target) => {
+  const mayRemove = directories.isUsable(id);
+  await directories.addNode({ id, weight: 1, rack: null, folder }, async (target) => {
     attempt(target, () => setAsideFiles(target, id));
-    if (!folders.isReadable(id)) return;
+    if (!directories.isReadable(id)) return;
     try {
       await copyStore(storeFilesIn(source, id), storeFilesIn(target, id));
       for (const file of storeFiles(id)) syncFile(path.join(target, file));
@@ -130,5 +130,5 @@ async function moveNode(directory: DataDirectory, id: string, folder: string): P
       throw explainError(target, error);
     }
   });
-  if (mayRemove && folders.isSound(id)) removeFiles(source, id);
+  if (mayRemove && directories.isSound(id)) removeFiles(source, id);
 }

@@ -64,7 +64,7 @@ export interface DataDirectory {
   readonly isNew: boolean;
   /** Identifies the boot of the machine: see {@link readBootId}. */
   readonly bootId: string;
-  readonly folders: ClusterDirectories;
+  readonly directories: ClusterDirectories;
   readonly notes: StartedNotes;
   /** @throws {RingletError} RINGLET_NODE_ID */
   filesOf(nodeId: string): StoreFiles;
@@ -127,15 +127,15 @@ export function openDataDirectory(
 ): DataDirectory {
   checkEnvironment();
   const held = holdCluster(name, options, holdOptions);
-  const folders = new ClusterDirectories(held, holdOptions);
+  const directories = new ClusterDirectories(held, holdOptions);
   try {
     for (const { id } of held.cluster.members) {
-      if (folders.isUsable(id)) checkFiles(folders.pathOf(id), id);
+      if (directories.isUsable(id)) checkFiles(directories.pathOf(id), id);
     }
-    for (const directory of folders.paths) createMarksDirectory(directory);
-    return directoryOf(held, folders, name === null);
+    for (const directory of directories.paths) createMarksDirectory(directory);
+    return directoryOf(held, directories, name === null);
   } catch (error) {
-    folders.close();
+    directories.close();
     throw error;
   }
 }
@@ -143,12 +143,12 @@ export function openDataDirectory(
 /** @param isTemporary Nobody opens the folder again, so its `cluster.json` needs no notes. */
 function directoryOf(
   { cluster, home, isNew }: HeldCluster,
-  folders: ClusterDirectories,
+  directories: ClusterDirectories,
   isTemporary: boolean,
 ): DataDirectory {
   const { clusterId, seed, partitions, nodes, replicationFactor } = cluster;
   const { members, nextAddress, membership } = cluster;
-  const notes = new StartedNotes(folders, isTemporary);
+  const notes = new StartedNotes(directories, isTemporary);
   return {
     path: home.path,
     clusterId,
@@ -156,21 +156,21 @@ function directoryOf(
     found: { members, nextAddress, membership },
     isNew,
     bootId: readBootId(),
-    folders,
+    directories,
     notes,
-    filesOf: (nodeId) => storeFilesIn(folders.pathOf(nodeId), nodeId),
-    saveMembers: (present) => folders.change(present),
-    beginCopy: (name) => beginCopy(name, () => asCopy(folders.cluster)),
+    filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
+    saveMembers: (present) => directories.change(present),
+    beginCopy: (name) => beginCopy(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
       notes.forget(nodeId);
-      if (folders.isUsable(nodeId)) removeFiles(folders.pathOf(nodeId), nodeId);
+      if (directories.isUsable(nodeId)) removeFiles(directories.pathOf(nodeId), nodeId);
     },
     setAside(nodeId) {
       notes.forget(nodeId);
-      if (folders.isUsable(nodeId)) setAsideFiles(folders.pathOf(nodeId), nodeId);
+      if (directories.isUsable(nodeId)) setAsideFiles(directories.pathOf(nodeId), nodeId);
     },
-    close: () => folders.close(),
+    close: () => directories.close(),
   };
 }
 
@@ -293,23 +293,23 @@ interface NodeProgress {
  * far each node had got, so that the other folders show when one was set back as a whole.
  */
 class StartedNotes {
-  private readonly folders: ClusterDirectories;
+  private readonly directories: ClusterDirectories;
   private readonly isTemporary: boolean;
 
   /** @param isTemporary The notes stay in memory. */
-  constructor(folders: ClusterDirectories, isTemporary: boolean) {
-    this.folders = folders;
+  constructor(directories: ClusterDirectories, isTemporary: boolean) {
+    this.directories = directories;
     this.isTemporary = isTemporary;
   }
 
   /** `null` if the node has never started. */
   of(nodeId: string): StartedNote | null {
-    return noteOf(this.folders.cluster, nodeId);
+    return noteOf(this.directories.cluster, nodeId);
   }
 
   /** Nothing is written if there is nothing new. On a full disk the next change of the file saves it. */
   note(nodes: readonly NodeProgress[]): void {
-    const { started } = this.folders.cluster;
+    const { started } = this.directories.cluster;
     const notes = new Map(started.map((note) => [note.id, note]));
     for (const node of nodes) notes.set(node.id, this.nextNote(node));
     if ([...notes.values()].some((note, at) => note !== started[at]))
@@ -319,7 +319,7 @@ class StartedNotes {
   private nextNote({ id, progress }: NodeProgress): StartedNote {
     const note = this.of(id) ?? startedNote(id);
     // A single folder would be set back together with its notes.
-    if (progress === null || !this.folders.areSeveral) return note;
+    if (progress === null || !this.directories.areSeveral) return note;
     const { incarnation, commitNumber } = progress;
     if (note.incarnations[0] === incarnation && note.commitNumber >= commitNumber) return note;
     const incarnations = [...new Set([incarnation, ...note.incarnations])];
@@ -328,12 +328,12 @@ class StartedNotes {
 
   forget(nodeId: string): void {
     if (this.of(nodeId) === null) return;
-    this.save(this.folders.cluster.started.filter(({ id }) => id !== nodeId));
+    this.save(this.directories.cluster.started.filter(({ id }) => id !== nodeId));
   }
 
   private save(started: readonly StartedNote[]): void {
-    const { folders } = this;
-    if (this.isTemporary) folders.cluster = { ...folders.cluster, started };
-    else folders.changeIfPossible({ started });
+    const { directories } = this;
+    if (this.isTemporary) directories.cluster = { ...directories.cluster, started };
+    else directories.changeIfPossible({ started });
   }
 }

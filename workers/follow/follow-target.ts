@@ -219,7 +219,7 @@ export function resolveTarget(name: string): string {
 
 function checkTarget(folder: string, source: FollowedSource): void {
   const refuse = (problem: string, advice: string) => new FollowingEnded(folder, problem, advice);
-  for (const other of source.folders) {
+  for (const other of source.directories) {
     if (isWithin(folder, other)) {
       throw refuse(
         `it is inside the data directory ${quote(other)}, and would be lost with it`,

@@ -60,7 +60,7 @@ export class FollowedSource {
   }
 
   /** All folders of the cluster, and first the one that the user has named. */
-  get folders(): string[] {
+  get directories(): string[] {
     return [...new Set([this.path, ...this.found.folders.map((folder) => folder.path)])];
   }
 
@@ -76,7 +76,7 @@ export class FollowedSource {
    * @throws {FollowingEnded} if another cluster has taken their place
    */
   readCluster(): ClusterFile {
-    const found = searchCluster(this.folders);
+    const found = searchCluster(this.directories);
     if (found === null) throw noClusterError(this.path);
     if (found.cluster.clusterId !== this.cluster.clusterId) {
       const problem =
@@ -102,8 +102,8 @@ export class FollowedSource {
 
   get notePaths(): string[] {
     const present = this.cluster.members.filter(({ id }) => this.problemOf(id) === null);
-    const folders = present.map(({ id }) => path.dirname(this.filesOf(id).markPath));
-    return [...new Set(folders)].map((folder) => path.join(folder, this.noteName));
+    const directories = present.map(({ id }) => path.dirname(this.filesOf(id).markPath));
+    return [...new Set(directories)].map((folder) => path.join(folder, this.noteName));
   }
 
   /** The note of an earlier follower with this target; `null` if there is none. */

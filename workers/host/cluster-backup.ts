@@ -137,8 +137,8 @@ class ClusterBackup {
       const targets = nodes.map(({ address, id }) => [address, this.copy.filesOf(id)] as const);
       return control.call('beginBackup', new Map(targets));
     });
-    const { folders } = this.host.directory;
-    const stopped = this.nodes.filter(({ id, isUp }) => !isUp && folders.isReadable(id));
+    const { directories } = this.host.directory;
+    const stopped = this.nodes.filter(({ id, isUp }) => !isUp && directories.isReadable(id));
     this.closedCopies = stopped.map(({ id }) =>
       copyClosedStore(this.host.directory.filesOf(id), this.copy.filesOf(id)),
     );

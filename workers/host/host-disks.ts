@@ -55,26 +55,28 @@ export class HostDisks {
 
   constructor(options: HostDisksOptions) {
     this.options = options;
-    options.directory.folders.listener = (folder) => this.onDirectoryStatus(folder);
+    options.directory.directories.listener = (folder) => this.onDirectoryStatus(folder);
   }
 
   /** A backup has one folder, and yet the disks of its original. */
   private get hasDisks(): boolean {
     const { directory, ring, phase } = this.options;
     if (phase.current !== 'open') return false;
-    return directory.folders.areSeveral || ring().members.some((member) => diskOf(member) !== null);
+    return (
+      directory.directories.areSeveral || ring().members.some((member) => diskOf(member) !== null)
+    );
   }
 
   /** Call this when the nodes have started, and when a node was added. */
   async begin(): Promise<void> {
     if (!this.hasDisks || this.timer !== null) return;
-    const { folders } = this.options.directory;
-    for (const folder of folders.reports) if (folder.status !== 'ok') this.tellOf(folder);
-    for (const folder of folders.reports) this.warnOfDivergence(folder);
+    const { directories } = this.options.directory;
+    for (const folder of directories.reports) if (folder.status !== 'ok') this.tellOf(folder);
+    for (const folder of directories.reports) this.warnOfDivergence(folder);
     this.warnOfSharing(this.options.directory.isNew);
     this.timer = setTimeout(this.onTimer, LOOK_MS).unref();
     await this.look();
-    await folders.saved();
+    await directories.saved();
   }
 
   /** True from {@link begin} on, if there are disks to look after. */
@@ -102,7 +104,7 @@ export class HostDisks {
       await hostTime.sleep(CATCH_UP_PAUSE_MS);
     }
     supervisor.noteProgress();
-    await directory.folders.saved();
+    await directory.directories.saved();
   }
 
   /** Call this when a node has gone down or come up. */
@@ -112,7 +114,7 @@ export class HostDisks {
     // The nodes of a thread go down in one step, and must do so in one look.
     queueMicrotask(() => {
       this.isLookDue = false;
-      void this.options.directory.folders.saved();
+      void this.options.directory.directories.saved();
       void this.look();
     });
   }
@@ -124,9 +126,9 @@ export class HostDisks {
     const isDue = hostTime.nowMs >= this.notedMs + NOTE_MS;
     if (isDue) this.notedMs = hostTime.nowMs;
     // A thread may be silent because a disk hangs, and a write shows which.
-    if (isDue && this.asked.size > 0) directory.folders.changeIfPossible({});
+    if (isDue && this.asked.size > 0) directory.directories.changeIfPossible({});
     else if (isDue) supervisor.noteProgress();
-    void directory.folders.saved();
+    void directory.directories.saved();
     for (const thread of threads.running) void this.ask(thread).then(() => this.look());
   };
 
@@ -151,7 +153,7 @@ export class HostDisks {
   /** A folder that was set back to a time after the last note looks sound when its nodes start. */
   private tellOfForgetting(member: ActorAddress, { id }: HostedNode): void {
     const { directory, onEvent } = this.options;
-    const detail = `${quote(directory.folders.pathOf(id))}: the store is older than the state that other nodes last saw`;
+    const detail = `${quote(directory.directories.pathOf(id))}: the store is older than the state that other nodes last saw`;
     onEvent({ type: 'store', member, status: 'rolled-back', detail });
   }
 
@@ -160,7 +162,7 @@ export class HostDisks {
   private async look(): Promise<void> {
     if (!this.hasDisks) return;
     const { cover, directory } = this.options;
-    const { folders } = directory;
+    const { directories } = directory;
     this.updateCover();
     const disk = cover.excusable;
     for (const [address, node, own] of this.members()) {
@@ -169,18 +171,19 @@ export class HostDisks {
       this.options.onExcused(address);
     }
     if (disk === null || this.toExcuse(disk).length === 0) return;
-    const { revision } = folders.cluster;
-    await folders.saved(disk);
+    const { revision } = directories.cluster;
+    await directories.saved(disk);
     const others = this.members().filter(([, , own]) => own !== disk);
-    const isSaved = others.every(([, { id }]) => folders.hasRevision(id, revision));
+    const isSaved = others.every(([, { id }]) => directories.hasRevision(id, revision));
     if (isSaved && this.hasDisks && cover.excusable === disk) this.excuse(disk);
   }
 
   private updateCover(): void {
     const { cover, directory } = this.options;
-    const { folders } = directory;
+    const { directories } = directory;
     cover.look(this.conditions(), Math.floor(hostTime.wallMs));
-    if (cover.state !== folders.cluster.cover) folders.changeIfPossible({ cover: cover.state });
+    if (cover.state !== directories.cluster.cover)
+      directories.changeIfPossible({ cover: cover.state });
     this.tellOfCover();
   }
 
@@ -228,25 +231,27 @@ export class HostDisks {
   checkMayCopy(): void {
     const { config, directory, nodes, ring, cover } = this.options;
     const { there = [], away = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
-      directory.folders.isReadable(id) ? 'there' : 'away',
+      directory.directories.isReadable(id) ? 'there' : 'away',
     );
     const addresses = there.map(([address]) => address);
     if (away.length === 0 || canHaveAllWrites(ring(), config.replication, addresses, cover.state))
       return;
-    throw directory.folders.errorOf(away[0]![1].id);
+    throw directory.directories.errorOf(away[0]![1].id);
   }
 
   report(): DiskReport {
     const { directory, cover } = this.options;
-    const folders = directory.folders.reports;
-    const used = new Set(folders.filter(({ nodes }) => nodes.length > 0).map(({ disk }) => disk));
+    const directories = directory.directories.reports;
+    const used = new Set(
+      directories.filter(({ nodes }) => nodes.length > 0).map(({ disk }) => disk),
+    );
     const ringDisks = new Set(this.members().map(([, , disk]) => disk));
     const isSingle = Math.min(used.size, ringDisks.size, this.options.config.replication.n) < 2;
     const risks = [...cover.state.alone, ...(cover.catchingUp === null ? [] : [cover.catchingUp])];
     const times = isSingle ? [] : risks.map(({ sinceMs }) => sinceMs);
     const sinceMs = times.length === 0 ? null : Math.min(...times);
-    const isShared = directory.folders.neighbours.size > 0;
-    return { folders, isOnOneDisk: isSingle || isShared || sinceMs !== null, sinceMs };
+    const isShared = directory.directories.neighbours.size > 0;
+    return { folders: directories, isOnOneDisk: isSingle || isShared || sinceMs !== null, sinceMs };
   }
 
   private tellOfCover(): void {
@@ -254,7 +259,7 @@ export class HostDisks {
     const [alone] = cover.state.alone;
     const isOnOne = alone !== undefined || cover.catchingUp !== null;
     if (isOnOne) this.isTwoWithheld = false;
-    if (isOnOne === (this.told !== null) || !directory.folders.areSeveral) return;
+    if (isOnOne === (this.told !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
       // This tells an operator who is waiting for `two` why it does not arrive.
       if (!this.isTwoWithheld) this.warnOfSharing(false);
@@ -269,7 +274,7 @@ export class HostDisks {
     const [member, node] = members.find(isMeant) ?? members[0] ?? [];
     if (member === undefined || node === undefined) return;
     this.told = isOnOne ? member : null;
-    const folder = directory.folders.pathOf(node.id);
+    const folder = directory.directories.pathOf(node.id);
     const risk =
       alone === undefined
         ? `writes may exist on only one disk until ${quote(folder)} has caught up`
@@ -286,7 +291,7 @@ export class HostDisks {
     this.tellOf(folder);
     this.warnOfDivergence(folder);
     const own = nodes.entries.filter(([, { id }]) => folder.nodes.includes(id));
-    if (directory.folders.isUsable(folder.nodes[0]!)) {
+    if (directory.directories.isUsable(folder.nodes[0]!)) {
       const stopped = own.filter(([, { state }]) => state === 'down' && config.restartNodes);
       for (const [address] of stopped) supervisor.startInBackground(address);
       return;
@@ -304,7 +309,7 @@ export class HostDisks {
   }
 
   private warnOfDivergence(folder: FolderReport): void {
-    if (!this.options.directory.folders.takeDiverged(folder.nodes[0] ?? '')) return;
+    if (!this.options.directory.directories.takeDiverged(folder.nodes[0] ?? '')) return;
     const detail =
       'this disk and another one each accepted writes while the other was unavailable; an item that was changed on both keeps only one of the two values';
     this.tellOf(folder, { status: 'diverged', detail });
@@ -312,9 +317,9 @@ export class HostDisks {
 
   /** Either may be what the user wants, or a mistake in a path. */
   private warnOfSharing(isNew: boolean): void {
-    const { folders } = this.options.directory;
-    const { neighbours } = folders;
-    for (const folder of folders.reports) {
+    const { directories } = this.options.directory;
+    const { neighbours } = directories;
+    for (const folder of directories.reports) {
       const warn = (detail: string) => this.tellOf(folder, { status: 'shared', detail });
       const near = neighbours.get(folder.path);
       if (near !== undefined)

@@ -88,16 +88,16 @@ export class HostRing {
     phase.checkNotClosed();
     const { address, id } = member;
     assert(nodes.find(address) === undefined, 'the address is free');
-    await directory.folders.addNode({ ...member, ...(folder !== undefined && { folder }) });
+    await directory.directories.addNode({ ...member, ...(folder !== undefined && { folder }) });
     phase.checkNotClosed();
-    const threadIndex = nodes.chooseThread(threadCount, directory.folders.reports, id);
+    const threadIndex = nodes.chooseThread(threadCount, directory.directories.reports, id);
     // Files that an earlier node of this name left behind must not become the new node's.
     directory.setAside(id);
     nodes.add(address, id, threadIndex);
     this.nextAddress = Math.max(this.nextAddress, address + 1);
     try {
       this.save([member]);
-      await directory.folders.saved();
+      await directory.directories.saved();
       onNode(address, threadIndex);
       await threads.tellAll('assignNode', address, threadIndex);
       await supervisor.start(address);
@@ -129,7 +129,7 @@ export class HostRing {
       onEvent({ type: 'down', member: address, reason });
     }
     nodes.remove(address);
-    directory.folders.removeNode(node.id);
+    directory.directories.removeNode(node.id);
     this.saveIfPossible();
     this.onChanged();
   }

@@ -93,7 +93,7 @@ export class NodeSupervisor {
   ): Promise<StartedNode> {
     const { nodes, directory } = this.options;
     const node = nodes.get(address);
-    if (!this.mayStart(node)) throw directory.folders.errorOf(node.id);
+    if (!this.mayStart(node)) throw directory.directories.errorOf(node.id);
     const life = ++node.life;
     node.state = 'down';
     node.isAtRest = false;
@@ -137,7 +137,7 @@ export class NodeSupervisor {
     if (phase.current === 'open') {
       const isFirst = directory.notes.of(node.id) === null;
       this.noteProgress([node]);
-      if (isFirst) await directory.folders.saved();
+      if (isFirst) await directory.directories.saved();
       this.checkLife(node, life);
     }
     node.state = 'up';
@@ -150,9 +150,11 @@ export class NodeSupervisor {
     this.options.onStatus(address, 'up', open.status);
     const { status } = open;
     if (status !== 'created' && status !== 'opened') {
-      const { folders } = directory;
-      const isNamed = folders.areSeveral && open.detail !== '';
-      const detail = isNamed ? `${quote(folders.pathOf(node.id))}: ${open.detail}` : open.detail;
+      const { directories } = directory;
+      const isNamed = directories.areSeveral && open.detail !== '';
+      const detail = isNamed
+        ? `${quote(directories.pathOf(node.id))}: ${open.detail}`
+        : open.detail;
       this.options.onEvent({ type: 'store', member: address, status, detail });
     }
     return { open, ring };
@@ -171,8 +173,10 @@ export class NodeSupervisor {
 
   /** False while the node's folder is away. An excused node also waits for room on its disk. */
   private mayStart({ id, isExcused }: HostedNode): boolean {
-    const { folders } = this.options.directory;
-    return isExcused ? folders.isUsable(id) && folders.isSound(id) : folders.isUsable(id);
+    const { directories } = this.options.directory;
+    return isExcused
+      ? directories.isUsable(id) && directories.isSound(id)
+      : directories.isUsable(id);
   }
 
   private taskOf(address: ActorAddress, { id }: HostedNode): NodeTask {

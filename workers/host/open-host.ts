@@ -255,13 +255,18 @@ function linkError(error: RingletError): RingletError {
 
 /** The options that an existing folder determines: its shape and its present nodes. */
 function optionsOf(
-  { shape, found, folders }: DataDirectory,
+  { shape, found, directories }: DataDirectory,
   { threads, replication = {} }: ClusterOptions,
 ): ClusterOptions {
   const { seed, partitions } = shape;
   const staying = found.members.filter(({ weight }) => weight > 0);
   const nodes = staying.map(({ id, weight, rack }) => {
-    return { id, weight, rack, folder: folders.areSeveral ? folders.pathOf(id) : undefined };
+    return {
+      id,
+      weight,
+      rack,
+      folder: directories.areSeveral ? directories.pathOf(id) : undefined,
+    };
   });
   return {
     seed,

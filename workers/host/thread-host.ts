@@ -135,7 +135,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const memory = this.memory.shared;
     const nodes = new HostedNodes(this.memory);
     this.hosted = nodes;
-    const { reports, areSeveral, cluster } = directory.folders;
+    const { reports, areSeveral, cluster } = directory.directories;
     for (const [index, { address, id }] of members.entries()) {
       const thread = areSeveral
         ? nodes.chooseThread(threadCount, reports, id)
@@ -205,12 +205,12 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       addresses,
       ring: membership.ring,
       replication: config.replication,
-      cover: directory.folders.cluster.cover,
+      cover: directory.directories.cluster.cover,
       start: (address, peers) => this.supervisor.start(address, peers),
     });
     if (this.openError !== null) throw this.openError;
     this.supervisor.noteProgress();
-    if (config.dataDir !== null) directory.folders.renewFile();
+    if (config.dataDir !== null) directory.directories.renewFile();
     this.phase.current = 'open';
     const known = started.flatMap((node) => ('ring' in node ? [node.ring] : []));
     for (const [index, node] of started.entries()) {
@@ -222,7 +222,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       (address) => !known.some((state) => wasAskedFor(state, address)),
     );
     this.endWatch = watchForForgottenClose(() => this.countPorts());
-    void directory.folders.lost.then(() => this.abandon());
+    void directory.directories.lost.then(() => this.abandon());
     for (const state of known) this.ring.learn(state);
     for (const notice of this.failedEarly) this.onNodeFailed(notice);
     await Promise.all([this.disks.begin(), ...strangers.map((one) => this.discardNode(one))]);
@@ -357,11 +357,11 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       await this.killNode(address);
       await this.supervisor.tell('forgetNode', address);
       this.phase.checkNotClosed();
-      await directory.folders.recreateDirectoryOf(node.id);
+      await directory.directories.recreateDirectoryOf(node.id);
     } while (node.state !== 'killed');
     this.phase.checkNotClosed();
     directory.removeFiles(node.id);
-    await directory.folders.saved();
+    await directory.directories.saved();
   }
 
   async pauseNode(address: ActorAddress): Promise<void> {
@@ -429,7 +429,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   disksWith(joining: readonly NodeConfig[]): ReadonlyMap<string, string> | null {
     const { config, directory } = this.options;
     checkFolders(config, joining);
-    const layout = directory.folders.layoutWith(joining);
+    const layout = directory.directories.layoutWith(joining);
     return layout && new Map(layout.flatMap(({ nodes, disk }) => nodes.map((id) => [id, disk])));
   }
 

@@ -121,13 +121,15 @@ export class OwnHost {
       },
     };
     try {
-      server = await ProcessServer.listen(() => folder.folders.paths).catch((error: unknown) => {
-        // Some disks have no sockets. What one process can do there goes on.
-        folder.folders.stopSharing();
-        const text = `Other processes cannot share the data directory ${quote(directory)} while this process has it open, because its socket could not be created: ${messageOf(error)}. To share it, move it to a local file system that supports Unix domain sockets.`;
-        process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
-        return null;
-      });
+      server = await ProcessServer.listen(() => folder.directories.paths).catch(
+        (error: unknown) => {
+          // Some disks have no sockets. What one process can do there goes on.
+          folder.directories.stopSharing();
+          const text = `Other processes cannot share the data directory ${quote(directory)} while this process has it open, because its socket could not be created: ${messageOf(error)}. To share it, move it to a local file system that supports Unix domain sockets.`;
+          process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
+          return null;
+        },
+      );
       const started = await startHost(options, shared, {}, workers);
       ({ host } = started);
       const endpoint = await started.host.openClient();
@@ -156,7 +158,7 @@ export class OwnHost {
   ) {
     const { config, ring, host } = started;
     this.directory = directory;
-    this.lost = folder.folders.lost;
+    this.lost = folder.directories.lost;
     this.users = users;
     this.started = started;
     this.server = server;

@@ -21,8 +21,8 @@ async function createCluster(t: ExecutionContext) {
   const shape = { seed: 1, partitions: 8, replicationFactor: 3, nodes };
   const open = () => openDataDirectory(a, { shape, asked: [] });
   const directory = open();
-  directory.folders.change({});
-  await directory.folders.saved();
+  directory.directories.change({});
+  await directory.directories.saved();
   directory.close();
   return { a, b, c, open };
 }
@@ -45,7 +45,7 @@ test('a replaced directory stays out of the cluster, even with a higher revision
   const { a, b, c, open } = await createCluster(t);
   const mountOld = unmount(c);
   const directory = open();
-  await directory.folders.recreateDirectoryOf('c');
+  await directory.directories.recreateDirectoryOf('c');
   directory.close();
   mountOld();
   edit(c, { revision: 90 });
@@ -87,7 +87,7 @@ test('a disk has diverged if it ran alone and the latest state does not know tha
 
 test('a directory that is replaced by a copy while it is open counts as missing', async (t) => {
   const { b, open } = await createCluster(t);
-  const { folders, close } = open();
+  const { directories: folders, close } = open();
   t.teardown(close);
   await folders.saved();
   const file = path.join(b, 'cluster.json');
@@ -100,7 +100,7 @@ test('a directory that is replaced by a copy while it is open counts as missing'
 test('stores without a cluster.json are not adopted by an open cluster', async (t) => {
   const { b, open } = await createCluster(t);
   unmount(b);
-  const { folders, close } = open();
+  const { directories: folders, close } = open();
   t.teardown(close);
   fs.mkdirSync(b);
   fs.writeFileSync(path.join(b, 'b.db'), '');
