@@ -145,8 +145,8 @@ export class ClusterDirectories implements DirectoryContext {
     return troubleError(entry.path, trouble ?? MISSING);
   }
 
-  async onTrouble(folder: NodeDirectory): Promise<void> {
-    if (folder.nodes.length > 0) await this.listener(reportOf(folder));
+  async onTrouble(directory: NodeDirectory): Promise<void> {
+    if (directory.nodes.length > 0) await this.listener(reportOf(directory));
     else this.changeIfPossible({});
   }
 
@@ -195,7 +195,7 @@ export class ClusterDirectories implements DirectoryContext {
    */
   async saved(without: string | null = null): Promise<void> {
     const awaited = this.folders.filter(({ entry }) => entry.disk !== without);
-    await Promise.all(awaited.map((folder) => folder.update()));
+    await Promise.all(awaited.map((directory) => directory.update()));
   }
 
   /** True if the node's folder has this revision of `cluster.json`, or a later one. */
@@ -208,8 +208,8 @@ export class ClusterDirectories implements DirectoryContext {
     const gone = this.folders.filter(
       ({ nodes, trouble }) => nodes.length === 0 && trouble !== null,
     );
-    for (const folder of gone) folder.close();
-    this.folders = this.folders.filter((folder) => !gone.includes(folder));
+    for (const directory of gone) directory.close();
+    this.folders = this.folders.filter((directory) => !gone.includes(directory));
     const folders = this.folders.map(({ entry }) => entry);
     this.cluster = { ...this.cluster, folders };
   }
@@ -242,15 +242,15 @@ export class ClusterDirectories implements DirectoryContext {
    * @param prepare Is called with the real path of the folder before `cluster.json` has the node there.
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_STORE_*, RINGLET_DISK_FULL
    */
-  async addNode(node: NodeConfig, prepare?: (folder: string) => Promise<void>): Promise<void> {
+  async addNode(node: NodeConfig, prepare?: (directory: string) => Promise<void>): Promise<void> {
     const layout = this.layoutWith([node]);
     if (layout === null) return;
     const { trouble, ...entry } = directoryOfNode(layout, node.id)!;
     if (trouble !== null) throw troubleError(entry.path, trouble);
-    const folder = this.folders.find(({ id }) => id === entry.id) ?? this.addDirectory(entry);
+    const directory = this.folders.find(({ id }) => id === entry.id) ?? this.addDirectory(entry);
     await this.saved();
-    if (folder.trouble === null) await prepare?.(folder.path);
-    if (folder.trouble !== null) throw troubleError(entry.path, folder.trouble);
+    if (directory.trouble === null) await prepare?.(directory.path);
+    if (directory.trouble !== null) throw troubleError(entry.path, directory.trouble);
     this.removeNode(node.id);
     const join = (one: DirectoryInfo) => ({ ...one, nodes: [...one.nodes, node.id] });
     this.change({
@@ -275,16 +275,16 @@ export class ClusterDirectories implements DirectoryContext {
       }
       this.folders = [new NodeDirectory(first.id, this, this.home)];
     }
-    const folder = new NodeDirectory(entry.id, this, held);
-    this.folders = [...this.folders, folder];
+    const directory = new NodeDirectory(entry.id, this, held);
+    this.folders = [...this.folders, directory];
     this.change({ folders: [...this.cluster.folders, { ...entry, nodes: [] }] });
-    return folder;
+    return directory;
   }
 
   removeNode(nodeId: string): void {
-    const folders = this.cluster.folders.map((folder) => ({
-      ...folder,
-      nodes: folder.nodes.filter((id) => id !== nodeId),
+    const folders = this.cluster.folders.map((directory) => ({
+      ...directory,
+      nodes: directory.nodes.filter((id) => id !== nodeId),
     }));
     this.cluster = { ...this.cluster, folders };
   }
@@ -341,12 +341,12 @@ export class ClusterDirectories implements DirectoryContext {
   stopSharing(): void {
     this.lockOptions = { sharing: 'impossible' };
     if (!this.areSeveral) this.home.stopSharing();
-    for (const folder of this.folders) folder.stopSharing();
+    for (const directory of this.folders) directory.stopSharing();
   }
 
   close(): void {
     if (!this.areSeveral) this.home.close();
-    for (const folder of this.folders) folder.close();
+    for (const directory of this.folders) directory.close();
   }
 }
 

@@ -59,11 +59,11 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
   for (;;) {
     const visited = new Set<string>();
     let isFound = false;
-    const visit = async (folder: string): Promise<void> => {
-      if (visited.has(folder)) return;
-      visited.add(folder);
-      await probeReads(folder);
-      const { file } = lookInto(folder);
+    const visit = async (directory: string): Promise<void> => {
+      if (visited.has(directory)) return;
+      visited.add(directory);
+      await probeReads(directory);
+      const { file } = lookInto(directory);
       isFound ||= file !== null;
       await Promise.all((file?.folders ?? []).map((other) => visit(other.path)));
     };
@@ -97,18 +97,23 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   const own = [...looks.values()].filter(isOwn);
   const latest = latestOf(own);
   checkNotGivenUp(given.filter(isOwn), latest);
-  const folders = latest.file.folders.map((folder): FoundDirectory => {
-    const [found, ...others] = own.filter(({ file }) => file.folderId === folder.id);
+  const folders = latest.file.folders.map((directory): FoundDirectory => {
+    const [found, ...others] = own.filter(({ file }) => file.folderId === directory.id);
     if (found === undefined) {
-      return { ...folder, trouble: troubleOf(looks.get(folder.path)!, latest.file, folder) };
+      return {
+        ...directory,
+        trouble: troubleOf(looks.get(directory.path)!, latest.file, directory),
+      };
     }
     const original = others.find((other) => !isSameDirectory(other.path, found.path));
-    if (original === undefined) return { ...folder, path: found.path, trouble: null };
+    if (original === undefined) return { ...directory, path: found.path, trouble: null };
     const problem = `the directory is a copy of ${quote(original.path)}, which is one of several data directories of a cluster`;
     const advice = 'Open the original, or copy every data directory and pass all of the copies.';
     throw directoryError('RINGLET_DATADIR_FOREIGN', found.path, problem, advice);
   });
-  const sound = folders.filter(({ trouble }) => trouble === null).map((folder) => folder.path);
+  const sound = folders
+    .filter(({ trouble }) => trouble === null)
+    .map((directory) => directory.path);
   const home = [...looks.keys()].find((name) => sound.includes(name)) ?? latest.path;
   const apart = own.filter(
     (look) => sound.includes(look.path) && hasDiverged(look.file, latest.file),
@@ -134,13 +139,13 @@ export function locateNode(
   return { path, problem: trouble && `${quote(path)}: ${trouble.detail}` };
 }
 
-export function lookInto(folder: string): FolderLook {
-  if (hangsOnReads(folder))
-    return { path: folder, file: null, error: troubleError(folder, HANGING) };
+export function lookInto(directory: string): FolderLook {
+  if (hangsOnReads(directory))
+    return { path: directory, file: null, error: troubleError(directory, HANGING) };
   try {
-    return { path: folder, file: findCluster(folder), error: null };
+    return { path: directory, file: findCluster(directory), error: null };
   } catch (error) {
-    return { path: folder, file: null, error };
+    return { path: directory, file: null, error };
   }
 }
 
@@ -150,7 +155,7 @@ function chooseCluster(given: readonly FolderLook[]): string | null {
   const ranked = given
     .filter((look): look is ClusterLook => look.file !== null)
     .map((look) => {
-      const known = [look.path, ...look.file.folders.map((folder) => folder.path)];
+      const known = [look.path, ...look.file.folders.map((directory) => directory.path)];
       return { ...look, count: given.filter((other) => known.includes(other.path)).length };
     })
     .sort((one, other) => other.count - one.count);
@@ -244,13 +249,15 @@ export function isSameDirectory(one: string, other: string): boolean {
 
 /** The real path that a folder has, or would have if it was made. */
 export function realPathOf(name: string): string {
-  const folder = path.resolve(name);
-  if (hangsOnReads(folder)) return folder;
+  const directory = path.resolve(name);
+  if (hangsOnReads(directory)) return directory;
   try {
-    return fs.realpathSync(folder);
+    return fs.realpathSync(directory);
   } catch {
-    const parent = path.dirname(folder);
-    return parent === folder ? folder : path.join(realPathOf(parent), path.basename(folder));
+    const parent = path.dirname(directory);
+    return parent === directory
+      ? directory
+      : path.join(realPathOf(parent), path.basename(directory));
   }
 }
 
@@ -271,7 +278,7 @@ export interface ShapeOptions {
 
 /** All folders that the user has named. @param name The `dataDir`. */
 export function givenDirectories(name: string, { shape }: ShapeOptions): string[] {
-  return [name, ...shape.nodes.flatMap(({ folder }) => folder ?? [])];
+  return [name, ...shape.nodes.flatMap(({ folder: directory }) => directory ?? [])];
 }
 
 /**
@@ -333,11 +340,11 @@ function describeNodes(nodes: readonly NodeConfig[], hasDisks: boolean): string 
 }
 
 /** An option moves no files. Without this check the user would rely on a disk that has nothing. */
-function checkNodeDirectory(found: FoundCluster, { id, folder }: NodeConfig): void {
-  if (folder === undefined || found.cluster.members.every((member) => member.id !== id)) return;
+function checkNodeDirectory(found: FoundCluster, { id, folder: directory }: NodeConfig): void {
+  if (directory === undefined || found.cluster.members.every((member) => member.id !== id)) return;
   const present = locateNode(found, id);
-  if (present.problem !== null || isSameDirectory(present.path, folder)) return;
+  if (present.problem !== null || isSameDirectory(present.path, directory)) return;
   const problem = `node ${id} keeps its files in ${quote(present.path)}, and changing \`folder\` does not move them`;
   const advice = 'Pass the current directory. To move the node, use `cluster.plan().replace()`.';
-  throw directoryError('RINGLET_DATADIR_FOREIGN', folder, problem, advice);
+  throw directoryError('RINGLET_DATADIR_FOREIGN', directory, problem, advice);
 }

@@ -52,8 +52,10 @@ export function withNodes(
   known: readonly FoundDirectory[],
   nodes: readonly NodeConfig[],
 ): FoundDirectory[] {
-  const present = known.filter(({ trouble }) => trouble === null).map((folder) => folder.path);
-  const names = [...present, ...nodes.flatMap(({ folder }) => folder ?? [])];
+  const present = known
+    .filter(({ trouble }) => trouble === null)
+    .map((directory) => directory.path);
+  const names = [...present, ...nodes.flatMap(({ folder: directory }) => directory ?? [])];
   // If all directories are on one disk, the cluster is an experiment in which each stands for a disk.
   const devices = names.flatMap((name) => (hangsOnReads(name) ? [] : [devicesOf(name)]));
   const hasDevices = devices.some((one) => devices.some((other) => !shareDevice(one, other)));
@@ -85,12 +87,12 @@ function chooseDirectory(
   if (name === undefined) {
     const used = present.filter(({ nodes }) => nodes.length > 0);
     const byCount = used.toSorted((one, other) => one.nodes.length - other.nodes.length);
-    return byCount.find((folder) => folder.disk === disk) ?? byCount[0] ?? folders[0]!;
+    return byCount.find((directory) => directory.disk === disk) ?? byCount[0] ?? folders[0]!;
   }
-  const same = folders.find((folder) => isSameDirectory(folder.path, name));
+  const same = folders.find((directory) => isSameDirectory(directory.path, name));
   if (same !== undefined) return same;
   const outer = folders.find(
-    (folder) => isWithin(name, folder.path) || isWithin(folder.path, name),
+    (directory) => isWithin(name, directory.path) || isWithin(directory.path, name),
   );
   if (outer !== undefined && deviceNumberOf(outer.path) === deviceNumberOf(name)) {
     const problem = `this directory and ${quote(outer.path)} are nested on the same disk, so they would be lost together`;
@@ -98,7 +100,9 @@ function chooseDirectory(
     throw directoryError('RINGLET_DATADIR', name, problem, advice);
   }
   const devices = devicesOf(name);
-  const near = present.find((folder) => hasDevices && shareDevice(devicesOf(folder.path), devices));
+  const near = present.find(
+    (directory) => hasDevices && shareDevice(devicesOf(directory.path), devices),
+  );
   return newDirectoryInfo(name, disk ?? near?.disk ?? freeDisk(folders));
 }
 

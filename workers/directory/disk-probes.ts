@@ -33,38 +33,40 @@ const unreadable = new Set<string>();
  * Resolves when the disk of a directory accepts or rejects changes, and never rejects. Nothing is
  * changed: a frozen file system also blocks the removal of a directory that does not exist.
  */
-export function untilAnswering(folder: string): Promise<void> {
-  const remove = () => fs.promises.rmdir(path.join(folder, ABSENT_NAME));
-  return probe(writeProbes, folder, () => readProbes.get(folder)?.then(remove) ?? remove());
+export function untilAnswering(directory: string): Promise<void> {
+  const remove = () => fs.promises.rmdir(path.join(directory, ABSENT_NAME));
+  return probe(writeProbes, directory, () => readProbes.get(directory)?.then(remove) ?? remove());
 }
 
 /** Resolves when a read of the directory's `cluster.json` has succeeded or failed. It never rejects. */
-export function untilReadable(folder: string): Promise<void> {
-  return probe(readProbes, folder, () =>
-    fs.promises.readFile(path.join(folder, CLUSTER_FILE)).finally(() => unreadable.delete(folder)),
+export function untilReadable(directory: string): Promise<void> {
+  return probe(readProbes, directory, () =>
+    fs.promises
+      .readFile(path.join(directory, CLUSTER_FILE))
+      .finally(() => unreadable.delete(directory)),
   );
 }
 
 /** Probes a directory. If the read times out, {@link hangsOnReads} is true until it returns. */
-export async function probeReads(folder: string): Promise<void> {
-  if (unreadable.has(folder)) return;
-  const read = untilReadable(folder);
-  if ((await isHanging(read)) && readProbes.get(folder) === read) unreadable.add(folder);
+export async function probeReads(directory: string): Promise<void> {
+  if (unreadable.has(directory)) return;
+  const read = untilReadable(directory);
+  if ((await isHanging(read)) && readProbes.get(directory) === read) unreadable.add(directory);
 }
 
 /** True if a synchronous call on this absolute path is known to block. */
-export function hangsOnReads(folder: string): boolean {
-  return unreadable.has(folder);
+export function hangsOnReads(directory: string): boolean {
+  return unreadable.has(directory);
 }
 
 function probe(
   probes: Map<string, Promise<void>>,
-  folder: string,
+  directory: string,
   call: () => Promise<unknown>,
 ): Promise<void> {
-  const end = () => void probes.delete(folder);
-  const wait = probes.get(folder) ?? call().then(end, end);
-  probes.set(folder, wait);
+  const end = () => void probes.delete(directory);
+  const wait = probes.get(directory) ?? call().then(end, end);
+  probes.set(directory, wait);
   return wait;
 }
 

@@ -41,13 +41,14 @@ export interface HoldOptions extends LockOptions {
 
 /** `awaitDeparture` for all folders of a cluster. */
 export async function awaitDepartures(name: string, options: ShapeOptions): Promise<Departures> {
-  const given = givenDirectories(name, options).map((folder) => path.resolve(folder));
+  const given = givenDirectories(name, options).map((directory) => path.resolve(directory));
   await probeCluster(given);
-  const found = searchQuietly(given)?.folders.map((folder) => folder.path) ?? [];
-  const waits = [...new Set([...given, ...found])].map(async (folder) => {
+  const found = searchQuietly(given)?.folders.map((directory) => directory.path) ?? [];
+  const waits = [...new Set([...given, ...found])].map(async (directory) => {
     const hangs =
-      hangsOnReads(folder) || (found.includes(folder) && (await isHanging(untilAnswering(folder))));
-    return [folder, hangs ? 'hanging' : await awaitDeparture(folder)] as const;
+      hangsOnReads(directory) ||
+      (found.includes(directory) && (await isHanging(untilAnswering(directory))));
+    return [directory, hangs ? 'hanging' : await awaitDeparture(directory)] as const;
   });
   return new Map(await Promise.all(waits));
 }
@@ -73,8 +74,10 @@ export function holdCluster(
   const locks = new Locks(holdOptions);
   try {
     const given = name === null ? [] : givenDirectories(name, options);
-    for (const folder of given) checkName(folder);
-    const hasNodeDirectories = options.shape.nodes.some(({ folder }) => folder !== undefined);
+    for (const directory of given) checkName(directory);
+    const hasNodeDirectories = options.shape.nodes.some(
+      ({ folder: directory }) => directory !== undefined,
+    );
     const isSeveral = hasNodeDirectories || (searchQuietly(given)?.folders.length ?? 0) > 0;
     // A folder that has to be there is not created in the place of one that has gone.
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
@@ -108,14 +111,16 @@ function holdSeveral(
     seen.cluster.revision === 0 &&
     trouble?.status === 'missing' &&
     (mountPoint === null || !isUnmounted(path, mountPoint));
-  const folders = seen.folders.map((folder) =>
-    folder.trouble === null || isUnmade(folder) ? locks.tryToTake(folder.path) : folder.trouble,
+  const folders = seen.folders.map((directory) =>
+    directory.trouble === null || isUnmade(directory)
+      ? locks.tryToTake(directory.path)
+      : directory.trouble,
   );
   const { cluster } = findFittingCluster(name, options) ?? {};
   if (cluster?.revision !== seen.cluster.revision) throw changedError(name);
-  const held = folders.filter((folder) => 'path' in folder);
-  const first = folders[seen.folders.findIndex((folder) => folder.path === seen.home)];
-  const home = held.find((folder) => folder === first) ?? held[0];
+  const held = folders.filter((directory) => 'path' in directory);
+  const first = folders[seen.folders.findIndex((directory) => directory.path === seen.home)];
+  const home = held.find((directory) => directory === first) ?? held[0];
   if (home === undefined) throw troubleError(seen.folders[0]!.path, folders[0] as FolderTrouble);
   const entries = seen.folders.map(({ trouble: _, ...entry }, index) =>
     'path' in folders[index]! ? { ...entry, mountPoint: mountPointOf(entry.path) } : entry,
@@ -137,9 +142,9 @@ function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCl
     ...entry,
     nodes: nodes.filter((id) => id !== ''),
   }));
-  for (const folder of entries) checkUnused(folder.path);
-  const folders = entries.map((folder) => locks.take(folder.path));
-  if (searchCluster(entries.map((folder) => folder.path)) !== null) throw changedError(name);
+  for (const directory of entries) checkUnused(directory.path);
+  const folders = entries.map((directory) => locks.take(directory.path));
+  if (searchCluster(entries.map((directory) => directory.path)) !== null) throw changedError(name);
   const nodes = placed.map(({ id, weight }) => ({
     id,
     weight,
@@ -148,7 +153,7 @@ function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCl
   const shape: ClusterShape = { ...options.shape, nodes };
   const cluster = { ...newCluster(shape), folders: entries };
   for (const { id, path } of entries) writeCluster(path, { ...cluster, folderId: id });
-  const home = folders[layout.findIndex((folder) => folder.nodes.includes(''))]!;
+  const home = folders[layout.findIndex((directory) => directory.nodes.includes(''))]!;
   return { cluster, home, folders, isNew: true };
 }
 

@@ -39,7 +39,7 @@ export interface DirectoryContext {
   /** The ids of folders for which `hasDiverged` held when they were locked. */
   readonly diverged: Set<string>;
   /** Called when the trouble of a folder has changed. Resolves when nodes that cannot stay have stopped. */
-  onTrouble(folder: NodeDirectory): Promise<void>;
+  onTrouble(directory: NodeDirectory): Promise<void>;
   /** Called if another process has taken a folder. */
   onLost(): void;
 }
