@@ -30,15 +30,15 @@ export class CopiedStore {
   readonly logPath: string;
   /** The seed of the store's checksums. */
   readonly seed: number;
-  private readonly folder: string;
+  private readonly directory: string;
   private readonly clusterId: string;
   private readonly id: string;
 
-  constructor(folder: string, clusterId: string, id: string) {
-    this.folder = folder;
+  constructor(directory: string, clusterId: string, id: string) {
+    this.directory = directory;
     this.clusterId = clusterId;
     this.id = id;
-    this.files = storeFilesIn(folder, id);
+    this.files = storeFilesIn(directory, id);
     this.blocksPath = this.files.storePath + blocksSuffix;
     this.logPath = this.files.storePath + logSuffixes[0];
     this.seed = seedOf(clusterId, id);
@@ -50,7 +50,7 @@ export class CopiedStore {
 
   remove(): void {
     for (const name of storeFiles(this.id))
-      fs.rmSync(path.join(this.folder, name), { force: true });
+      fs.rmSync(path.join(this.directory, name), { force: true });
   }
 
   /**

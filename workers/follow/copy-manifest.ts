@@ -42,8 +42,8 @@ export function emptyManifest(clusterId: string): CopyManifest {
 }
 
 /** @returns `null` if it is missing or damaged */
-export function readManifest(folder: string): CopyManifest | null {
-  const file = path.join(folder, MANIFEST_FILE);
+export function readManifest(directory: string): CopyManifest | null {
+  const file = path.join(directory, MANIFEST_FILE);
   if (!fs.existsSync(file)) return null;
   const text = fs.readFileSync(file, 'utf8');
   try {
@@ -54,8 +54,8 @@ export function readManifest(folder: string): CopyManifest | null {
   }
 }
 
-export function writeManifest(folder: string, manifest: CopyManifest): void {
-  const file = path.join(folder, MANIFEST_FILE);
+export function writeManifest(directory: string, manifest: CopyManifest): void {
+  const file = path.join(directory, MANIFEST_FILE);
   const text = JSON.stringify({ format: MANIFEST_FORMAT, ...manifest });
   fs.rmSync(`${file}.new`, { force: true });
   createPrivateFile(`${file}.new`, `${text}\n`);

@@ -53,23 +53,23 @@ export class FollowTarget {
   private isLockLost = false;
 
   /**
-   * Locks a target, or makes one. @param folder As {@link resolveTarget} gives it.
+   * Locks a target, or makes one. @param directory As {@link resolveTarget} gives it.
    *
    * @throws {FollowingEnded} for a folder that must not be the target
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL
    */
-  static async open(folder: string, source: FollowedSource): Promise<FollowTarget> {
+  static async open(directory: string, source: FollowedSource): Promise<FollowTarget> {
     try {
-      checkTarget(folder, source);
+      checkTarget(directory, source);
     } catch (error) {
-      throw explainOrRefuse(folder, error);
+      throw explainOrRefuse(directory, error);
     }
-    const held = await hold(folder);
+    const held = await hold(directory);
     try {
       return new FollowTarget(held, source.cluster.clusterId);
     } catch (error) {
       held.close();
-      throw explainOrRefuse(folder, error);
+      throw explainOrRefuse(directory, error);
     }
   }
 
@@ -217,21 +217,22 @@ export function resolveTarget(name: string): string {
   return realPathOf(name);
 }
 
-function checkTarget(folder: string, source: FollowedSource): void {
-  const refuse = (problem: string, advice: string) => new FollowingEnded(folder, problem, advice);
+function checkTarget(directory: string, source: FollowedSource): void {
+  const refuse = (problem: string, advice: string) =>
+    new FollowingEnded(directory, problem, advice);
   for (const other of source.directories) {
-    if (isWithin(folder, other)) {
+    if (isWithin(directory, other)) {
       throw refuse(
         `it is inside the data directory ${quote(other)}, and would be lost with it`,
         'Choose a target outside the data directory.',
       );
     }
-    if (isWithin(other, folder)) {
+    if (isWithin(other, directory)) {
       throw refuse(`it contains the data directory ${quote(other)}`, OWN_TARGET);
     }
   }
-  const status = fs.statSync(folder, { throwIfNoEntry: false });
-  const names = status === undefined ? [] : listWithoutSystemEntries(folder);
+  const status = fs.statSync(directory, { throwIfNoEntry: false });
+  const names = status === undefined ? [] : listWithoutSystemEntries(directory);
   if (names.includes(LABEL_FILE)) return;
   if (names.some((name) => name === CLUSTER_FILE || name.endsWith('.db'))) {
     throw refuse('it is a data directory', OWN_TARGET);
@@ -255,14 +256,14 @@ function isWithin(inner: string, outer: string): boolean {
   return path.join(inner, path.sep).startsWith(path.join(outer, path.sep));
 }
 
-async function hold(folder: string): Promise<HeldDirectory> {
+async function hold(directory: string): Promise<HeldDirectory> {
   try {
-    return holdDirectory(folder, { departed: await awaitDeparture(folder) });
+    return holdDirectory(directory, { departed: await awaitDeparture(directory) });
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
-    const pid = findOwner(folder)?.pid ?? null;
+    const pid = findOwner(directory)?.pid ?? null;
     const advice = pid === null ? ONE_PER_TARGET : `${ONE_PER_TARGET} Its process ID is ${pid}.`;
-    throw new FollowingEnded(folder, 'another backup process is writing to it', advice);
+    throw new FollowingEnded(directory, 'another backup process is writing to it', advice);
   }
 }
 

@@ -48,11 +48,11 @@ export class FollowedSource {
   private readonly noteName: string;
   private written = { text: '', renewalMs: 0 };
 
-  /** @param folder, target Real paths. @throws {RingletError} RINGLET_DATADIR if no cluster is there */
-  constructor(folder: string, target: string) {
-    const found = searchCluster([folder]);
-    if (found === null) throw noClusterError(folder);
-    this.path = folder;
+  /** @param directory, target Real paths. @throws {RingletError} RINGLET_DATADIR if no cluster is there */
+  constructor(directory: string, target: string) {
+    const found = searchCluster([directory]);
+    if (found === null) throw noClusterError(directory);
+    this.path = directory;
     this.found = found;
     this.target = target;
     this.noteName = `${NOTE_PREFIX}${sha256(target).toString('hex', 0, 8)}.json`;
@@ -61,7 +61,7 @@ export class FollowedSource {
 
   /** All folders of the cluster, and first the one that the user has named. */
   get directories(): string[] {
-    return [...new Set([this.path, ...this.found.folders.map((folder) => folder.path)])];
+    return [...new Set([this.path, ...this.found.folders.map((directory) => directory.path)])];
   }
 
   /** The cluster, as it was last read. */
@@ -103,7 +103,7 @@ export class FollowedSource {
   get notePaths(): string[] {
     const present = this.cluster.members.filter(({ id }) => this.problemOf(id) === null);
     const directories = present.map(({ id }) => path.dirname(this.filesOf(id).markPath));
-    return [...new Set(directories)].map((folder) => path.join(folder, this.noteName));
+    return [...new Set(directories)].map((directory) => path.join(directory, this.noteName));
   }
 
   /** The note of an earlier follower with this target; `null` if there is none. */

@@ -79,17 +79,17 @@ export class Follower {
   private readonly doubted = new Set<FollowingCopy>();
 
   /**
-   * @param folder The real path of a data folder.
+   * @param directory The real path of a data folder.
    * @throws {FollowingEnded} as `FollowTarget.open`
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL, RINGLET_STORE_CORRUPT
    */
   static async open(
-    folder: string,
+    directory: string,
     target: string,
     onEvent: (event: FollowerEvent) => void,
   ): Promise<Follower> {
     const real = resolveTarget(target);
-    const source = new FollowedSource(folder, real);
+    const source = new FollowedSource(directory, real);
     return new Follower(source, await FollowTarget.open(real, source), onEvent);
   }
 
@@ -331,10 +331,10 @@ export class Follower {
   }
 
   /** Makes a backup of the shown moment. Call it between passes; later ones need not wait. @returns as `copyState` */
-  async saveState(folder: string, signal: AbortSignal): Promise<boolean> {
+  async saveState(directory: string, signal: AbortSignal): Promise<boolean> {
     this.isSaving = true;
     try {
-      return await copyState(this.target.shown!, folder, signal);
+      return await copyState(this.target.shown!, directory, signal);
     } finally {
       this.isSaving = false;
     }

@@ -42,9 +42,9 @@ export class FollowingCopy {
   /** Counts the changes other than rows that are added, so that a reader can tell that there was none. */
   changeCount = 0;
 
-  constructor(folder: string) {
-    this.path = folder;
-    this.manifest = readManifest(folder);
+  constructor(directory: string) {
+    this.path = directory;
+    this.manifest = readManifest(directory);
   }
 
   get nodes(): readonly CopiedNode[] {
@@ -90,11 +90,11 @@ export class FollowingCopy {
       else this.forget(node.id);
     }
     const kept = this.nodes.flatMap(({ id }) => Object.values(this.storeOf(id).files));
-    for (const folder of [this.path, path.join(this.path, MARKS_DIRECTORY)]) {
-      for (const name of fs.readdirSync(folder)) {
+    for (const directory of [this.path, path.join(this.path, MARKS_DIRECTORY)]) {
+      for (const name of fs.readdirSync(directory)) {
         const owner = /^.+\.(db|mark)/.exec(name)?.[0];
-        if (owner === undefined || kept.includes(path.join(folder, owner))) continue;
-        fs.rmSync(path.join(folder, name));
+        if (owner === undefined || kept.includes(path.join(directory, owner))) continue;
+        fs.rmSync(path.join(directory, name));
       }
     }
   }
@@ -210,14 +210,14 @@ export class FollowingCopy {
  *
  * @returns `null` if the folder is no follower's copy, or was opened already
  */
-export async function holdFollowingCopy(folder: string): Promise<Lock | null> {
-  const copy = new FollowingCopy(folder);
+export async function holdFollowingCopy(directory: string): Promise<Lock | null> {
+  const copy = new FollowingCopy(directory);
   if (copy.manifest === null || copy.judge() === 'opened') return null;
-  const lock = tryLock(folder, null);
+  const lock = tryLock(directory, null);
   if (lock !== null) return lock;
   await hostTime.sleep(TURN_MS);
   // A copy on a disk that takes no writes cannot be locked, and has no follower.
-  return tryLock(folder, null) ?? { close: () => {} };
+  return tryLock(directory, null) ?? { close: () => {} };
 }
 
 interface FollowedLog {
@@ -265,23 +265,23 @@ function readOn({ tail, appender }: FollowedLog): boolean {
  * Makes a backup of the moment that a follower's copy has, while the follower goes on. Its store files
  * stay as they are meanwhile, and its logs only grow.
  *
- * @param folder A new folder, whose parent is there.
+ * @param directory A new folder, whose parent is there.
  * @returns `false` if the copy was changed in another way meanwhile
  */
 export async function copyState(
   copy: FollowingCopy,
-  folder: string,
+  directory: string,
   signal?: AbortSignal,
 ): Promise<boolean> {
   const { changeCount } = copy;
   const { clusterId, nodes, absentIds } = copy.manifest!;
   const cluster = findCluster(copy.path)!;
-  createPrivateDirectory(folder);
-  createMarksDirectory(folder);
+  createPrivateDirectory(directory);
+  createMarksDirectory(directory);
   const isSame = () => copy.changeCount === changeCount && copy.judge() === 'sound';
   try {
     for (const node of nodes) {
-      const [from, to] = [copy.storeOf(node.id), new CopiedStore(folder, clusterId, node.id)];
+      const [from, to] = [copy.storeOf(node.id), new CopiedStore(directory, clusterId, node.id)];
       signal?.throwIfAborted();
       await copyFile(from.files.storePath, to.files.storePath);
       if (from.blockBytes > 0) await copyFile(from.blocksPath, to.blocksPath);
@@ -293,8 +293,8 @@ export async function copyState(
     if (isSame()) throw error;
   }
   if (!isSame()) return false;
-  syncDirectory(path.join(folder, MARKS_DIRECTORY));
-  writeCluster(folder, asCopy(cluster));
+  syncDirectory(path.join(directory, MARKS_DIRECTORY));
+  writeCluster(directory, asCopy(cluster));
   return true;
 }
 

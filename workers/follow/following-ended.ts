@@ -5,12 +5,12 @@ import { explainError } from '../directory/directory-error.ts';
 export class FollowingEnded extends Error {
   override readonly name = 'FollowingEnded';
 
-  constructor(folder: string, problem: string, advice: string) {
-    super(`The continuous backup cannot use ${quote(folder)}: ${problem}. ${advice}`);
+  constructor(directory: string, problem: string, advice: string) {
+    super(`The continuous backup cannot use ${quote(directory)}: ${problem}. ${advice}`);
   }
 }
 
 /** As `explainError`, which would take a {@link FollowingEnded} for an error of the system. */
-export function explainOrRefuse(folder: string, error: unknown): Error {
-  return error instanceof FollowingEnded ? error : explainError(folder, error);
+export function explainOrRefuse(directory: string, error: unknown): Error {
+  return error instanceof FollowingEnded ? error : explainError(directory, error);
 }
