@@ -52,7 +52,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
   const departures = await awaitDepartures(name, options);
   const directory = openDataDirectory(name, options, { departures });
-  const { directories, notes } = directory;
+  const { directories, progressRegistry } = directory;
   try {
     if (directories.cluster.revision !== cluster.revision) {
       throw directoryError(
@@ -69,7 +69,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
     for (const [id, folder] of moves) await moveNode(directory, id, folder);
     for (const id of lost) {
       await directories.recreateDirectoryOf(id, moves.has(id));
-      notes.forget(id);
+      progressRegistry.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
       // Without its mark a store opens with what it has left.
       const folder = directories.pathOf(id);

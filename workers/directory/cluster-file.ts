@@ -48,7 +48,7 @@ export interface ClusterMembers {
 }
 
 /** A node that has started. If its files are missing, it is lost and not new. */
-export interface StartedNote extends StoreNote {
+export interface ProgressEntry extends StoreNote {
   readonly id: string;
 }
 
@@ -76,7 +76,7 @@ interface ClusterHistory {
   readonly revision: number;
   /** The time of that change; 0 if it is not known. */
   readonly savedMs: number;
-  readonly started: readonly StartedNote[];
+  readonly started: readonly ProgressEntry[];
   /** Empty if all nodes are in the folder of this file. */
   readonly folders: readonly DirectoryInfo[];
   /** The one of {@link folders} that has this file. */
@@ -182,17 +182,17 @@ export function newCluster(shape: ClusterShape): ClusterFile {
 
 /** The `cluster.json` of a copy, which has all nodes in one folder and may be older than their notes. */
 export function asCopy(cluster: ClusterFile): ClusterFile {
-  const started = cluster.started.map(({ id }) => startedNote(id));
+  const started = cluster.started.map(({ id }) => newProgressEntry(id));
   return { ...cluster, started, folders: [], folderId: null };
 }
 
 /** `null` if the node has never started. */
-export function noteOf({ started }: ClusterFile, nodeId: string): StartedNote | null {
+export function progressEntryOf({ started }: ClusterFile, nodeId: string): ProgressEntry | null {
   return started.find(({ id }) => id === nodeId) ?? null;
 }
 
 /** The note of a node of which only the start is known. */
-export function startedNote(id: string): StartedNote {
+export function newProgressEntry(id: string): ProgressEntry {
   return { id, commitNumber: 0, incarnations: [] };
 }
 
@@ -274,7 +274,7 @@ function readCluster(file: string): ClusterFile {
   return {
     ...read,
     ...NO_HISTORY,
-    started: hasRun ? members.map(({ id }) => startedNote(id)) : [],
+    started: hasRun ? members.map(({ id }) => newProgressEntry(id)) : [],
   };
 }
 

@@ -19,7 +19,7 @@ import {
   type ClusterShape,
   type DirectoryInfo,
   findCluster,
-  noteOf,
+  progressEntryOf,
 } from './cluster-file.ts';
 import { directoryError, noClusterError, troubleError } from './directory-error.ts';
 import { CLUSTER_FILE, storePathIn } from './directory-names.ts';
@@ -197,7 +197,8 @@ function checkNotGivenUp(given: readonly ClusterLook[], latest: ClusterLook): vo
 /** True if the folder with this file has gone on alone, and `latest` does not know how far. */
 export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
   const { disk, nodes = [] } = file.folders.find(({ id }) => id === file.folderId) ?? {};
-  const commitOf = (cluster: ClusterFile, id: string) => noteOf(cluster, id)?.commitNumber ?? 0;
+  const commitOf = (cluster: ClusterFile, id: string) =>
+    progressEntryOf(cluster, id)?.commitNumber ?? 0;
   const known = latest.cover.alone.map(({ sinceMs }) => sinceMs);
   const alone = file.cover.alone.find((one) => one.disk === disk && !known.includes(one.sinceMs));
   return alone !== undefined && nodes.some((id) => commitOf(file, id) >= commitOf(latest, id));

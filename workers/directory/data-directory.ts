@@ -26,9 +26,9 @@ import {
   type ClusterMembers,
   type ClusterShape,
   newCluster,
-  noteOf,
-  type StartedNote,
-  startedNote,
+  newProgressEntry,
+  type ProgressEntry,
+  progressEntryOf,
   writeCluster,
 } from './cluster-file.ts';
 import type { ShapeOptions } from './cluster-search.ts';
@@ -65,7 +65,7 @@ export interface DataDirectory {
   /** Identifies the boot of the machine: see {@link readBootId}. */
   readonly bootId: string;
   readonly directories: ClusterDirectories;
-  readonly notes: StartedNotes;
+  readonly progressRegistry: ProgressRegistry;
   /** @throws {RingletError} RINGLET_NODE_ID */
   filesOf(nodeId: string): StoreFiles;
   /**
@@ -148,7 +148,7 @@ function directoryOf(
 ): DataDirectory {
   const { clusterId, seed, partitions, nodes, replicationFactor } = cluster;
   const { members, nextAddress, membership } = cluster;
-  const notes = new StartedNotes(directories, isTemporary);
+  const progressRegistry = new ProgressRegistry(directories, isTemporary);
   return {
     path: home.path,
     clusterId,
@@ -157,17 +157,17 @@ function directoryOf(
     isNew,
     bootId: readBootId(),
     directories,
-    notes,
+    progressRegistry,
     filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
     saveMembers: (present) => directories.change(present),
     beginCopy: (name) => beginCopy(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
-      notes.forget(nodeId);
+      progressRegistry.forget(nodeId);
       if (directories.isUsable(nodeId)) removeFiles(directories.pathOf(nodeId), nodeId);
     },
     setAside(nodeId) {
-      notes.forget(nodeId);
+      progressRegistry.forget(nodeId);
       if (directories.isUsable(nodeId)) setAsideFiles(directories.pathOf(nodeId), nodeId);
     },
     close: () => directories.close(),
@@ -292,7 +292,7 @@ interface NodeProgress {
  * The notes in `cluster.json` of which nodes have started. With several folders they also say how
  * far each node had got, so that the other folders show when one was set back as a whole.
  */
-class StartedNotes {
+class ProgressRegistry {
   private readonly directories: ClusterDirectories;
   private readonly isTemporary: boolean;
 
@@ -303,21 +303,21 @@ class StartedNotes {
   }
 
   /** `null` if the node has never started. */
-  of(nodeId: string): StartedNote | null {
-    return noteOf(this.directories.cluster, nodeId);
+  of(nodeId: string): ProgressEntry | null {
+    return progressEntryOf(this.directories.cluster, nodeId);
   }
 
   /** Nothing is written if there is nothing new. On a full disk the next change of the file saves it. */
   note(nodes: readonly NodeProgress[]): void {
     const { started } = this.directories.cluster;
     const notes = new Map(started.map((note) => [note.id, note]));
-    for (const node of nodes) notes.set(node.id, this.nextNote(node));
+    for (const node of nodes) notes.set(node.id, this.nextEntry(node));
     if ([...notes.values()].some((note, at) => note !== started[at]))
       this.save([...notes.values()]);
   }
 
-  private nextNote({ id, progress }: NodeProgress): StartedNote {
-    const note = this.of(id) ?? startedNote(id);
+  private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
+    const note = this.of(id) ?? newProgressEntry(id);
     // A single folder would be set back together with its notes.
     if (progress === null || !this.directories.areSeveral) return note;
     const { incarnation, commitNumber } = progress;
@@ -331,7 +331,7 @@ class StartedNotes {
     this.save(this.directories.cluster.started.filter(({ id }) => id !== nodeId));
   }
 
-  private save(started: readonly StartedNote[]): void {
+  private save(started: readonly ProgressEntry[]): void {
     const { directories } = this;
     if (this.isTemporary) directories.cluster = { ...directories.cluster, started };
     else directories.changeIfPossible({ started });

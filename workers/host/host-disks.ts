@@ -26,7 +26,7 @@ import { isEnd, type Thread } from './thread-fleet.ts';
 const LOOK_MS = 500;
 
 /** Between two notes of progress. Each is a sync on every disk. If a folder is set back by less, only the other nodes notice. */
-const NOTE_MS = 5000;
+const SAVE_PROGRESS_MS = 5000;
 
 /** A closing cluster gives a disk this long to catch up. Programs that run only briefly would never be on two again. */
 const CATCH_UP_MS_MAX = 6000;
@@ -47,7 +47,7 @@ export class HostDisks {
   private isLookDue = false;
   /** The threads that have been asked about their nodes, and have not answered yet. */
   private readonly asked = new Set<Thread>();
-  private notedMs = hostTime.nowMs;
+  private progressSavedMs = hostTime.nowMs;
   /** The node of the last event about one disk; `null` once all was on two again. */
   private told: ActorAddress | null = null;
   /** True if all nodes have caught up since that event, but their directories share a disk. */
@@ -103,7 +103,7 @@ export class HostDisks {
       if (!isAwaited || hostTime.nowMs >= endMs) break;
       await hostTime.sleep(CATCH_UP_PAUSE_MS);
     }
-    supervisor.noteProgress();
+    supervisor.saveProgress();
     await directory.directories.saved();
   }
 
@@ -123,11 +123,11 @@ export class HostDisks {
     const { directory, threads, supervisor, phase } = this.options;
     if (phase.current !== 'open') return;
     this.timer = setTimeout(this.onTimer, LOOK_MS).unref();
-    const isDue = hostTime.nowMs >= this.notedMs + NOTE_MS;
-    if (isDue) this.notedMs = hostTime.nowMs;
+    const isDue = hostTime.nowMs >= this.progressSavedMs + SAVE_PROGRESS_MS;
+    if (isDue) this.progressSavedMs = hostTime.nowMs;
     // A thread may be silent because a disk hangs, and a write shows which.
     if (isDue && this.asked.size > 0) directory.directories.changeIfPossible({});
-    else if (isDue) supervisor.noteProgress();
+    else if (isDue) supervisor.saveProgress();
     void directory.directories.saved();
     for (const thread of threads.running) void this.ask(thread).then(() => this.look());
   };

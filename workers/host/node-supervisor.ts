@@ -135,8 +135,8 @@ export class NodeSupervisor {
     node.lastState = state;
     // The nodes that start with the cluster are noted together.
     if (phase.current === 'open') {
-      const isFirst = directory.notes.of(node.id) === null;
-      this.noteProgress([node]);
+      const isFirst = directory.progressRegistry.of(node.id) === null;
+      this.saveProgress([node]);
       if (isFirst) await directory.directories.saved();
       this.checkLife(node, life);
     }
@@ -161,10 +161,12 @@ export class NodeSupervisor {
   }
 
   /** Notes in `cluster.json` that nodes have started, and how far they have got. @param nodes By default all that are up. */
-  noteProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
+  saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
     const { config, directory } = this.options;
     if (config.durability === 'memory') return;
-    directory.notes.note(nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })));
+    directory.progressRegistry.note(
+      nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
+    );
   }
 
   private get runningNodes(): HostedNode[] {
@@ -185,7 +187,7 @@ export class NodeSupervisor {
       address,
       id,
       ...directory.filesOf(id),
-      note: directory.notes.of(id),
+      note: directory.progressRegistry.of(id),
       durability: config.durability,
       writesDirectly: false,
       ...storeSettings,

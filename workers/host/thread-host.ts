@@ -209,7 +209,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       start: (address, peers) => this.supervisor.start(address, peers),
     });
     if (this.openError !== null) throw this.openError;
-    this.supervisor.noteProgress();
+    this.supervisor.saveProgress();
     if (config.dataDir !== null) directory.directories.renewFile();
     this.phase.current = 'open';
     const known = started.flatMap((node) => ('ring' in node ? [node.ring] : []));

@@ -25,7 +25,7 @@ import {
   type StoreNote,
 } from '../../lib/core/store/opening.ts';
 import { spaceNames } from '../../lib/core/store/place.ts';
-import { type ClusterFile, findSpare, noteOf, ringOf } from '../directory/cluster-file.ts';
+import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import {
   type FoundCluster,
   type FoundDirectory,
@@ -242,7 +242,7 @@ async function inspectStore(
   node: SurveyedNode,
   signal: AbortSignal,
 ): Promise<StoreReport> {
-  const note = survey.cluster && noteOf(survey.cluster, node.id);
+  const note = survey.cluster && progressEntryOf(survey.cluster, node.id);
   const judge = (report: OpenReport) => refuseAsOpened(report, copy.mark, survey);
   if (copy.fileBytes === null) {
     const report = judgeMissing(copy.mark, hasCompanion(source), note);
@@ -402,7 +402,7 @@ function hasLoss(
   { id, mark, opening, session, fileBytes }: NodeReport,
   cluster: ClusterFile,
 ): boolean {
-  if (mark === null) return fileBytes === null && noteOf(cluster, id) !== null;
+  if (mark === null) return fileBytes === null && progressEntryOf(cluster, id) !== null;
   if (opening.status === 'quarantined') return true;
   const isGranted =
     session !== null && !session.isClean && !session.isSameBoot && session.durability !== 'full';
