@@ -18,7 +18,6 @@ import {
   removeFiles,
   setAsideFiles,
 } from './data-directory.ts';
-import { awaitDeparture } from './departure.ts';
 import { attempt, directoryError, explainError, troubleError } from './directory-error.ts';
 import {
   CLUSTER_FILE,
@@ -28,7 +27,8 @@ import {
   syncNames,
 } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
-import { awaitDepartures } from './hold-cluster.ts';
+import { awaitOwnerExits } from './hold-cluster.ts';
+import { awaitOwnerExit } from './owner-exit.ts';
 
 interface Acceptance {
   /** As it was found before the user was asked. */
@@ -50,8 +50,8 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
     await whileHeld(name, (directory) => writeCluster(directory, cluster));
   }
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
-  const departures = await awaitDepartures(name, options);
-  const directory = openDataDirectory(name, options, { departures });
+  const exitedOwners = await awaitOwnerExits(name, options);
+  const directory = openDataDirectory(name, options, { exitedOwners });
   const { directories, progressRegistry } = directory;
   try {
     if (directories.cluster.revision !== cluster.revision) {
@@ -86,7 +86,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
 }
 
 async function whileHeld(name: string, work: (directory: string) => void): Promise<void> {
-  const held = holdDirectory(name, { departed: await awaitDeparture(path.resolve(name)) });
+  const held = holdDirectory(name, { exitedOwner: await awaitOwnerExit(path.resolve(name)) });
   try {
     attempt(name, () => work(held.path));
   } finally {

@@ -12,7 +12,7 @@
  *    this process, which cover its other threads.
  * 4. The owner takes the system's lock again soon after it was lost. Nobody sees whether a process of
  *    another container runs, so whoever finds the name of one watches for longer than that takes
- *    (see `workers/directory/departure.ts`, also for a lock file that was deleted).
+ *    (see `workers/directory/owner-exit.ts`, also for a lock file that was deleted).
  *
  * Invariants:
  * 1. A process that was killed leaves nothing behind that somebody would have to remove.
@@ -32,7 +32,7 @@ import {
   isOwner,
   isOwnName,
   isSameOwner,
-  mayBeElsewhere,
+  mayBeInOtherContainer,
   readCopy,
   readOwner,
   removeOwner,
@@ -57,8 +57,8 @@ export const CHECK_MS = 500;
 
 /** How a folder is locked. */
 export interface LockOptions {
-  /** What `awaitDeparture` has found. */
-  readonly departed?: Owner | null;
+  /** What `awaitOwnerExit` has found. */
+  readonly exitedOwner?: Owner | null;
   /** What others find with {@link findSharing}. @default 'no' */
   readonly sharing?: Sharing;
 }
@@ -253,7 +253,7 @@ function openLocked(
   identity: FileIdentity,
   options: LockOptions,
 ): Database.Database {
-  const { departed = null, sharing = 'no' } = options;
+  const { exitedOwner = null, sharing = 'no' } = options;
   const database = new Database(file, { fileMustExist: true, timeout: BRIEF_LOCK_MS });
   try {
     // The content need not survive the process, and a journal would need space on the disk.
@@ -261,7 +261,7 @@ function openLocked(
     database.pragma('journal_mode = MEMORY');
     begin(database, directory, identity);
     const last = readOwner(database);
-    if (last !== null && isThere(last, identity, departed)) {
+    if (last !== null && isThere(last, identity, exitedOwner)) {
       throw lockedBy(directory, last, identity);
     }
     writeOwner(database, identity, sharing);
@@ -274,9 +274,9 @@ function openLocked(
 }
 
 /** True if the named process has the folder, or may have it in another container. */
-function isThere(last: Owner, identity: FileIdentity, departed: Owner | null): boolean {
+function isThere(last: Owner, identity: FileIdentity, exitedOwner: Owner | null): boolean {
   if (isOwner(last, identity)) return true;
-  return mayBeElsewhere(last, identity) && !isSameOwner(last, departed);
+  return mayBeInOtherContainer(last, identity) && !isSameOwner(last, exitedOwner);
 }
 
 /** Takes the operating system's lock. */
@@ -326,13 +326,14 @@ export function lockedError(directory: string, who: string): RingletError {
  * Takes the lock of a folder that this process does not have open, without writing a name. `null`
  * if it cannot be had.
  *
- * @param departed What `awaitDeparture` has found.
+ * @param exitedOwner What `awaitOwnerExit` has found.
  */
-export function tryLock(directory: string, departed: Owner | null): Lock | null {
+export function tryLock(directory: string, exitedOwner: Owner | null): Lock | null {
   const file = path.join(directory, LOCK_FILE);
   const { lock } = tryFile(file);
   const last = lock === null ? null : readOwner(lock);
-  if (last === null || !isThere(last, fs.statSync(file, { bigint: true }), departed)) return lock;
+  if (last === null || !isThere(last, fs.statSync(file, { bigint: true }), exitedOwner))
+    return lock;
   lock!.close();
   return null;
 }

@@ -16,10 +16,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import { isRunning, startTicksOf } from '../system/processes.ts';
-import { awaitDeparture } from './departure.ts';
 import { attempt } from './directory-error.ts';
 import { type HeldDirectory, type LockOptions, lockDirectory, tryLock } from './directory-lock.ts';
 import { checkClusterLinks, LOCK_FILE, prepareDirectory } from './directory-names.ts';
+import { awaitOwnerExit } from './owner-exit.ts';
 import { removeSocket } from './socket-path.ts';
 
 /** The prefix of the names of temporary folders. */
@@ -200,7 +200,7 @@ async function removeIfAbandoned(directory: string): Promise<boolean> {
   const lockFile = path.join(directory, LOCK_FILE);
   // Windows does not remove a file that is open, so there the lock file has to go after the lock.
   const isWindows = process.platform === 'win32';
-  const lock = tryLock(directory, await awaitDeparture(directory, true));
+  const lock = tryLock(directory, await awaitOwnerExit(directory, true));
   if (lock === null) return false;
   try {
     // A process may have opened the folder by its name and closed it again, which removes the

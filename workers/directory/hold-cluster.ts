@@ -20,7 +20,6 @@ import {
   type ShapeOptions,
   searchCluster,
 } from './cluster-search.ts';
-import { awaitDeparture } from './departure.ts';
 import { isUnmounted, mountPointOf } from './devices.ts';
 import { directoryError, troubleError } from './directory-error.ts';
 import { withNodes } from './directory-layout.ts';
@@ -30,17 +29,18 @@ import { HANGING, hangsOnReads, isHanging, untilAnswering } from './disk-probes.
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
 import { troubleBy } from './node-directory.ts';
 import type { Owner } from './owner.ts';
+import { awaitOwnerExit } from './owner-exit.ts';
 
 /** The owners that have gone, by the paths of their folders. A folder whose disk hangs is not locked. */
-type Departures = ReadonlyMap<string, Owner | null | 'hanging'>;
+type ExitedOwners = ReadonlyMap<string, Owner | null | 'hanging'>;
 
 export interface HoldOptions extends LockOptions {
-  /** The result of {@link awaitDepartures}, in the place of `departed`. */
-  readonly departures?: Departures;
+  /** The result of {@link awaitOwnerExits}, in the place of `exitedOwner`. */
+  readonly exitedOwners?: ExitedOwners;
 }
 
-/** `awaitDeparture` for all folders of a cluster. */
-export async function awaitDepartures(name: string, options: ShapeOptions): Promise<Departures> {
+/** `awaitOwnerExit` for all folders of a cluster. */
+export async function awaitOwnerExits(name: string, options: ShapeOptions): Promise<ExitedOwners> {
   const given = givenDirectories(name, options).map((directory) => path.resolve(directory));
   await probeCluster(given);
   const found = searchQuietly(given)?.folders.map((directory) => directory.path) ?? [];
@@ -48,7 +48,7 @@ export async function awaitDepartures(name: string, options: ShapeOptions): Prom
     const hangs =
       hangsOnReads(directory) ||
       (found.includes(directory) && (await isHanging(untilAnswering(directory))));
-    return [directory, hangs ? 'hanging' : await awaitDeparture(directory)] as const;
+    return [directory, hangs ? 'hanging' : await awaitOwnerExit(directory)] as const;
   });
   return new Map(await Promise.all(waits));
 }
@@ -176,10 +176,10 @@ class Locks {
   }
 
   take(name: string): HeldDirectory {
-    const { departures, ...options } = this.options;
-    const departed = departures?.get(path.resolve(name)) ?? options.departed ?? null;
-    if (departed === 'hanging') throw troubleError(name, HANGING);
-    this.held.push(holdDirectory(name, { ...options, departed }));
+    const { exitedOwners, ...options } = this.options;
+    const exitedOwner = exitedOwners?.get(path.resolve(name)) ?? options.exitedOwner ?? null;
+    if (exitedOwner === 'hanging') throw troubleError(name, HANGING);
+    this.held.push(holdDirectory(name, { ...options, exitedOwner }));
     return this.held.at(-1)!;
   }
 
@@ -190,7 +190,7 @@ class Locks {
 
   /** @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR_LINK */
   tryToTake(name: string): HeldDirectory | FolderTrouble {
-    if (this.options.departures?.get(name) === 'hanging') return HANGING;
+    if (this.options.exitedOwners?.get(name) === 'hanging') return HANGING;
     try {
       return this.take(name);
     } catch (error) {

@@ -136,7 +136,7 @@ function hashOf(...parts: readonly unknown[]): number {
  * True if the named process may run in another container, or on another machine, where nobody sees it from here. One
  * of this container would be seen.
  */
-export function mayBeElsewhere(owner: Owner, identity: FileIdentity): boolean {
+export function mayBeInOtherContainer(owner: Owner, identity: FileIdentity): boolean {
   const { container, file } = owner;
   return container !== null && container !== containerOf() && file === nameOf(identity);
 }

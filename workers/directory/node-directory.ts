@@ -17,7 +17,6 @@ import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
 import { hasDiverged, lookInto, MISSING, troubleOf } from './cluster-search.ts';
-import { awaitDeparture } from './departure.ts';
 import { devicesOf } from './devices.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import {
@@ -28,6 +27,7 @@ import {
 } from './directory-names.ts';
 import { HANGING, isHanging, untilAnswering, untilReadable } from './disk-probes.ts';
 import { holdDirectory } from './held-directory.ts';
+import { awaitOwnerExit } from './owner-exit.ts';
 
 /** A disk with less room counts as full: a node's log grows by as much. */
 const ROOM_BYTES_MIN = 1024 * 1024;
@@ -156,10 +156,10 @@ export class NodeDirectory {
     // Stores without a `cluster.json` may be anybody's, unless this very folder has held ours.
     if (look.file === null && !isSameFile(identity, this.identity)) return MISSING;
     await fs.promises.access(entry.path, fs.constants.W_OK);
-    const departed = await awaitDeparture(entry.path, true);
+    const exitedOwner = await awaitOwnerExit(entry.path, true);
     // The disk may have been unmounted meanwhile, and a folder that is locked is made if it is missing.
     if (this.isClosed || !isSameFile(fs.statSync(entry.path), identity)) return MISSING;
-    this.take(holdDirectory(entry.path, { ...owner.lockOptions, departed }));
+    this.take(holdDirectory(entry.path, { ...owner.lockOptions, exitedOwner }));
     if (look.file !== null && hasDiverged(look.file, owner.cluster)) owner.diverged.add(this.id);
     checkNodeLinks(this.path, entry.nodes);
     createMarksDirectory(this.path);

@@ -13,10 +13,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
 import { realPathOf } from '../directory/cluster-search.ts';
-import { awaitDeparture } from '../directory/departure.ts';
 import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
 import { CLUSTER_FILE, checkName } from '../directory/directory-names.ts';
 import { holdDirectory } from '../directory/held-directory.ts';
+import { awaitOwnerExit } from '../directory/owner-exit.ts';
 import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';
 import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';
@@ -258,7 +258,7 @@ function isWithin(inner: string, outer: string): boolean {
 
 async function hold(directory: string): Promise<HeldDirectory> {
   try {
-    return holdDirectory(directory, { departed: await awaitDeparture(directory) });
+    return holdDirectory(directory, { exitedOwner: await awaitOwnerExit(directory) });
   } catch (error) {
     if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
     const pid = findOwner(directory)?.pid ?? null;

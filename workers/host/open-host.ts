@@ -28,7 +28,7 @@ import {
   openMissingDirectory,
 } from '../directory/data-directory.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
-import { awaitDepartures } from '../directory/hold-cluster.ts';
+import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';
@@ -227,8 +227,8 @@ async function openWhenFree(
   for (;;) {
     try {
       if (dataDir === null) return openDataDirectory(null, options);
-      const departures = await awaitDepartures(dataDir, options);
-      return openDataDirectory(dataDir, options, { departures });
+      const exitedOwners = await awaitOwnerExits(dataDir, options);
+      return openDataDirectory(dataDir, options, { exitedOwners });
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
       if (hostTime.nowMs >= endMs) throw isLink(dataDir) ? linkError(error) : error;

@@ -6,7 +6,7 @@ import { openItems } from '../../lib/api/map/open-items.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { messageOf, quote } from '../../lib/core/errors.ts';
 import { type DataDirectory, openDataDirectory } from '../directory/data-directory.ts';
-import { awaitDepartures } from '../directory/hold-cluster.ts';
+import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import { watchForIdleness } from '../host/forgotten-close.ts';
 import { environmentOf, type StartedHost, shapeOptionsOf, startHost } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
@@ -81,12 +81,12 @@ export class OwnHost {
     clusterId: string | null,
   ): Promise<OwnHost> {
     const wanted = { ...shapeOptionsOf(options), clusterId };
-    const departures = openings.has(directory)
+    const exitedOwners = openings.has(directory)
       ? new Map()
-      : await awaitDepartures(directory, wanted);
+      : await awaitOwnerExits(directory, wanted);
     let opening = openings.get(directory);
     if (opening === undefined) {
-      const folder = openDataDirectory(directory, wanted, { departures, sharing: 'yes' });
+      const folder = openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
       const users = { count: 0 };
       opening = { own: OwnHost.start(directory, folder, options, users), users };
       openings.set(directory, opening);

@@ -97,8 +97,8 @@ test('a suspended process keeps its folder although its socket and its lock are 
   t.false(fs.existsSync(path.join(dataDir, LOCK_FILE)));
   if (hasContainers()) {
     // From there the process cannot be seen.
-    const { href } = new URL('../../../workers/directory/departure.ts', import.meta.url);
-    const program = `(await import('${href}')).awaitDeparture(${JSON.stringify(dataDir)})`;
+    const { href } = new URL('../../../workers/directory/owner-exit.ts', import.meta.url);
+    const program = `(await import('${href}')).awaitOwnerExit(${JSON.stringify(dataDir)})`;
     const command = [...inContainer, process.execPath, '--input-type=module', '--eval', program];
     await t.throwsAsync(promisify(execFile)(command[0]!, command.slice(1)), {
       message: /locked by another process/,

@@ -12,8 +12,8 @@ import { createInterface } from 'node:readline';
 import { Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { awaitDeparture } from '../../../workers/directory/departure.ts';
 import { findOwner, lockDirectory, noteOpen } from '../../../workers/directory/directory-lock.ts';
+import { awaitOwnerExit } from '../../../workers/directory/owner-exit.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
@@ -102,17 +102,17 @@ containerTest(
       inContainer,
     );
     t.throws(() => lockDirectory(directory), { ...locked, message: /in another container/ });
-    const departed = await awaitDeparture(directory);
+    const departed = await awaitOwnerExit(directory);
     t.is(departed, null);
     // By now it has locked the folder again.
-    t.throws(() => lockDirectory(directory, { departed }), locked);
+    t.throws(() => lockDirectory(directory, { exitedOwner: departed }), locked);
     await kill(owner);
     // Nobody sees that it has gone. So it takes a while, and then the folder is free.
     // The process in the container ends a little later than the one that has started it.
-    const gone = await askUntil(() => awaitDeparture(directory));
+    const gone = await askUntil(() => awaitOwnerExit(directory));
     t.like(gone, { pid: 1 });
-    t.notThrows(() => lockDirectory(directory, { departed: gone }).close());
-    t.is(await awaitDeparture(directory), null);
+    t.notThrows(() => lockDirectory(directory, { exitedOwner: gone }).close());
+    t.is(await awaitOwnerExit(directory), null);
   },
 );
 
@@ -147,12 +147,12 @@ linuxTest('a process that has a store open keeps a folder without a lock file', 
   const directory = fs.realpathSync(temporaryFolder(t));
   const log = JSON.stringify(path.join(directory, 'a.db-wal'));
   const owner = await runProcess(t, `fs.openSync(${log}, 'w');`);
-  await t.throwsAsync(awaitDeparture(directory), {
+  await t.throwsAsync(awaitOwnerExit(directory), {
     ...locked,
     message: new RegExp(`process ${owner.pid}\\.`),
   });
   await kill(owner);
-  t.is(await awaitDeparture(directory), null);
+  t.is(await awaitOwnerExit(directory), null);
 });
 
 test('the name of a running process that does not have the folder open keeps nobody out', async (t) => {

@@ -10,7 +10,7 @@ import { hostTime } from '../system/host-time.ts';
 import { type FileIdentity, findOpener, hasOpen } from '../system/processes.ts';
 import { CHECK_MS, lockedError } from './directory-lock.ts';
 import { LOCK_FILE, MARKS_DIRECTORY } from './directory-names.ts';
-import { mayBeElsewhere, readCopy, tryFile } from './lock-owner.ts';
+import { mayBeInOtherContainer, readCopy, tryFile } from './lock-owner.ts';
 import type { Owner } from './owner.ts';
 import { askSocket } from './socket-path.ts';
 
@@ -19,7 +19,7 @@ import { askSocket } from './socket-path.ts';
  * lock the folder again; a program that is opened after its container was killed waits for so long.
  */
 const WATCH_MS = 3 * CHECK_MS;
-const WATCH_PAUSE_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /**
  * Call this before `lockDirectory`. If the last owner of a folder was in another container and has not closed it,
@@ -29,11 +29,11 @@ const WATCH_PAUSE_MS = 100;
  * @returns the owner, if it has gone; `null` if the lock itself tells who has the folder
  * @throws {RingletError} RINGLET_DATADIR_LOCKED if a process has the folder whose lock file was deleted
  */
-export async function awaitDeparture(directory: string, isIdle = false): Promise<Owner | null> {
+export async function awaitOwnerExit(directory: string, isIdle = false): Promise<Owner | null> {
   const endMs = hostTime.nowMs + WATCH_MS;
-  for (let first: string | null = null; ; await hostTime.sleep(WATCH_PAUSE_MS, isIdle)) {
+  for (let first: string | null = null; ; await hostTime.sleep(POLL_INTERVAL_MS, isIdle)) {
     await checkWithoutLock(directory);
-    const owner = findElsewhere(directory);
+    const owner = findOwnerInOtherContainer(directory);
     if (owner === null) return null;
     const files = describeFiles(directory);
     first ??= files;
@@ -76,13 +76,13 @@ function findUnlockedStores(directory: string): FileIdentity[] | null {
 }
 
 /** @returns the last owner if it may be in another container, and has no lock of the system now */
-function findElsewhere(directory: string): Owner | null {
+function findOwnerInOtherContainer(directory: string): Owner | null {
   const file = path.join(directory, LOCK_FILE);
   try {
     const identity = fs.statSync(file, { bigint: true });
     if (hasOpen(process.pid, identity) === true) return null;
     const owner = readCopy(fs.readFileSync(file));
-    if (owner === null || !mayBeElsewhere(owner, identity)) return null;
+    if (owner === null || !mayBeInOtherContainer(owner, identity)) return null;
     const { lock, isBusy } = tryFile(file);
     lock?.close();
     return isBusy ? null : owner;
