@@ -24,7 +24,7 @@ import {
   markPathIn,
   storeFiles,
   storeFilesIn,
-  syncNames,
+  syncDirectoryEntries,
 } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExits } from './hold-cluster.ts';
@@ -108,7 +108,7 @@ async function setDirectoryAside(name: string, clusterId: string): Promise<void>
     }
     const file = path.join(directory, CLUSTER_FILE);
     renameFile(file, `${file}.removed-${old.generation}-${old.revision}`);
-    syncNames(directory);
+    syncDirectoryEntries(directory);
   });
 }
 
@@ -124,7 +124,7 @@ async function moveNode(directory: DataDirectory, id: string, folder: string): P
     try {
       await copyStore(storeFilesIn(source, id), storeFilesIn(target, id));
       for (const file of storeFiles(id)) syncFile(path.join(target, file));
-      syncNames(target);
+      syncDirectoryEntries(target);
     } catch (error) {
       removeFiles(target, id);
       throw explainError(target, error);

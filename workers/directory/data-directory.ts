@@ -42,7 +42,7 @@ import {
   storeFiles,
   storeFilesIn,
   storePathIn,
-  syncNames,
+  syncDirectoryEntries,
   UNFINISHED_FILE,
 } from './directory-names.ts';
 import { TEMPORARY_PREFIX } from './held-directory.ts';
@@ -212,7 +212,7 @@ function beginCopy(name: string, cluster: () => ClusterFile): DirectoryCopy {
     filesOf: (nodeId) => storeFilesIn(directory, nodeId),
     finish(members) {
       // Before there is a `cluster.json`, with which the copy counts as whole.
-      attempt(name, () => syncNames(directory));
+      attempt(name, () => syncDirectoryEntries(directory));
       writeCluster(directory, { ...cluster(), ...members });
       fs.rmSync(unfinished);
     },
@@ -242,7 +242,7 @@ function checkEnvironment(): void {
 export function removeFiles(directory: string, nodeId: string): void {
   attempt(directory, () => {
     for (const name of storeFiles(nodeId)) fs.rmSync(path.join(directory, name), { force: true });
-    syncNames(directory);
+    syncDirectoryEntries(directory);
   });
 }
 
@@ -252,7 +252,7 @@ export function setAsideFiles(directory: string, nodeId: string): void {
   const target = setAside(storePath, 'removed');
   // The high-water mark describes the old file. Beside a new one it would report lost commits.
   if (fs.existsSync(markPath)) renameFile(markPath, `${target}.mark`);
-  syncNames(directory);
+  syncDirectoryEntries(directory);
 }
 
 /**

@@ -8,7 +8,7 @@
  *    folder.
  * 2. The owner's pid and fingerprint in that file. They count as long as that very process runs and
  *    has the file open.
- * 3. The list of folders that are open in this thread (see {@link noteOpen}), and the descriptors of
+ * 3. The list of folders that are open in this thread (see {@link registerOpen}), and the descriptors of
  *    this process, which cover its other threads.
  * 4. The owner takes the system's lock again soon after it was lost. Nobody sees whether a process of
  *    another container runs, so whoever finds the name of one watches for longer than that takes
@@ -30,11 +30,11 @@ import { attempt, directoryError } from './directory-error.ts';
 import { LOCK_FILE } from './directory-names.ts';
 import {
   isOwner,
-  isOwnName,
   isSameOwner,
+  isThisProcess,
   mayBeInOtherContainer,
-  readCopy,
   readOwner,
+  readOwnerFromBytes,
   removeOwner,
   tryFile,
   writeOwner,
@@ -76,7 +76,7 @@ export interface HeldDirectory extends Lock {
  * The open locks. They are kept here because a lock would be lost if its database were
  * garbage-collected.
  */
-const openLocks = new Set<KeptLock>();
+const openLocks = new Set<RenewedLock>();
 
 /**
  * Takes the lock by a write transaction that stays open. Other processes can still read the owner's
@@ -87,10 +87,10 @@ const openLocks = new Set<KeptLock>();
 export function lockDirectory(directory: string, options: LockOptions = {}): HeldDirectory {
   const file = path.join(directory, LOCK_FILE);
   return attempt(file, () => {
-    const forget = noteOpen(directory);
+    const forget = registerOpen(directory);
     if (forget === null) throw lockedBySelf(directory);
     try {
-      const lock = new KeptLock(directory, takeLock(directory, file, options), forget, options);
+      const lock = new RenewedLock(directory, takeLock(directory, file, options), forget, options);
       openLocks.add(lock);
       return lock;
     } catch (error) {
@@ -104,7 +104,7 @@ export function lockDirectory(directory: string, options: LockOptions = {}): Hel
  * Sees to it that the system's lock stays: a program that copies its own data folder ends it, and one that
  * cleans up may delete the lock file.
  */
-class KeptLock implements HeldDirectory {
+class RenewedLock implements HeldDirectory {
   readonly lost: Promise<void>;
   readonly path: string;
   private readonly file: string;
@@ -181,7 +181,7 @@ class KeptLock implements HeldDirectory {
       if (sqliteCodeOf(error) !== 'SQLITE_BUSY') throw error;
     }
     const owner = readOwner(database);
-    this.isLost = owner !== null && !isOwnName(owner, this.identity);
+    this.isLost = owner !== null && !isThisProcess(owner, this.identity);
   }
 
   close(): void {
@@ -261,7 +261,7 @@ function openLocked(
     database.pragma('journal_mode = MEMORY');
     begin(database, directory, identity);
     const last = readOwner(database);
-    if (last !== null && isThere(last, identity, exitedOwner)) {
+    if (last !== null && mayStillOwn(last, identity, exitedOwner)) {
       throw lockedBy(directory, last, identity);
     }
     writeOwner(database, identity, sharing);
@@ -274,7 +274,7 @@ function openLocked(
 }
 
 /** True if the named process has the folder, or may have it in another container. */
-function isThere(last: Owner, identity: FileIdentity, exitedOwner: Owner | null): boolean {
+function mayStillOwn(last: Owner, identity: FileIdentity, exitedOwner: Owner | null): boolean {
   if (isOwner(last, identity)) return true;
   return mayBeInOtherContainer(last, identity) && !isSameOwner(last, exitedOwner);
 }
@@ -332,7 +332,7 @@ export function tryLock(directory: string, exitedOwner: Owner | null): Lock | nu
   const file = path.join(directory, LOCK_FILE);
   const { lock } = tryFile(file);
   const last = lock === null ? null : readOwner(lock);
-  if (last === null || !isThere(last, fs.statSync(file, { bigint: true }), exitedOwner))
+  if (last === null || !mayStillOwn(last, fs.statSync(file, { bigint: true }), exitedOwner))
     return lock;
   lock!.close();
   return null;
@@ -353,7 +353,7 @@ export function findOwner(directory: string): DirectoryOwner | null {
   const identity = fs.statSync(file, { throwIfNoEntry: false, bigint: true });
   if (identity === undefined) return null;
   if (hasOpen(process.pid, identity) === true) return { pid: process.pid };
-  const last = readCopy(fs.readFileSync(file));
+  const last = readOwnerFromBytes(fs.readFileSync(file));
   if (last !== null && isOwner(last, identity)) return { pid: last.pid };
   const pid = holderOf(identity);
   if (pid !== null) return { pid };
@@ -377,7 +377,7 @@ export function findSharing(directory: string): Sharing | null {
     const identity = fs.statSync(file, { bigint: true });
     // Reading the file would end a lock of this process.
     if (hasOpen(process.pid, identity) === true) return 'no';
-    return readCopy(fs.readFileSync(file))?.sharing ?? null;
+    return readOwnerFromBytes(fs.readFileSync(file))?.sharing ?? null;
   } catch {
     return null;
   }
@@ -428,7 +428,7 @@ function registry(): Set<string> {
  * @param directory Its real path.
  * @returns a function that removes the record; `null` if the folder is open already
  */
-export function noteOpen(directory: string): (() => void) | null {
+export function registerOpen(directory: string): (() => void) | null {
   const { dev, ino } = fs.statSync(directory, { bigint: true });
   // A folder that is mounted more than once has several real paths, so its device and inode are
   // recorded too.

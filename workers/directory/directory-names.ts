@@ -194,7 +194,7 @@ export function createMarksDirectory(directory: string): void {
 }
 
 /** Makes durable which files there are. */
-export function syncNames(directory: string): void {
+export function syncDirectoryEntries(directory: string): void {
   syncDirectory(path.join(directory, MARKS_DIRECTORY));
   syncDirectory(directory);
 }

@@ -17,7 +17,7 @@ export const HANGING: FolderTrouble = { status: 'hanging', detail: 'the disk is 
  * timeout would also expire while the process was busy or suspended.
  */
 const HANGING_COUNT = 5;
-const HANGING_PAUSE_MS = 1000;
+const HANGING_INTERVAL_MS = 1000;
 
 /** No directory has an entry with this name. */
 const ABSENT_NAME = '.ringlet-absent';
@@ -33,7 +33,7 @@ const unreadable = new Set<string>();
  * Resolves when the disk of a directory accepts or rejects changes, and never rejects. Nothing is
  * changed: a frozen file system also blocks the removal of a directory that does not exist.
  */
-export function untilAnswering(directory: string): Promise<void> {
+export function untilResponsive(directory: string): Promise<void> {
   const remove = () => fs.promises.rmdir(path.join(directory, ABSENT_NAME));
   return probe(writeProbes, directory, () => readProbes.get(directory)?.then(remove) ?? remove());
 }
@@ -78,9 +78,9 @@ export function isHanging(work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
     const wait = (count: number) => {
       if (count === HANGING_COUNT) resolve(true);
-      else timer = setTimeout(() => wait(count + 1), HANGING_PAUSE_MS).unref();
+      else timer = setTimeout(() => wait(count + 1), HANGING_INTERVAL_MS).unref();
     };
-    let timer = setTimeout(() => wait(1), HANGING_PAUSE_MS).unref();
+    let timer = setTimeout(() => wait(1), HANGING_INTERVAL_MS).unref();
     void work.then(() => {
       clearTimeout(timer);
       resolve(false);

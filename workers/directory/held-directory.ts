@@ -46,7 +46,7 @@ const TEMPORARY_NAME = new RegExp(`^${TEMPORARY_PREFIX}[A-Za-z0-9]{6}$`);
 export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
   const directory = createTemporaryDirectory(parent);
   const lock = lockDirectory(directory);
-  const endTouching = touchNowAndThen(directory);
+  const endTouching = touchPeriodically(directory);
   const close = () => {
     endTouching();
     // Without the label no other process starts to remove the folder at the same time.
@@ -63,7 +63,7 @@ export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
 }
 
 /** @returns a function that ends it */
-function touchNowAndThen(directory: string): () => void {
+function touchPeriodically(directory: string): () => void {
   const touch = () => {
     touchFiles(directory);
     timer = setTimeout(touch, TOUCH_MS).unref();

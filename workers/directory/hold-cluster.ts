@@ -25,7 +25,7 @@ import { directoryError, troubleError } from './directory-error.ts';
 import { withNodes } from './directory-layout.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
-import { HANGING, hangsOnReads, isHanging, untilAnswering } from './disk-probes.ts';
+import { HANGING, hangsOnReads, isHanging, untilResponsive } from './disk-probes.ts';
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
 import { troubleBy } from './node-directory.ts';
 import type { Owner } from './owner.ts';
@@ -47,7 +47,7 @@ export async function awaitOwnerExits(name: string, options: ShapeOptions): Prom
   const waits = [...new Set([...given, ...found])].map(async (directory) => {
     const hangs =
       hangsOnReads(directory) ||
-      (found.includes(directory) && (await isHanging(untilAnswering(directory))));
+      (found.includes(directory) && (await isHanging(untilResponsive(directory))));
     return [directory, hangs ? 'hanging' : await awaitOwnerExit(directory)] as const;
   });
   return new Map(await Promise.all(waits));

@@ -45,7 +45,7 @@ function partsOf(identity: FileIdentity, sharing: Sharing): number[] {
   const details =
     fingerprint === null
       ? [UNKNOWN, UNKNOWN, UNKNOWN]
-      : [fingerprint, containerOf(), nameOf(identity)];
+      : [fingerprint, containerOf(), fileHashOf(identity)];
   return [process.pid, ...details, sharings.indexOf(sharing)];
 }
 
@@ -76,7 +76,7 @@ export function readOwner(database: Database.Database): Owner | null {
 }
 
 /** Reads the owner's name from a copy of the lock file. */
-export function readCopy(file: Buffer): Owner | null {
+export function readOwnerFromBytes(file: Buffer): Owner | null {
   if (file.length === 0) return null;
   const database = new Database(file, { readonly: true });
   try {
@@ -124,7 +124,7 @@ function containerOf(): number {
 }
 
 /** Tells a lock file from its copies. */
-function nameOf({ dev, ino }: FileIdentity): number {
+function fileHashOf({ dev, ino }: FileIdentity): number {
   return hashOf(dev, ino);
 }
 
@@ -138,7 +138,7 @@ function hashOf(...parts: readonly unknown[]): number {
  */
 export function mayBeInOtherContainer(owner: Owner, identity: FileIdentity): boolean {
   const { container, file } = owner;
-  return container !== null && container !== containerOf() && file === nameOf(identity);
+  return container !== null && container !== containerOf() && file === fileHashOf(identity);
 }
 
 export function isSameOwner(one: Owner, other: Owner | null): boolean {
@@ -146,6 +146,6 @@ export function isSameOwner(one: Owner, other: Owner | null): boolean {
 }
 
 /** True if the name is that of this process. */
-export function isOwnName(owner: Owner, identity: FileIdentity): boolean {
+export function isThisProcess(owner: Owner, identity: FileIdentity): boolean {
   return owner.pid === process.pid && owner.fingerprint === fingerprintOf(process.pid, identity);
 }

@@ -25,7 +25,7 @@ import {
   createMarksDirectory,
   MARKS_DIRECTORY,
 } from './directory-names.ts';
-import { HANGING, isHanging, untilAnswering, untilReadable } from './disk-probes.ts';
+import { HANGING, isHanging, untilReadable, untilResponsive } from './disk-probes.ts';
 import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
@@ -117,7 +117,7 @@ export class NodeDirectory {
   }
 
   private async findTrouble(): Promise<FolderTrouble | null> {
-    await untilAnswering(this.path);
+    await untilResponsive(this.path);
     const trouble = await (this.held === null ? this.attach() : this.checkPresence());
     if (trouble !== null) return trouble;
     const { cluster } = this.owner;

@@ -10,9 +10,9 @@ import { hostTime } from '../system/host-time.ts';
 import { type FileIdentity, findOpener, hasOpen } from '../system/processes.ts';
 import { CHECK_MS, lockedError } from './directory-lock.ts';
 import { LOCK_FILE, MARKS_DIRECTORY } from './directory-names.ts';
-import { mayBeInOtherContainer, readCopy, tryFile } from './lock-owner.ts';
+import { mayBeInOtherContainer, readOwnerFromBytes, tryFile } from './lock-owner.ts';
 import type { Owner } from './owner.ts';
-import { askSocket } from './socket-path.ts';
+import { probeSocket } from './socket-path.ts';
 
 /**
  * How long to watch for signs of an owner in another container. It is longer than the owner needs to
@@ -38,7 +38,7 @@ export async function awaitOwnerExit(directory: string, isIdle = false): Promise
     const files = describeFiles(directory);
     first ??= files;
     if (files !== first) return null;
-    const answer = await askSocket(directory);
+    const answer = await probeSocket(directory);
     if (answer === 'accepted') return null;
     if (answer === 'refused' || hostTime.nowMs >= endMs) return owner;
   }
@@ -55,7 +55,8 @@ async function checkWithoutLock(directory: string): Promise<void> {
   // A process that has one store open has the folder.
   const pid = files[0] === undefined ? null : findOpener(files[0]);
   if (pid !== null) throw lockedError(directory, `process ${pid}`);
-  if ((await askSocket(directory)) === 'accepted') throw lockedError(directory, 'another process');
+  if ((await probeSocket(directory)) === 'accepted')
+    throw lockedError(directory, 'another process');
 }
 
 /** @returns the files that only open stores have; `null` if there is a lock file */
@@ -81,7 +82,7 @@ function findOwnerInOtherContainer(directory: string): Owner | null {
   try {
     const identity = fs.statSync(file, { bigint: true });
     if (hasOpen(process.pid, identity) === true) return null;
-    const owner = readCopy(fs.readFileSync(file));
+    const owner = readOwnerFromBytes(fs.readFileSync(file));
     if (owner === null || !mayBeInOtherContainer(owner, identity)) return null;
     const { lock, isBusy } = tryFile(file);
     lock?.close();

@@ -22,7 +22,7 @@ const SPARE_FILE = path.join(MARKS_DIRECTORY, SOCKET_FILE);
 /** Systems take no longer path for a socket; some have room for 108 bytes, others for 104. */
 const PATH_BYTES_MAX = 100;
 
-type SocketAnswer = 'accepted' | 'refused' | 'none';
+type SocketProbeResult = 'accepted' | 'refused' | 'none';
 
 const isWindows = process.platform === 'win32';
 
@@ -139,20 +139,20 @@ function connect(address: string): Promise<Socket> {
  *
  * @returns `none` if there is no socket, or if it does not tell
  */
-export async function askSocket(directory: string): Promise<SocketAnswer> {
+export async function probeSocket(directory: string): Promise<SocketProbeResult> {
   if (isWindows) {
     const pipe = await connectIn(directory);
     pipe?.destroy();
     return pipe === null ? 'none' : 'accepted';
   }
-  const answer = await askName(directory, SOCKET_FILE);
+  const answer = await probeSocketName(directory, SOCKET_FILE);
   if (answer === 'accepted') return answer;
-  const spare = await askName(directory, SPARE_FILE);
+  const spare = await probeSocketName(directory, SPARE_FILE);
   return spare === 'none' ? answer : spare;
 }
 
-/** As {@link askSocket}, for one name of the socket. */
-export async function askName(directory: string, name: string): Promise<SocketAnswer> {
+/** As {@link probeSocket}, for one name of the socket. */
+export async function probeSocketName(directory: string, name: string): Promise<SocketProbeResult> {
   if (isWindows || !fs.existsSync(path.join(directory, name))) return 'none';
   try {
     await withShortPath(directory, name, async (address) => (await connect(address)).destroy());
@@ -164,7 +164,7 @@ export async function askName(directory: string, name: string): Promise<SocketAn
 
 /** True if a process runs the nodes of a folder and lets others use them. */
 export async function isServed(name: string): Promise<boolean> {
-  return fs.existsSync(name) && (await askSocket(fs.realpathSync(name))) === 'accepted';
+  return fs.existsSync(name) && (await probeSocket(fs.realpathSync(name))) === 'accepted';
 }
 
 /** Reaches a file in a folder with a long path through a link with a short one. */

@@ -11,9 +11,9 @@ import { bytesOfFrame } from '../../lib/core/protocol/frame.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
 import {
-  askName,
   findSocket,
   listenIn,
+  probeSocketName,
   removeSocket,
   SOCKET_FILE,
 } from '../directory/socket-path.ts';
@@ -343,7 +343,7 @@ class DirectoryListener {
 
   private async isFound(): Promise<boolean> {
     if (this.socketId === null || findSocket(this.directory) === this.socketId) return true;
-    return (await askName(this.directory, SOCKET_FILE)) === 'accepted' || this.isClosed;
+    return (await probeSocketName(this.directory, SOCKET_FILE)) === 'accepted' || this.isClosed;
   }
 
   private createServer(): Server {

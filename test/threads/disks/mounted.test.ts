@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
-import { untilAnswering } from '../../../workers/directory/disk-probes.ts';
+import { untilResponsive } from '../../../workers/directory/disk-probes.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { runCommand } from '../../helpers/command/command.ts';
 import { type FileSystem, MountedDisk } from '../../helpers/disks/mounted-disk.ts';
@@ -154,11 +154,11 @@ ext4Test('a frozen file system counts as not answering, although it can be read'
   const disk = mount(t, 'ext4');
   disk.freeze();
   let hasAnswered = false;
-  const answer = untilAnswering(disk.path).then(() => {
+  const answer = untilResponsive(disk.path).then(() => {
     hasAnswered = true;
   });
   // More callers than the pool has threads must leave some for the reads.
-  for (let count = 0; count < 8; count++) void untilAnswering(disk.path);
+  for (let count = 0; count < 8; count++) void untilResponsive(disk.path);
   for (let count = 0; count < 20; count++)
     await within(fs.promises.readdir(disk.path), () => 'a read');
   t.false(hasAnswered);

@@ -11,7 +11,7 @@ import { Cluster } from '../../../lib/index.ts';
 import {
   type HeldDirectory,
   lockDirectory,
-  noteOpen,
+  registerOpen,
 } from '../../../workers/directory/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { CallGate } from '../../../workers/shared/call-gate.ts';
@@ -132,6 +132,6 @@ test('a start that fails gives the folder back once, and leaves the next owner a
   };
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
   t.true(fs.existsSync(socket));
-  t.is(noteOpen(dataDir), null);
+  t.is(registerOpen(dataDir), null);
   locks[0]!.close();
 });

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
 import { findOwner } from '../../../workers/directory/directory-lock.ts';
 import { LOCK_FILE } from '../../../workers/directory/directory-names.ts';
-import { askSocket, connectIn, SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
+import { connectIn, probeSocket, SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { HOST_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
@@ -81,7 +81,7 @@ test('a socket answers again when its folder is back that was moved away', async
     code: 'ENOENT',
   });
   fs.renameSync(`${directory}-away`, directory);
-  t.is(await askSocket(directory), 'accepted');
+  t.is(await probeSocket(directory), 'accepted');
   server.hide();
   server.close();
 });

@@ -12,7 +12,11 @@ import { createInterface } from 'node:readline';
 import { Worker } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
-import { findOwner, lockDirectory, noteOpen } from '../../../workers/directory/directory-lock.ts';
+import {
+  findOwner,
+  lockDirectory,
+  registerOpen,
+} from '../../../workers/directory/directory-lock.ts';
 import { awaitOwnerExit } from '../../../workers/directory/owner-exit.ts';
 import { startTimeOf } from '../../../workers/system/processes.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -213,7 +217,7 @@ test('another copy of the package in this process is kept out', async (t) => {
   t.is(other.noteOpen(directory), null);
   lock.close();
   const forget = other.noteOpen(directory);
-  t.is(noteOpen(directory), null);
+  t.is(registerOpen(directory), null);
   forget();
 });
 
