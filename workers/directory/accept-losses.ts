@@ -11,7 +11,7 @@ import { copyStore } from '../store/store-copy.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
 import { type ClusterFile, findCluster, findSpare, writeCluster } from './cluster-file.ts';
-import { isSameDirectory, lookInto, OF_OTHER_CLUSTER } from './cluster-search.ts';
+import { examineDirectory, isSameDirectory, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -46,7 +46,7 @@ interface Acceptance {
  */
 export async function acceptLosses(name: string, acceptance: Acceptance): Promise<void> {
   const { cluster, lost, foreign, moves } = acceptance;
-  if (lookInto(name).file === null && findSpare(name) !== null) {
+  if (examineDirectory(name).file === null && findSpare(name) !== null) {
     await whileHeld(name, (directory) => writeCluster(directory, cluster));
   }
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
@@ -130,5 +130,5 @@ async function moveNode(directory: DataDirectory, id: string, folder: string): P
       throw explainError(target, error);
     }
   });
-  if (mayRemove && directories.isSound(id)) removeFiles(source, id);
+  if (mayRemove && directories.isHealthy(id)) removeFiles(source, id);
 }

@@ -100,7 +100,7 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /** For each folder with nodes the first one that counts as another disk, but is on the same device. */
-  get neighbours(): Map<string, string> {
+  get onSameDevice(): Map<string, string> {
     const used = this.folders.filter(({ nodes }) => nodes.length > 0);
     const numbered = used.filter(({ entry }) => isNumberedDisk(entry.disk));
     const pairs = numbered.flatMap(({ entry, devices }, index): [string, string][] => {
@@ -130,7 +130,7 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /** True if the node's folder has no trouble of any kind. */
-  isSound(nodeId: string): boolean {
+  isHealthy(nodeId: string): boolean {
     return (directoryOfNode(this.folders, nodeId)?.trouble ?? null) === null;
   }
 

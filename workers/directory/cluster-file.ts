@@ -332,8 +332,8 @@ function areNodes(nodes: unknown): nodes is NodeConfig[] {
 function isHistory(history: Partial<ClusterHistory>): boolean {
   const { generation, revision, savedMs, started, folders, folderId, cover } = history;
   const isText = (value: unknown) => typeof value === 'string';
-  const areAll = <T>(list: readonly T[] | undefined, isSound: (item: T) => boolean) =>
-    Array.isArray(list) && list.every((item) => item !== null && isSound(item));
+  const areAll = <T>(list: readonly T[] | undefined, isValid: (item: T) => boolean) =>
+    Array.isArray(list) && list.every((item) => item !== null && isValid(item));
   return (
     [generation, revision, savedMs].every(isCount) &&
     (folderId === null || isText(folderId)) &&

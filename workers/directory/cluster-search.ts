@@ -41,14 +41,14 @@ export interface FoundCluster {
 }
 
 /** The content of a path. */
-interface FolderLook {
+interface ExaminedDirectory {
   readonly path: string;
   /** `null` if `cluster.json` is missing, or cannot be read. */
   readonly file: ClusterFile | null;
   readonly error: unknown;
 }
 
-type ClusterLook = FolderLook & { readonly file: ClusterFile };
+type ExaminedCluster = ExaminedDirectory & { readonly file: ClusterFile };
 
 /**
  * Call this before {@link searchCluster}, which reads synchronously, so that it skips the directories
@@ -63,7 +63,7 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
       if (visited.has(directory)) return;
       visited.add(directory);
       await probeReads(directory);
-      const { file } = lookInto(directory);
+      const { file } = examineDirectory(directory);
       isFound ||= file !== null;
       await Promise.all((file?.folders ?? []).map((other) => visit(other.path)));
     };
@@ -79,30 +79,31 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
  * @throws {RingletError} as `findCluster`; RINGLET_DATADIR_FOREIGN
  */
 export function searchCluster(names: readonly string[]): FoundCluster | null {
-  const given = [...new Set(names.map((name) => path.resolve(name)))].map(lookInto);
+  const given = [...new Set(names.map((name) => path.resolve(name)))].map(examineDirectory);
   const clusterId = chooseCluster(given);
   if (clusterId === null) return null;
-  const isOwn = (look: FolderLook): look is ClusterLook => look.file?.clusterId === clusterId;
-  const looks = new Map(given.map((look) => [look.path, look]));
+  const isOwn = (examined: ExaminedDirectory): examined is ExaminedCluster =>
+    examined.file?.clusterId === clusterId;
+  const candidates = new Map(given.map((examined) => [examined.path, examined]));
   // If all folders are given they may be copies, whose originals are none of their business.
   const isGiven = ({ id }: DirectoryInfo) => given.some(({ file }) => file?.folderId === id);
   if (!latestOf(given.filter(isOwn)).file.folders.every(isGiven)) {
     // The loop also reaches the looks that it adds.
-    for (const look of looks.values()) {
-      for (const other of isOwn(look) ? look.file.folders : []) {
-        if (!looks.has(other.path)) looks.set(other.path, lookInto(other.path));
+    for (const examined of candidates.values()) {
+      for (const other of isOwn(examined) ? examined.file.folders : []) {
+        if (!candidates.has(other.path)) candidates.set(other.path, examineDirectory(other.path));
       }
     }
   }
-  const own = [...looks.values()].filter(isOwn);
+  const own = [...candidates.values()].filter(isOwn);
   const latest = latestOf(own);
-  checkNotGivenUp(given.filter(isOwn), latest);
+  checkNotAbandoned(given.filter(isOwn), latest);
   const folders = latest.file.folders.map((directory): FoundDirectory => {
     const [found, ...others] = own.filter(({ file }) => file.folderId === directory.id);
     if (found === undefined) {
       return {
         ...directory,
-        trouble: troubleOf(looks.get(directory.path)!, latest.file, directory),
+        trouble: troubleOf(candidates.get(directory.path)!, latest.file, directory),
       };
     }
     const original = others.find((other) => !isSameDirectory(other.path, found.path));
@@ -111,15 +112,15 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
     const advice = 'Open the original, or copy every data directory and pass all of the copies.';
     throw directoryError('RINGLET_DATADIR_FOREIGN', found.path, problem, advice);
   });
-  const sound = folders
+  const available = folders
     .filter(({ trouble }) => trouble === null)
     .map((directory) => directory.path);
-  const home = [...looks.keys()].find((name) => sound.includes(name)) ?? latest.path;
+  const home = [...candidates.keys()].find((name) => available.includes(name)) ?? latest.path;
   const apart = own.filter(
-    (look) => sound.includes(look.path) && hasDiverged(look.file, latest.file),
+    (examined) => available.includes(examined.path) && hasDiverged(examined.file, latest.file),
   );
   const diverged = apart.map(({ file }) => file.folderId!);
-  return { cluster: withAloneOf(latest.file, apart), folders, home, diverged };
+  return { cluster: mergeSoleReplicaDisks(latest.file, apart), folders, home, diverged };
 }
 
 /** The one of several folders that has a node's files. */
@@ -139,7 +140,7 @@ export function locateNode(
   return { path, problem: trouble && `${quote(path)}: ${trouble.detail}` };
 }
 
-export function lookInto(directory: string): FolderLook {
+export function examineDirectory(directory: string): ExaminedDirectory {
   if (hangsOnReads(directory))
     return { path: directory, file: null, error: troubleError(directory, HANGING) };
   try {
@@ -150,13 +151,13 @@ export function lookInto(directory: string): FolderLook {
 }
 
 /** Returns the id of the cluster that lists most of the given folders; `null` if none has a cluster. */
-function chooseCluster(given: readonly FolderLook[]): string | null {
+function chooseCluster(given: readonly ExaminedDirectory[]): string | null {
   const newer = given.find(({ error }) => isRingletError(error, 'RINGLET_FORMAT_NEWER'));
   const ranked = given
-    .filter((look): look is ClusterLook => look.file !== null)
-    .map((look) => {
-      const known = [look.path, ...look.file.folders.map((directory) => directory.path)];
-      return { ...look, count: given.filter((other) => known.includes(other.path)).length };
+    .filter((examined): examined is ExaminedCluster => examined.file !== null)
+    .map((examined) => {
+      const known = [examined.path, ...examined.file.folders.map((directory) => directory.path)];
+      return { ...examined, count: given.filter((other) => known.includes(other.path)).length };
     })
     .sort((one, other) => other.count - one.count);
   const [first] = ranked;
@@ -173,21 +174,21 @@ function chooseCluster(given: readonly FolderLook[]): string | null {
   throw directoryError('RINGLET_DATADIR_FOREIGN', rival.path, problem, advice);
 }
 
-function latestOf(looks: readonly ClusterLook[]): ClusterLook {
-  return looks.reduce((latest, look) => {
-    const [{ file }, { file: other }] = [look, latest];
+function latestOf(candidates: readonly ExaminedCluster[]): ExaminedCluster {
+  return candidates.reduce((latest, examined) => {
+    const [{ file }, { file: other }] = [examined, latest];
     return (file.generation - other.generation || file.revision - other.revision) > 0
-      ? look
+      ? examined
       : latest;
   });
 }
 
 /** A user who names only a disk that was given up wants its files, and must not silently get those of the others. */
-function checkNotGivenUp(given: readonly ClusterLook[], latest: ClusterLook): void {
-  const isGivenUp = ({ path: name, file }: ClusterLook) =>
+function checkNotAbandoned(given: readonly ExaminedCluster[], latest: ExaminedCluster): void {
+  const isAbandoned = ({ path: name, file }: ExaminedCluster) =>
     file.folders.some(({ id, nodes }) => id === file.folderId && nodes.length > 0) &&
     latest.file.folders.every(({ id, path }) => id !== file.folderId && path !== name);
-  if (!given.every(isGivenUp)) return;
+  if (!given.every(isAbandoned)) return;
   const problem = `this directory is out of date, because the cluster stopped using it and has newer data in ${quote(latest.path)}`;
   const advice =
     'Open that directory instead. To read the old data, open this one on a machine where the other is not mounted.';
@@ -205,20 +206,23 @@ export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
 }
 
 /** Each of two disks may have gone on without the other, and then only its own file says so. */
-function withAloneOf(latest: ClusterFile, diverged: readonly ClusterLook[]): ClusterFile {
+function mergeSoleReplicaDisks(
+  latest: ClusterFile,
+  diverged: readonly ExaminedCluster[],
+): ClusterFile {
   const all = [...diverged.flatMap(({ file }) => file.cover.alone), ...latest.cover.alone];
   return { ...latest, cover: { alone: [...new Map(all.map((one) => [one.disk, one])).values()] } };
 }
 
 /** @returns why the folder is not at that path; `null` if it is there */
 export function troubleOf(
-  { path: name, file, error }: FolderLook,
+  { path: name, file, error }: ExaminedDirectory,
   { clusterId, generation }: ClusterFile,
   { id, nodes }: DirectoryInfo,
 ): FolderTrouble | null {
   if (file !== null) {
     if (file.clusterId !== clusterId) return { status: 'foreign', detail: OF_OTHER_CLUSTER };
-    if (file.generation > generation) return { status: 'foreign', detail: WENT_ON };
+    if (file.generation > generation) return { status: 'foreign', detail: OF_NEWER_GENERATION };
     if (file.folderId === id) return null;
     const detail =
       'the directory has since been replaced or contains a backup (`ringlet recover` sets its files aside)';
@@ -233,7 +237,7 @@ export function troubleOf(
   return MISSING;
 }
 
-const WENT_ON =
+const OF_NEWER_GENERATION =
   'the directory belongs to a newer state of the cluster, which abandoned the directories that this process opened';
 
 export const OF_OTHER_CLUSTER = 'the directory belongs to another cluster';
@@ -287,7 +291,7 @@ export function givenDirectories(name: string, { shape }: ShapeOptions): string[
  *
  * @throws {RingletError} also RINGLET_DATADIR, RINGLET_DATADIR_FOREIGN, RINGLET_RING_SIZE
  */
-export function findFittingCluster(name: string, options: ShapeOptions): FoundCluster | null {
+export function findMatchingCluster(name: string, options: ShapeOptions): FoundCluster | null {
   const found = searchCluster(givenDirectories(name, options));
   const { clusterId = null } = options;
   if (clusterId !== null && found?.cluster.clusterId !== clusterId) {

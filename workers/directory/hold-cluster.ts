@@ -14,7 +14,7 @@ import {
   directoryOfNode,
   type FoundCluster,
   type FoundDirectory,
-  findFittingCluster,
+  findMatchingCluster,
   givenDirectories,
   probeCluster,
   type ShapeOptions,
@@ -82,12 +82,12 @@ export function holdCluster(
     // A folder that has to be there is not created in the place of one that has gone.
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
-      name !== null && (isSeveral || isExpected) ? findFittingCluster(name, options) : null;
+      name !== null && (isSeveral || isExpected) ? findMatchingCluster(name, options) : null;
     if (name !== null && seen === null && hasNodeDirectories)
-      return foundSeveral(name, options, locks);
+      return createSeveral(name, options, locks);
     if (seen !== null && seen.folders.length > 0) return holdSeveral(seen, name!, options, locks);
     const home = name === null ? locks.takeTemporary() : locks.take(seen?.home ?? name);
-    const found = findFittingCluster(home.path, options);
+    const found = findMatchingCluster(home.path, options);
     if (found !== null && found.folders.length > 0) throw changedError(home.path);
     if (found !== null) return { cluster: found.cluster, home, folders: [], isNew: false };
     checkUnused(home.path);
@@ -107,16 +107,16 @@ function holdSeveral(
   locks: Locks,
 ): HeldCluster {
   // The process that founded the cluster died before it had made all folders.
-  const isUnmade = ({ path, mountPoint, trouble }: FoundDirectory) =>
+  const isNotCreated = ({ path, mountPoint, trouble }: FoundDirectory) =>
     seen.cluster.revision === 0 &&
     trouble?.status === 'missing' &&
     (mountPoint === null || !isUnmounted(path, mountPoint));
   const folders = seen.folders.map((directory) =>
-    directory.trouble === null || isUnmade(directory)
+    directory.trouble === null || isNotCreated(directory)
       ? locks.tryToTake(directory.path)
       : directory.trouble,
   );
-  const { cluster } = findFittingCluster(name, options) ?? {};
+  const { cluster } = findMatchingCluster(name, options) ?? {};
   if (cluster?.revision !== seen.cluster.revision) throw changedError(name);
   const held = folders.filter((directory) => 'path' in directory);
   const first = folders[seen.folders.findIndex((directory) => directory.path === seen.home)];
@@ -134,7 +134,7 @@ function holdSeveral(
   };
 }
 
-function foundSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCluster {
+function createSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCluster {
   const placed = options.shape.nodes.map((node) => ({ ...node, folder: node.folder ?? name }));
   // `dataDir` gets a `cluster.json` even if it has no nodes, so that the cluster opens by it.
   const layout = withNodes([], [...placed, { id: '', weight: 0, rack: null, folder: name }]);

@@ -16,7 +16,7 @@ import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
-import { hasDiverged, lookInto, MISSING, troubleOf } from './cluster-search.ts';
+import { examineDirectory, hasDiverged, MISSING, troubleOf } from './cluster-search.ts';
 import { devicesOf } from './devices.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import {
@@ -30,7 +30,7 @@ import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
 /** A disk with less room counts as full: a node's log grows by as much. */
-const ROOM_BYTES_MIN = 1024 * 1024;
+const FREE_BYTES_MIN = 1024 * 1024;
 
 /** The cluster that a folder belongs to. */
 export interface DirectoryContext {
@@ -105,12 +105,12 @@ export class NodeDirectory {
 
   private async untilHanging(work: Promise<void>): Promise<void> {
     // A disk that hung when the cluster was opened is not waited for a second time.
-    if (this.trouble === HANGING || (await isHanging(work))) void this.tell(HANGING);
+    if (this.trouble === HANGING || (await isHanging(work))) void this.setTrouble(HANGING);
   }
 
   private async work(): Promise<void> {
     const isBehind = () => !this.isClosed && this.savedRevision < this.owner.cluster.revision;
-    do await this.tell(await this.findTrouble().catch(troubleBy));
+    do await this.setTrouble(await this.findTrouble().catch(troubleBy));
     while (this.trouble === null && isBehind());
     if (!this.isUsable || this.isClosed) this.release();
     this.updating = null;
@@ -123,11 +123,11 @@ export class NodeDirectory {
     const { cluster } = this.owner;
     if (this.savedRevision < cluster.revision) {
       const text = textOfCluster({ ...cluster, folderId: this.id });
-      const mayGoOn = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
+      const mayContinue = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
       const name = path.join(this.path, CLUSTER_FILE);
       // The folder may be a mount point, which stays if the disk goes now. That of the marks goes with the disk.
       const unfinished = path.join(this.path, MARKS_DIRECTORY, `${CLUSTER_FILE}.new`);
-      const written = await publishInBackground({ name, unfinished }, text, mayGoOn);
+      const written = await publishInBackground({ name, unfinished }, text, mayContinue);
       if (written === null) return MISSING;
       this.fileId = written.ino;
       this.savedRevision = cluster.revision;
@@ -150,23 +150,24 @@ export class NodeDirectory {
     const { entry, owner } = this;
     const identity = await fs.promises.stat(entry.path);
     await untilReadable(entry.path);
-    const look = lookInto(entry.path);
-    const trouble = troubleOf(look, owner.cluster, entry);
+    const examined = examineDirectory(entry.path);
+    const trouble = troubleOf(examined, owner.cluster, entry);
     if (trouble !== null) return trouble;
     // Stores without a `cluster.json` may be anybody's, unless this very folder has held ours.
-    if (look.file === null && !isSameFile(identity, this.identity)) return MISSING;
+    if (examined.file === null && !isSameFile(identity, this.identity)) return MISSING;
     await fs.promises.access(entry.path, fs.constants.W_OK);
     const exitedOwner = await awaitOwnerExit(entry.path, true);
     // The disk may have been unmounted meanwhile, and a folder that is locked is made if it is missing.
     if (this.isClosed || !isSameFile(fs.statSync(entry.path), identity)) return MISSING;
     this.take(holdDirectory(entry.path, { ...owner.lockOptions, exitedOwner }));
-    if (look.file !== null && hasDiverged(look.file, owner.cluster)) owner.diverged.add(this.id);
+    if (examined.file !== null && hasDiverged(examined.file, owner.cluster))
+      owner.diverged.add(this.id);
     checkNodeLinks(this.path, entry.nodes);
     createMarksDirectory(this.path);
     return null;
   }
 
-  private async tell(trouble: FolderTrouble | null): Promise<void> {
+  private async setTrouble(trouble: FolderTrouble | null): Promise<void> {
     if (this.isClosed || trouble?.status === this.trouble?.status) return;
     this.trouble = trouble;
     await this.owner.onTrouble(this);
@@ -199,7 +200,7 @@ const FULL: FolderTrouble = { status: 'full', detail: 'the disk is full' };
 async function isFull(directory: string): Promise<boolean> {
   try {
     const { bavail, bsize, blocks } = await fs.promises.statfs(directory);
-    return blocks > 0 && bavail * bsize < ROOM_BYTES_MIN;
+    return blocks > 0 && bavail * bsize < FREE_BYTES_MIN;
   } catch (error) {
     if (['EIO', 'ENOENT'].includes(codeOf(error) ?? '')) throw error;
     return false;

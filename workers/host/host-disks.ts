@@ -250,7 +250,7 @@ export class HostDisks {
     const risks = [...cover.state.alone, ...(cover.catchingUp === null ? [] : [cover.catchingUp])];
     const times = isSingle ? [] : risks.map(({ sinceMs }) => sinceMs);
     const sinceMs = times.length === 0 ? null : Math.min(...times);
-    const isShared = directory.directories.neighbours.size > 0;
+    const isShared = directory.directories.onSameDevice.size > 0;
     return { folders: directories, isOnOneDisk: isSingle || isShared || sinceMs !== null, sinceMs };
   }
 
@@ -318,10 +318,10 @@ export class HostDisks {
   /** Either may be what the user wants, or a mistake in a path. */
   private warnOfSharing(isNew: boolean): void {
     const { directories } = this.options.directory;
-    const { neighbours } = directories;
+    const { onSameDevice } = directories;
     for (const folder of directories.reports) {
       const warn = (detail: string) => this.tellOf(folder, { status: 'shared', detail });
-      const near = neighbours.get(folder.path);
+      const near = onSameDevice.get(folder.path);
       if (near !== undefined)
         warn(`the directory is on the same disk as ${quote(near)}, so both would be lost together`);
       if (isNew && folder.nodes.length > 1)

@@ -177,7 +177,7 @@ export class NodeSupervisor {
   private mayStart({ id, isExcused }: HostedNode): boolean {
     const { directories } = this.options.directory;
     return isExcused
-      ? directories.isUsable(id) && directories.isSound(id)
+      ? directories.isUsable(id) && directories.isHealthy(id)
       : directories.isUsable(id);
   }
 

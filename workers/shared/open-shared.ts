@@ -27,7 +27,7 @@ import {
 } from '../../lib/core/errors.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
 import {
-  findFittingCluster,
+  findMatchingCluster,
   givenDirectories,
   probeCluster,
   realPathOf,
@@ -118,7 +118,7 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   const names = givenDirectories(dataDir, shapeOptionsOf(options));
   for (const name of names) checkName(name);
   await probeCluster(names);
-  if (options.create === false) findFittingCluster(dataDir, shapeOptionsOf(options));
+  if (options.create === false) findMatchingCluster(dataDir, shapeOptionsOf(options));
   const home = findHome(names) ?? dataDir;
   if (options.host === false) await awaitDirectory(home, options);
   const folder = new SharedDirectory(prepareDirectory(home), options);
@@ -226,7 +226,7 @@ class SharedDirectory implements ItemSource {
     const base = await this.find(hostTime.nowMs + patienceMs);
     try {
       // This part of the program may have to open the folder itself one day.
-      const found = findFittingCluster(this.directory, shapeOptionsOf(this.options));
+      const found = findMatchingCluster(this.directory, shapeOptionsOf(this.options));
       this.clusterId = found?.cluster.clusterId ?? null;
       this.others = found?.folders.map(({ path }) => path) ?? [];
     } catch (error) {
@@ -389,7 +389,7 @@ class SharedDirectory implements ItemSource {
     const { directory, options, clusterId } = this;
     if (clusterId === null) return;
     try {
-      findFittingCluster(directory, { ...shapeOptionsOf(options), clusterId });
+      findMatchingCluster(directory, { ...shapeOptionsOf(options), clusterId });
     } catch (error) {
       client.close();
       throw error;

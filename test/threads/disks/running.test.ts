@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
 import { findCluster } from '../../../workers/directory/cluster-file.ts';
-import { lookInto, troubleOf } from '../../../workers/directory/cluster-search.ts';
+import { examineDirectory, troubleOf } from '../../../workers/directory/cluster-search.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess } from '../../helpers/shared/shared-process.ts';
@@ -101,7 +101,7 @@ test('only `wipe` makes a lost folder anew, and the old one is not used if it co
   {
     // Opened by itself, the old disk must not take a folder along that has gone on.
     const file = findCluster(old.dataDir)!;
-    t.like(troubleOf(lookInto(folders[0]!), file, file.folders[0]!), { status: 'foreign' });
+    t.like(troubleOf(examineDirectory(folders[0]!), file, file.folders[0]!), { status: 'foreign' });
   }
   mount();
   await using cluster = await Cluster.open({ dataDir: folders[2], ...unhurried });
