@@ -79,7 +79,7 @@ export interface DataDirectory {
    *
    * @throws {RingletError} RINGLET_DATADIR*, also if the folder is not empty
    */
-  beginCopy(name: string): DirectoryCopy;
+  createBackupDirectory(name: string): BackupDirectory;
   /**
    * Deletes the files of a node that does not run.
    *
@@ -98,7 +98,7 @@ export interface DataDirectory {
  * A copy of a data folder that is being made. Until it is finished nobody can open it, because it
  * has stores but no `cluster.json`.
  */
-export interface DirectoryCopy {
+export interface BackupDirectory {
   /** The real path of the folder. */
   readonly path: string;
   filesOf(nodeId: string): StoreFiles;
@@ -160,7 +160,7 @@ function directoryOf(
     progressRegistry,
     filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
     saveMembers: (present) => directories.change(present),
-    beginCopy: (name) => beginCopy(name, () => asCopy(directories.cluster)),
+    createBackupDirectory: (name) => createBackupDirectory(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
       progressRegistry.forget(nodeId);
@@ -190,7 +190,7 @@ function checkFiles(directory: string, id: string): void {
   }
 }
 
-function beginCopy(name: string, cluster: () => ClusterFile): DirectoryCopy {
+function createBackupDirectory(name: string, cluster: () => ClusterFile): BackupDirectory {
   const directory = prepareDirectory(name);
   const unfinished = path.join(directory, UNFINISHED_FILE);
   if (listWithoutSystemEntries(directory).length > 0) {
@@ -269,7 +269,7 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   return {
     ...directoryOf(held, new ClusterDirectories(held, {}), true),
     saveMembers: () => {},
-    beginCopy: () => {
+    createBackupDirectory: () => {
       throw new RingletError(
         'RINGLET_DATADIR',
         'backup(): the cluster keeps its data in memory, so there are no files to copy',

@@ -14,7 +14,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { invalidOption, readOptions } from '../../lib/core/base/check.ts';
 import { checkAborted, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import type { ClusterMembers } from '../directory/cluster-file.ts';
-import type { DataDirectory, DirectoryCopy } from '../directory/data-directory.ts';
+import type { BackupDirectory, DataDirectory } from '../directory/data-directory.ts';
 import { storeFiles } from '../directory/directory-names.ts';
 import { copyClosedStore } from '../store/store-backup.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
@@ -99,7 +99,7 @@ export async function backUpCluster(
   }
   checkAborted('backup()', given.signal);
   host.phase.checkNotClosed();
-  const copy = host.directory.beginCopy(name);
+  const copy = host.directory.createBackupDirectory(name);
   const backup = new ClusterBackup(host, copy, given);
   try {
     return { path: copy.path, bytes: await backup.run() };
@@ -113,7 +113,7 @@ export async function backUpCluster(
 
 class ClusterBackup {
   private readonly host: BackupHost;
-  private readonly copy: DirectoryCopy;
+  private readonly copy: BackupDirectory;
   private readonly options: SnapshotOptions;
   private readonly nodes: readonly BackupNode[];
   /** The nodes that are up, by thread. */
@@ -122,7 +122,7 @@ class ClusterBackup {
   /** Copies of the stores of nodes that are down. */
   private closedCopies: readonly Promise<void>[] = [];
 
-  constructor(host: BackupHost, copy: DirectoryCopy, options: SnapshotOptions) {
+  constructor(host: BackupHost, copy: BackupDirectory, options: SnapshotOptions) {
     this.host = host;
     this.copy = copy;
     this.options = options;

@@ -228,7 +228,7 @@ export class HostDisks {
   }
 
   /** @throws {RingletError} RINGLET_DATADIR if a backup without the folders that are away would not open */
-  checkMayCopy(): void {
+  checkMayBackUp(): void {
     const { config, directory, nodes, ring, cover } = this.options;
     const { there = [], away = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
       directory.directories.isReadable(id) ? 'there' : 'away',

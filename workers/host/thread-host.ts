@@ -519,7 +519,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
         { advice: 'Wait for it to finish, then retry.' },
       );
     }
-    this.disks.checkMayCopy();
+    this.disks.checkMayBackUp();
     // Few programs make backups, and with this module come those that read and write stores.
     this.backup = import('./cluster-backup.ts').then(({ backUpCluster }) =>
       backUpCluster(this.backupHost(), name, options),

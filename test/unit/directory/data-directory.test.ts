@@ -437,7 +437,7 @@ test('a copy that is finished, and files that are set aside or removed, stay so'
   const parent = temporaryFolder(t);
   const files = new SyncedFiles(t, parent);
   const directory = openDataDirectory(path.join(parent, 'data'), options);
-  const copy = directory.beginCopy(path.join(parent, 'copy'));
+  const copy = directory.createBackupDirectory(path.join(parent, 'copy'));
   for (const target of [directory, copy]) {
     for (const id of ['a', 'b']) {
       fs.writeFileSync(target.filesOf(id).storePath, 'x', { flush: true });
