@@ -17,8 +17,8 @@ export {
 } from './directory/directory-names.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
+export { lockBackupCopy } from './follow/backup-copy.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
-export { holdFollowingCopy } from './follow/following-copy.ts';
 export { FollowingEnded } from './follow/following-ended.ts';
 export {
   deleteOldBackups,

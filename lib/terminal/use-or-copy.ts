@@ -1,5 +1,5 @@
 /** Lets a command read a data folder that another process has open, or that may not be written to: it gets a copy. */
-import { copyDirectory, holdFollowingCopy, isWritable } from '../../workers/internal.ts';
+import { copyDirectory, isWritable, lockBackupCopy } from '../../workers/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { Terminal } from './with-cluster.ts';
 
@@ -14,7 +14,7 @@ export async function useOrCopy<T>(
   parent?: string,
 ): Promise<T> {
   // A follower would not go on with a copy that was opened.
-  const held = await holdFollowingCopy(folder);
+  const held = await lockBackupCopy(folder);
   if (held === null && isWritable(folder)) {
     try {
       return await work(folder, false);

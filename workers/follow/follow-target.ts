@@ -20,8 +20,8 @@ import { awaitOwnerExit } from '../directory/owner-exit.ts';
 import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';
 import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';
+import { BackupCopy } from './backup-copy.ts';
 import type { FollowedSource } from './followed-source.ts';
-import { FollowingCopy } from './following-copy.ts';
 import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 import { LatestLink } from './latest-link.ts';
 
@@ -41,14 +41,14 @@ export class FollowTarget {
   readonly latestPath: string;
   /** The folder for all that users do not open. */
   readonly copiesPath: string;
-  readonly copies: readonly [FollowingCopy, FollowingCopy];
+  readonly copies: readonly [BackupCopy, BackupCopy];
   /** `null` before the first copy is whole. */
-  shown: FollowingCopy | null;
+  current: BackupCopy | null;
   readonly device: number;
   private readonly held: HeldDirectory;
   private readonly link: LatestLink;
   /** The most recent copy, if the link was missing when the target was opened. */
-  private readonly unlinked: FollowingCopy | null;
+  private readonly unlinked: BackupCopy | null;
   private readonly labelInode: number;
   private isLockLost = false;
 
@@ -89,13 +89,13 @@ export class FollowTarget {
     // A follower may have been killed before the last turn of the link was durable.
     syncDirectory(held.path);
     const [first, second] = ['a', 'b'].map(
-      (name) => new FollowingCopy(path.join(this.copiesPath, name)),
+      (name) => new BackupCopy(path.join(this.copiesPath, name)),
     );
     this.copies = [first!, second!];
-    this.shown = this.findShown();
-    this.unlinked = this.shown === null ? findMostRecent(this.copies) : null;
+    this.current = this.findCurrent();
+    this.unlinked = this.current === null ? findMostRecent(this.copies) : null;
     const copiedIds = [
-      this.shown?.manifest?.clusterId ?? null,
+      this.current?.manifest?.clusterId ?? null,
       ...this.copies.map((copy) => readClusterId(path.join(copy.path, CLUSTER_FILE))),
     ];
     if (copiedIds.some((id) => id !== null && id !== clusterId)) {
@@ -107,23 +107,23 @@ export class FollowTarget {
     });
   }
 
-  private findShown(): FollowingCopy | null {
+  private findCurrent(): BackupCopy | null {
     // The user has deleted the link, or moved away the copy that it led to.
     if (!fs.existsSync(this.latestPath)) return null;
     const real = fs.realpathSync(this.latestPath);
-    const shown = this.copies.find((copy) => copy.path === real && copy.manifest !== null);
-    if (shown !== undefined) return shown;
+    const current = this.copies.find((copy) => copy.path === real && copy.manifest !== null);
+    if (current !== undefined) return current;
     const problem = 'it is not a backup that can be resumed';
     throw new FollowingEnded(real, problem, MOVE_AWAY);
   }
 
   /** The copy with the latest snapshot, which a pass leaves unchanged. It is normally the shown one. */
-  get previous(): FollowingCopy | null {
-    return this.shown ?? this.unlinked;
+  get previous(): BackupCopy | null {
+    return this.current ?? this.unlinked;
   }
 
   /** The copy that may be changed. */
-  get hidden(): FollowingCopy {
+  get staging(): BackupCopy {
     return this.copies[this.previous === this.copies[0] ? 1 : 0];
   }
 
@@ -150,24 +150,24 @@ export class FollowTarget {
   /** @throws {FollowingEnded} if the target is gone, or if somebody has opened or changed a copy */
   check(): void {
     this.checkPresence();
-    const { shown, hidden } = this;
-    const found = shown?.judge() ?? 'sound';
-    if (found === 'opened') throw openedError(shown!);
-    if (hidden.judge() === 'opened') {
+    const { current, staging } = this;
+    const found = current?.judge() ?? 'sound';
+    if (found === 'opened') throw openedError(current!);
+    if (staging.judge() === 'opened') {
       // The program had found the link just before it was turned, and must find its writes there again.
-      this.turnLink(hidden);
-      throw openedError(hidden);
+      this.switchLink(staging);
+      throw openedError(staging);
     }
-    if (shown === null) return;
+    if (current === null) return;
     if (found === 'damaged') {
       throw new FollowingEnded(
-        shown.path,
+        current.path,
         'some files of the backup are missing or truncated',
         MOVE_AWAY,
       );
     }
     const isLinked =
-      fs.existsSync(this.latestPath) && fs.realpathSync(this.latestPath) === shown.path;
+      fs.existsSync(this.latestPath) && fs.realpathSync(this.latestPath) === current.path;
     if (!isLinked) {
       throw new FollowingEnded(
         this.latestPath,
@@ -178,12 +178,12 @@ export class FollowTarget {
   }
 
   /** Shows the hidden copy. @returns `false` if a program is just opening the shown one @throws as {@link check} */
-  showHidden(): boolean {
-    const lock = this.shown === null ? undefined : this.shown.lock();
+  promoteStaging(): boolean {
+    const lock = this.current === null ? undefined : this.current.lock();
     if (lock === null) return false;
     try {
       this.check();
-      this.turnLink(this.hidden, false);
+      this.switchLink(this.staging, false);
     } finally {
       // A program that opens the copy waits only briefly for its lock.
       lock?.close();
@@ -192,9 +192,9 @@ export class FollowTarget {
     return true;
   }
 
-  private turnLink(copy: FollowingCopy, isSynced = true): void {
+  private switchLink(copy: BackupCopy, isSynced = true): void {
     this.link.pointTo(copy.path);
-    this.shown = copy;
+    this.current = copy;
     if (isSynced) syncDirectory(this.path);
   }
 
@@ -204,8 +204,8 @@ export class FollowTarget {
 }
 
 /** Returns the intact copy with the most commits, or `null` if neither has ever been complete. */
-function findMostRecent(copies: readonly FollowingCopy[]): FollowingCopy | null {
-  const commitCountOf = ({ nodes }: FollowingCopy) =>
+function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
+  const commitCountOf = ({ nodes }: BackupCopy) =>
     nodes.reduce((sum, { position }) => sum + position.commitNumber, 0);
   const complete = copies.filter((copy) => copy.manifest?.members && copy.judge() === 'sound');
   return complete.sort((one, other) => commitCountOf(other) - commitCountOf(one))[0] ?? null;
@@ -267,7 +267,7 @@ async function hold(directory: string): Promise<HeldDirectory> {
   }
 }
 
-function openedError(copy: FollowingCopy): FollowingEnded {
+function openedError(copy: BackupCopy): FollowingEnded {
   const problem = 'this backup has been opened as a cluster, so it is no longer updated';
   return new FollowingEnded(copy.path, problem, MOVE_AWAY);
 }

@@ -8,7 +8,7 @@
  * | `log-tail.ts` | reads new commits |
  * | `follow-target.ts` | the two copies, and the link to the one that is shown |
  * | `latest-link.ts` | switches that link, on Unix and on Windows |
- * | `following-copy.ts`, `copied-store.ts` | bring a copy to one moment of all nodes, and make backups of it |
+ * | `backup-copy.ts`, `copied-store.ts` | bring a copy to one moment of all nodes, and make backups of it |
  *
  * Invariants:
  * 1. A pass that fails leaves the shown copy as it was. A pass without new commits writes nothing.
@@ -26,10 +26,10 @@ import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/ho
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
+import { type BackupCopy, copyState } from './backup-copy.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
-import { copyState, type FollowingCopy } from './following-copy.ts';
 import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 
 /** Searches for a moment that one pass may make in vain. */
@@ -76,7 +76,7 @@ export class Follower {
   /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
   private preservedContent: string | null = null;
   /** Copies that are to be made anew, because damage was found in one. */
-  private readonly doubted = new Set<FollowingCopy>();
+  private readonly doubted = new Set<BackupCopy>();
 
   /**
    * @param directory The real path of a data folder.
@@ -109,13 +109,13 @@ export class Follower {
 
   /** A text that changes with the content of the shown copy; `null` if there is none yet. */
   get content(): string | null {
-    const manifest = this.target.shown?.manifest ?? null;
+    const manifest = this.target.current?.manifest ?? null;
     return manifest && describeContent(manifest);
   }
 
   /** The members that the shown copy lacks, or has as of an earlier time. */
   get absentIds(): readonly string[] {
-    return this.target.shown?.manifest?.absentIds ?? [];
+    return this.target.current?.manifest?.absentIds ?? [];
   }
 
   /** @throws {FollowingEnded}, or a {@link RingletError} after which another pass may succeed */
@@ -132,7 +132,7 @@ export class Follower {
   private async advance(): Promise<PassOutcome> {
     const { source, target } = this;
     target.check();
-    const copy = target.hidden;
+    const copy = target.staging;
     source.readCluster();
     const outcome = await this.withLock(copy, () => this.bringToMoment(copy));
     if (outcome.status === 'waiting') return outcome;
@@ -148,19 +148,19 @@ export class Follower {
       if (!canDoWithout(source.cluster, [...lossy, ...later.absentIds]))
         throw this.lossError(lossy);
       // The other nodes may be about to be set back too, one after the other. Then this must be the last good copy.
-      if (target.shown !== null && !hasNewCommits(earlier!, later, lossy)) {
+      if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
         return { ...outcome, status: 'unchanged' };
       }
     }
     const isSame = describeContent(later) === this.content;
-    const mustShow = !isSame || this.needsWork(target.shown!, copy);
+    const mustPromote = !isSame || this.needsWork(target.current!, copy);
     const absentBefore = this.absentIds;
-    if (mustShow && !target.showHidden()) return inUse(target.shown!);
+    if (mustPromote && !target.promoteStaging()) return inUse(target.current!);
     if (stage === 'detected' || (stage === 'resumed' && !isSame)) {
       source.restoreStage = stage === 'detected' ? 'resumed' : null;
       this.writeNote(null);
     }
-    if (!mustShow) return { ...outcome, status: 'unchanged' };
+    if (!mustPromote) return { ...outcome, status: 'unchanged' };
     this.tellAbsences(absentBefore);
     return outcome;
   }
@@ -177,7 +177,7 @@ export class Follower {
    *
    * @returns `false` if the copy changed in the meantime
    */
-  private async preserve(copy: FollowingCopy): Promise<boolean> {
+  private async preserve(copy: BackupCopy): Promise<boolean> {
     const content = describeContent(copy.manifest!);
     if (content === this.preservedContent) return true;
     const unfinished = path.join(this.target.copiesPath, 'new-before-restore');
@@ -200,14 +200,11 @@ export class Follower {
   }
 
   /** True if the shown copy is to be hidden although it lacks nothing, so that it can be changed. */
-  private needsWork(shown: FollowingCopy, hidden: FollowingCopy): boolean {
-    return this.doubted.has(shown) || (shown.hasLongLog && !hidden.hasLongLog);
+  private needsWork(current: BackupCopy, staging: BackupCopy): boolean {
+    return this.doubted.has(current) || (current.hasLongLog && !staging.hasLongLog);
   }
 
-  private async withLock(
-    copy: FollowingCopy,
-    work: () => Promise<PassOutcome>,
-  ): Promise<PassOutcome> {
+  private async withLock(copy: BackupCopy, work: () => Promise<PassOutcome>): Promise<PassOutcome> {
     const lock = copy.lock();
     if (lock === null) return inUse(copy);
     try {
@@ -219,7 +216,7 @@ export class Follower {
     }
   }
 
-  private async bringToMoment(copy: FollowingCopy): Promise<PassOutcome> {
+  private async bringToMoment(copy: BackupCopy): Promise<PassOutcome> {
     const { source, absent } = this;
     copy.prepare(source.cluster);
     if (this.doubted.delete(copy)) for (const { id } of copy.nodes) copy.forget(id);
@@ -274,13 +271,13 @@ export class Follower {
   }
 
   /** @param copied The nodes that this pass has copied. @returns `false` if the node is absent */
-  private async copyNode(copy: FollowingCopy, id: string, copied: Set<string>): Promise<boolean> {
+  private async copyNode(copy: BackupCopy, id: string, copied: Set<string>): Promise<boolean> {
     const file = quote(this.source.filesOf(id).storePath);
     let reason = `${file} is missing commits, or is changing faster than it can be copied`;
     if (!copied.has(id)) {
       copied.add(id);
-      const isIn = (one: FollowingCopy | null) => one?.nodes.some((node) => node.id === id);
-      const why = isIn(copy) ? 'missed' : isIn(this.target.shown) ? 'second' : 'new';
+      const isIn = (one: BackupCopy | null) => one?.nodes.some((node) => node.id === id);
+      const why = isIn(copy) ? 'missed' : isIn(this.target.current) ? 'second' : 'new';
       this.onEvent({ type: 'copying', node: id, reason: why });
       try {
         if (await this.whileCopying(id, () => copy.copyNode(this.source, id))) return true;
@@ -334,7 +331,7 @@ export class Follower {
   async saveState(directory: string, signal: AbortSignal): Promise<boolean> {
     this.isSaving = true;
     try {
-      return await copyState(this.target.shown!, directory, signal);
+      return await copyState(this.target.current!, directory, signal);
     } finally {
       this.isSaving = false;
     }
@@ -350,7 +347,7 @@ export class Follower {
   }
 }
 
-function inUse(copy: FollowingCopy): PassOutcome {
+function inUse(copy: BackupCopy): PassOutcome {
   return { status: 'waiting', reason: `another process has ${quote(copy.path)} open` };
 }
 

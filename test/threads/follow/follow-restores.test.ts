@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import { backup } from '../../../lib/cli/backup.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
-import { holdFollowingCopy } from '../../../workers/follow/following-copy.ts';
+import { lockBackupCopy } from '../../../workers/follow/backup-copy.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 
@@ -81,7 +81,7 @@ test.serial('it resumes if the follower stops in the middle of its first pass', 
   const { follower, point } = await prepare(followed);
   await methods['a file copy'](point, followed.dataDir);
   // The lock keeps the pass from switching the link after it has written its note.
-  const lock = await holdFollowingCopy(fs.realpathSync(followed.latest));
+  const lock = await lockBackupCopy(fs.realpathSync(followed.latest));
   t.is((await follower.pass()).status, 'waiting');
   lock!.close();
   follower.close();

@@ -2,8 +2,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { readToMoment } from '../../../workers/follow/backup-copy.ts';
 import { CopiedStore, LogAppender } from '../../../workers/follow/copied-store.ts';
-import { readToMoment } from '../../../workers/follow/following-copy.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { CommitLog, seedOf } from '../../../workers/wal/commit-log.ts';

@@ -30,12 +30,12 @@ import { LogTail } from './log-tail.ts';
 const FOLD_BYTES = 64 * 1024 * 1024;
 
 /** A follower has the lock of the shown copy only while it turns the link, which takes less than this. */
-const TURN_MS = 200;
+const SWITCH_MS = 200;
 
 /** A round takes microseconds for each node. The search for a quiet one is given up after this time. */
 const SEARCH_MS_MAX = 2000;
 
-export class FollowingCopy {
+export class BackupCopy {
   readonly path: string;
   /** `null` if there is no copy yet. */
   manifest: CopyManifest | null;
@@ -210,12 +210,12 @@ export class FollowingCopy {
  *
  * @returns `null` if the folder is no follower's copy, or was opened already
  */
-export async function holdFollowingCopy(directory: string): Promise<Lock | null> {
-  const copy = new FollowingCopy(directory);
+export async function lockBackupCopy(directory: string): Promise<Lock | null> {
+  const copy = new BackupCopy(directory);
   if (copy.manifest === null || copy.judge() === 'opened') return null;
   const lock = tryLock(directory, null);
   if (lock !== null) return lock;
-  await hostTime.sleep(TURN_MS);
+  await hostTime.sleep(SWITCH_MS);
   // A copy on a disk that takes no writes cannot be locked, and has no follower.
   return tryLock(directory, null) ?? { close: () => {} };
 }
@@ -269,7 +269,7 @@ function readOn({ tail, appender }: FollowedLog): boolean {
  * @returns `false` if the copy was changed in another way meanwhile
  */
 export async function copyState(
-  copy: FollowingCopy,
+  copy: BackupCopy,
   directory: string,
   signal?: AbortSignal,
 ): Promise<boolean> {
