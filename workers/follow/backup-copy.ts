@@ -27,7 +27,7 @@ import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogTail } from './log-tail.ts';
 
 /** A log of this size is folded into the tables. A cluster that opens the copy has it all in memory. */
-const FOLD_BYTES = 64 * 1024 * 1024;
+const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
 /** A follower has the lock of the shown copy only while it turns the link, which takes less than this. */
 const SWITCH_MS = 200;
@@ -52,7 +52,7 @@ export class BackupCopy {
   }
 
   get hasLongLog(): boolean {
-    return this.nodes.some(({ logBytes }) => logBytes >= FOLD_BYTES);
+    return this.nodes.some(({ logBytes }) => logBytes >= CHECKPOINT_BYTES);
   }
 
   storeOf(id: string): CopiedStore {
@@ -86,7 +86,7 @@ export class BackupCopy {
     for (const node of this.nodes) {
       const store = this.storeOf(node.id);
       const isMember = members.some(({ id }) => id === node.id);
-      if (isMember && store.judge(node) === 'sound') store.cutLog(node);
+      if (isMember && store.judge(node) === 'sound') store.truncateLog(node);
       else this.forget(node.id);
     }
     const kept = this.nodes.flatMap(({ id }) => Object.values(this.storeOf(id).files));
@@ -134,14 +134,14 @@ export class BackupCopy {
   }
 
   /** Folds the longest log if that is due. The others wait for the next pass, unless they are twice as long. */
-  async foldLogs(): Promise<void> {
+  async checkpointLogs(): Promise<void> {
     const sorted = this.nodes.toSorted((one, other) => other.logBytes - one.logBytes);
     for (const [index, node] of sorted.entries()) {
-      if (node.logBytes < (index === 0 ? FOLD_BYTES : 2 * FOLD_BYTES)) return;
+      if (node.logBytes < (index === 0 ? CHECKPOINT_BYTES : 2 * CHECKPOINT_BYTES)) return;
       const store = this.storeOf(node.id);
       this.forget(node.id);
       store.writeMark(node, false);
-      const commitNumber = await store.fold(node.incarnation);
+      const commitNumber = await store.checkpoint(node.incarnation);
       // Otherwise the end of the log was damaged, and the node is copied anew.
       if (commitNumber !== node.position.commitNumber) continue;
       this.add({ ...node, blockBytes: store.blockBytes, logBytes: 0 });
@@ -152,7 +152,7 @@ export class BackupCopy {
    * Adds the commits that these nodes have got. The copy is whole if a moment was found, and all other
    * members count as absent then.
    */
-  readOn(source: FollowedSource, ids: readonly string[]): MomentOutcome {
+  appendNewCommits(source: FollowedSource, ids: readonly string[]): CutOutcome {
     const { cluster } = source;
     const members = describeMembers(cluster);
     const logs: FollowedLog[] = [];
@@ -162,7 +162,7 @@ export class BackupCopy {
         const tail = new LogTail(source.filesOf(node.id), store.seed, node.position);
         logs.push({ id: node.id, tail, appender: new LogAppender(store, node) });
       }
-      const outcome = readToMoment(logs);
+      const outcome = readToConsistentCut(logs);
       // The members were the same before and after the moment, so they are those of the moment.
       const isSame = describeMembers(source.readCluster()) === members;
       this.finish(logs, cluster);
@@ -226,7 +226,7 @@ interface FollowedLog {
   readonly appender: LogAppender;
 }
 
-type MomentOutcome =
+type CutOutcome =
   | { readonly status: 'found'; readonly wallMs: number }
   /** The rows that were read are sound, but end at different times. */
   | { readonly status: 'busy' }
@@ -240,12 +240,12 @@ type MomentOutcome =
  * the same end in that round as in the one before, so all had these ends at the instant between the
  * two. A process that is killed at that instant leaves the same, and a cluster survives that.
  */
-export function readToMoment(logs: readonly FollowedLog[]): MomentOutcome {
+export function readToConsistentCut(logs: readonly FollowedLog[]): CutOutcome {
   const endMs = hostTime.nowMs + SEARCH_MS_MAX;
-  for (const log of logs) while (readOn(log) && hostTime.nowMs < endMs);
+  for (const log of logs) while (appendNewCommits(log) && hostTime.nowMs < endMs);
   do {
     const { wallMs } = hostTime;
-    if (logs.filter(readOn).length > 0) continue;
+    if (logs.filter(appendNewCommits).length > 0) continue;
     const states = logs.map(({ tail }) => tail.check());
     const ids = logs.filter((_, index) => states[index] === 'broken').map(({ id }) => id);
     if (ids.length > 0) return { status: 'broken', ids };
@@ -255,7 +255,7 @@ export function readToMoment(logs: readonly FollowedLog[]): MomentOutcome {
 }
 
 /** @returns `false` if the log has no new row */
-function readOn({ tail, appender }: FollowedLog): boolean {
+function appendNewCommits({ tail, appender }: FollowedLog): boolean {
   const rows = tail.read();
   if (rows !== null) appender.add(rows);
   return rows !== null;

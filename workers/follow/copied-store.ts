@@ -69,7 +69,7 @@ export class CopiedStore {
     fs.rmSync(files.markPath);
     const incarnation = await sealCopy(files, 0);
     // This brings a file of an earlier release to the format that has logs.
-    const commitNumber = await this.fold(incarnation);
+    const commitNumber = await this.checkpoint(incarnation);
     const position = { commitNumber, incarnation, row: null };
     const { id } = this;
     return {
@@ -88,7 +88,7 @@ export class CopiedStore {
    *
    * @returns its last commit
    */
-  async fold(incarnation: number): Promise<number> {
+  async checkpoint(incarnation: number): Promise<number> {
     const { storePath, markPath } = this.files;
     const store = openNodeStore({
       path: storePath,
@@ -111,7 +111,7 @@ export class CopiedStore {
   }
 
   /** Cuts off the rows that a pass has added which did not end. */
-  cutLog({ logBytes }: CopiedNode): void {
+  truncateLog({ logBytes }: CopiedNode): void {
     if (sizeOf(this.logPath) <= logBytes) return;
     const descriptor = openPrivateFile(this.logPath);
     try {
@@ -144,8 +144,8 @@ export class CopiedStore {
   judge({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
-    const isUncut = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;
-    const isWhole = mark !== null && isUncut && fs.existsSync(this.files.storePath);
+    const hasFullLength = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;
+    const isWhole = mark !== null && hasFullLength && fs.existsSync(this.files.storePath);
     return isWhole ? 'sound' : 'damaged';
   }
 }

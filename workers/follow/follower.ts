@@ -134,7 +134,7 @@ export class Follower {
     target.check();
     const copy = target.staging;
     source.readCluster();
-    const outcome = await this.withLock(copy, () => this.bringToMoment(copy));
+    const outcome = await this.withLock(copy, () => this.advanceToCut(copy));
     if (outcome.status === 'waiting') return outcome;
     const { previous } = target;
     const earlier = previous?.manifest ?? null;
@@ -216,11 +216,11 @@ export class Follower {
     }
   }
 
-  private async bringToMoment(copy: BackupCopy): Promise<PassOutcome> {
+  private async advanceToCut(copy: BackupCopy): Promise<PassOutcome> {
     const { source, absent } = this;
     copy.prepare(source.cluster);
     if (this.doubted.delete(copy)) for (const { id } of copy.nodes) copy.forget(id);
-    if (!this.isSaving) await copy.foldLogs();
+    if (!this.isSaving) await copy.checkpointLogs();
     const copied = new Set<string>();
     const left = new Set<string>();
     let broken: readonly string[] = [];
@@ -232,7 +232,7 @@ export class Follower {
           left.add(id);
       }
       const present = members.filter((id) => !left.has(id));
-      const outcome = copy.readOn(source, present);
+      const outcome = copy.appendNewCommits(source, present);
       this.writeNote(null);
       if (outcome.status === 'found') {
         const { absentIds } = copy.manifest!;

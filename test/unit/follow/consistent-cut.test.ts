@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readToMoment } from '../../../workers/follow/backup-copy.ts';
+import { readToConsistentCut } from '../../../workers/follow/backup-copy.ts';
 import { CopiedStore, LogAppender } from '../../../workers/follow/copied-store.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
@@ -33,7 +33,7 @@ function openJournal(t: ExecutionContext) {
   /** @returns how far it got; `null` if the journal is broken */
   const readFrom = (position: TailPosition) => {
     const followed = follow(position);
-    return readToMoment([followed]).status === 'found' ? followed.tail.position : null;
+    return readToConsistentCut([followed]).status === 'found' ? followed.tail.position : null;
   };
   commit();
   return { files, log, commit, follow, readFrom, change: () => log.changeFiles(log.commitNumber) };
@@ -50,7 +50,7 @@ test('a moment has no commit of one node without an earlier one of another node'
     if (!isBehind && first.log.commitNumber < 5) for (const one of [first, second]) one.commit();
     return read();
   };
-  t.is(readToMoment(logs).status, 'found');
+  t.is(readToConsistentCut(logs).status, 'found');
   t.deepEqual(
     logs.map((log) => log.tail.position.commitNumber),
     [5, 5],
