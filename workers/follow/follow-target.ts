@@ -244,11 +244,11 @@ function checkTarget(directory: string, source: FollowedSource): void {
       OWN_TARGET,
     );
   }
-  const note = source.findNote();
-  if (note === null || note.device === status?.dev) return;
+  const slot = source.findSlot();
+  if (slot === null || slot.device === status?.dev) return;
   throw refuse(
     'the backup that was here before is missing',
-    `Mount its disk, or delete ${quote(note.path)} to start a new backup here.`,
+    `Mount its disk, or delete ${quote(slot.path)} to start a new backup here.`,
   );
 }
 

@@ -34,7 +34,7 @@ const RENEWAL_MS = NOTE_MS_MAX / 4;
 export type RestoreStage = 'detected' | 'resumed' | null;
 
 /** The follower also notes for itself on which disk it has found its target. */
-interface OwnNote extends FollowerNote {
+interface StoredSlot extends FollowerNote {
   readonly target: string;
   readonly device: number;
   readonly restore?: RestoreStage;
@@ -45,7 +45,7 @@ export class FollowedSource {
   restoreStage: RestoreStage;
   private found: FoundCluster;
   private readonly target: string;
-  private readonly noteName: string;
+  private readonly slotName: string;
   private written = { text: '', renewalMs: 0 };
 
   /** @param directory, target Real paths. @throws {RingletError} RINGLET_DATADIR if no cluster is there */
@@ -55,8 +55,8 @@ export class FollowedSource {
     this.path = directory;
     this.found = found;
     this.target = target;
-    this.noteName = `${NOTE_PREFIX}${sha256(target).toString('hex', 0, 8)}.json`;
-    this.restoreStage = this.findNote()?.restore ?? null;
+    this.slotName = `${NOTE_PREFIX}${sha256(target).toString('hex', 0, 8)}.json`;
+    this.restoreStage = this.findSlot()?.restore ?? null;
   }
 
   /** All folders of the cluster, and first the one that the user has named. */
@@ -100,17 +100,17 @@ export class FollowedSource {
     return locateNode(this.found, id).problem;
   }
 
-  get notePaths(): string[] {
+  get slotPaths(): string[] {
     const present = this.cluster.members.filter(({ id }) => this.problemOf(id) === null);
     const directories = present.map(({ id }) => path.dirname(this.filesOf(id).markPath));
-    return [...new Set(directories)].map((directory) => path.join(directory, this.noteName));
+    return [...new Set(directories)].map((directory) => path.join(directory, this.slotName));
   }
 
   /** The note of an earlier follower with this target; `null` if there is none. */
-  findNote(): (Pick<OwnNote, 'device' | 'restore'> & { readonly path: string }) | null {
-    for (const file of this.notePaths) {
+  findSlot(): (Pick<StoredSlot, 'device' | 'restore'> & { readonly path: string }) | null {
+    for (const file of this.slotPaths) {
       try {
-        const { device, restore = null } = JSON.parse(fs.readFileSync(file, 'utf8')) as OwnNote;
+        const { device, restore = null } = JSON.parse(fs.readFileSync(file, 'utf8')) as StoredSlot;
         return { path: file, device, restore };
       } catch {
         // Another folder may have it.
@@ -125,21 +125,21 @@ export class FollowedSource {
    * @param hasCopy Whether the target has a copy, so that a missing note indicates a restore.
    * @returns why no directory has accepted the note, or `null` if one has
    */
-  writeNote(note: FollowerNote, device: number, hasCopy: boolean): string | null {
-    const { notePaths, target } = this;
+  writeSlot(slot: FollowerNote, device: number, hasCopy: boolean): string | null {
+    const { slotPaths, target } = this;
     // A source that cannot be written to never has a note, so its absence proves nothing there.
     const isMissing = (file: string) => !fs.existsSync(file) && isWritable(path.dirname(file));
-    if (hasCopy && notePaths.length > 0 && notePaths.every(isMissing))
+    if (hasCopy && slotPaths.length > 0 && slotPaths.every(isMissing))
       this.restoreStage = 'detected';
     const restore = this.restoreStage === null ? {} : { restore: this.restoreStage };
-    const text = `${JSON.stringify({ target, device, ...note, ...restore } satisfies OwnNote)}\n`;
+    const text = `${JSON.stringify({ target, device, ...slot, ...restore } satisfies StoredSlot)}\n`;
     const isKnown = text === this.written.text && hostTime.wallMs < this.written.renewalMs;
-    const due = notePaths.filter(
-      (file) => !isKnown || note.copying !== null || !fs.existsSync(file),
+    const due = slotPaths.filter(
+      (file) => !isKnown || slot.copying !== null || !fs.existsSync(file),
     );
     const failed = due.flatMap((file) => replaceFile(file, text) ?? []);
     if (!isKnown) this.written = { text, renewalMs: hostTime.wallMs + RENEWAL_MS };
-    return failed.length < notePaths.length ? null : (failed[0] ?? 'no directory is available');
+    return failed.length < slotPaths.length ? null : (failed[0] ?? 'no directory is available');
   }
 }
 

@@ -70,7 +70,7 @@ export class Follower {
   private readonly target: FollowTarget;
   private readonly onEvent: (event: FollowerEvent) => void;
   private readonly absent = new AbsentNodes();
-  private isNoticed = true;
+  private hasSlot = true;
   /** {@link saveState} reads a copy, whose logs are not folded meanwhile. */
   private isSaving = false;
   /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
@@ -158,7 +158,7 @@ export class Follower {
     if (mustPromote && !target.promoteStaging()) return inUse(target.current!);
     if (stage === 'detected' || (stage === 'resumed' && !isSame)) {
       source.restoreStage = stage === 'detected' ? 'resumed' : null;
-      this.writeNote(null);
+      this.writeSlot(null);
     }
     if (!mustPromote) return { ...outcome, status: 'unchanged' };
     this.tellAbsences(absentBefore);
@@ -167,8 +167,8 @@ export class Follower {
 
   private lossError(ids: readonly string[]): FollowingEnded {
     const problem = `it has lost data that the backup still has (nodes: ${ids.join(', ')}), so the backup was left unchanged`;
-    const notes = this.source.notePaths.map((file) => quote(file)).join(' and ');
-    const advice = `Restore the data with \`ringlet backup\`, then start the continuous backup again. If the current state is intended, delete ${notes} instead, so that it counts as a restore.`;
+    const slots = this.source.slotPaths.map((file) => quote(file)).join(' and ');
+    const advice = `Restore the data with \`ringlet backup\`, then start the continuous backup again. If the current state is intended, delete ${slots} instead, so that it counts as a restore.`;
     return new FollowingEnded(this.source.path, problem, advice);
   }
 
@@ -233,7 +233,7 @@ export class Follower {
       }
       const present = members.filter((id) => !left.has(id));
       const outcome = copy.appendNewCommits(source, present);
-      this.writeNote(null);
+      this.writeSlot(null);
       if (outcome.status === 'found') {
         const { absentIds } = copy.manifest!;
         absent.keep(absentIds);
@@ -294,7 +294,7 @@ export class Follower {
   private async whileCopying<Result>(id: string, work: () => Promise<Result>): Promise<Result> {
     let timer: HostTimer;
     const renew = () => {
-      this.writeNote(id);
+      this.writeSlot(id);
       timer = setTimeout(renew, COPYING_MS_MAX / 5);
     };
     renew();
@@ -302,19 +302,19 @@ export class Follower {
       return await work();
     } finally {
       clearTimeout(timer!);
-      this.writeNote(null);
+      this.writeSlot(null);
     }
   }
 
-  private writeNote(copying: string | null): void {
+  private writeSlot(copying: string | null): void {
     const { source, target } = this;
     const nodes = target.copies.flatMap((copy) => copy.nodes);
     const commits = nodes.map(({ id, position }) => [id, position.commitNumber] as const);
-    const reason = source.writeNote({ commits, copying }, target.device, target.previous !== null);
-    if (this.isNoticed && reason !== null) {
+    const reason = source.writeSlot({ commits, copying }, target.device, target.previous !== null);
+    if (this.hasSlot && reason !== null) {
       this.onEvent({ type: 'unnoticed', folder: source.path, reason });
     }
-    this.isNoticed = reason === null;
+    this.hasSlot = reason === null;
   }
 
   private tellAbsences(before: readonly string[]): void {
