@@ -18,8 +18,8 @@ export {
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';
+export { FatalBackupError } from './follow/fatal-backup-error.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
-export { FollowingEnded } from './follow/following-ended.ts';
 export {
   deleteOldBackups,
   newTimedName,

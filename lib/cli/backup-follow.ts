@@ -8,9 +8,9 @@ import {
   checkName,
   type DirectoryReport,
   deleteOldBackups,
+  FatalBackupError,
   Follower,
   type FollowerEvent,
-  FollowingEnded,
   listWithoutSystemEntries,
   newTimedName,
   timedNames,
@@ -83,14 +83,14 @@ export async function follow(
     lastCopying = copying;
   };
   const follower = await Follower.open(folder, target, onEvent).catch((error: unknown) => {
-    throw error instanceof FollowingEnded ? new InputError(error.message) : error;
+    throw error instanceof FatalBackupError ? new InputError(error.message) : error;
   });
   const states = keep === undefined ? null : new EarlierStates(follower, { keep, everyMs }, tell);
   try {
     tell({ type: 'started', folder, path: follower.paths.latestPath });
     return await new Passes(follower, states, tell).run(signal);
   } catch (error) {
-    if (!(error instanceof FollowingEnded)) throw error;
+    if (!(error instanceof FatalBackupError)) throw error;
     tell({ type: 'stopped', reason: error.message });
     return ExitStatus.Failed;
   } finally {

@@ -21,8 +21,8 @@ import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';
 import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import { BackupCopy } from './backup-copy.ts';
+import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import type { FollowedSource } from './followed-source.ts';
-import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 import { LatestLink } from './latest-link.ts';
 
 const LATEST = 'latest';
@@ -55,21 +55,21 @@ export class FollowTarget {
   /**
    * Locks a target, or makes one. @param directory As {@link resolveTarget} gives it.
    *
-   * @throws {FollowingEnded} for a folder that must not be the target
+   * @throws {FatalBackupError} for a folder that must not be the target
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL
    */
   static async open(directory: string, source: FollowedSource): Promise<FollowTarget> {
     try {
       checkTarget(directory, source);
     } catch (error) {
-      throw explainOrRefuse(directory, error);
+      throw explainUnlessFatal(directory, error);
     }
     const held = await hold(directory);
     try {
       return new FollowTarget(held, source.cluster.clusterId);
     } catch (error) {
       held.close();
-      throw explainOrRefuse(directory, error);
+      throw explainUnlessFatal(directory, error);
     }
   }
 
@@ -100,7 +100,7 @@ export class FollowTarget {
     ];
     if (copiedIds.some((id) => id !== null && id !== clusterId)) {
       const problem = 'it is a backup of another cluster, and was left unchanged';
-      throw new FollowingEnded(this.latestPath, problem, 'Choose another target directory.');
+      throw new FatalBackupError(this.latestPath, problem, 'Choose another target directory.');
     }
     void held.lost.then(() => {
       this.isLockLost = true;
@@ -114,7 +114,7 @@ export class FollowTarget {
     const current = this.copies.find((copy) => copy.path === real && copy.manifest !== null);
     if (current !== undefined) return current;
     const problem = 'it is not a backup that can be resumed';
-    throw new FollowingEnded(real, problem, MOVE_AWAY);
+    throw new FatalBackupError(real, problem, MOVE_AWAY);
   }
 
   /** The copy with the latest snapshot, which a pass leaves unchanged. It is normally the shown one. */
@@ -127,19 +127,19 @@ export class FollowTarget {
     return this.copies[this.previous === this.copies[0] ? 1 : 0];
   }
 
-  /** @throws {FollowingEnded} if the target is gone */
+  /** @throws {FatalBackupError} if the target is gone */
   checkPresence(): void {
     const file = path.join(this.path, LABEL_FILE);
     const label = fs.existsSync(file) ? fs.statSync(file, { throwIfNoEntry: false }) : undefined;
     if (label?.ino !== this.labelInode || label.dev !== this.device) {
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         this.path,
         'the target directory was deleted or its disk was unmounted',
         'Put the directory back or mount its disk, then start the backup again.',
       );
     }
     if (this.isLockLost) {
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         this.path,
         'another backup process has taken its lock',
         ONE_PER_TARGET,
@@ -147,7 +147,7 @@ export class FollowTarget {
     }
   }
 
-  /** @throws {FollowingEnded} if the target is gone, or if somebody has opened or changed a copy */
+  /** @throws {FatalBackupError} if the target is gone, or if somebody has opened or changed a copy */
   check(): void {
     this.checkPresence();
     const { current, staging } = this;
@@ -160,7 +160,7 @@ export class FollowTarget {
     }
     if (current === null) return;
     if (found === 'damaged') {
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         current.path,
         'some files of the backup are missing or truncated',
         MOVE_AWAY,
@@ -169,7 +169,7 @@ export class FollowTarget {
     const isLinked =
       fs.existsSync(this.latestPath) && fs.realpathSync(this.latestPath) === current.path;
     if (!isLinked) {
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         this.latestPath,
         'the link was moved or deleted',
         'Start the backup again to recreate it.',
@@ -219,7 +219,7 @@ export function resolveTarget(name: string): string {
 
 function checkTarget(directory: string, source: FollowedSource): void {
   const refuse = (problem: string, advice: string) =>
-    new FollowingEnded(directory, problem, advice);
+    new FatalBackupError(directory, problem, advice);
   for (const other of source.directories) {
     if (isWithin(directory, other)) {
       throw refuse(
@@ -263,11 +263,11 @@ async function hold(directory: string): Promise<HeldDirectory> {
     if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
     const pid = findOwner(directory)?.pid ?? null;
     const advice = pid === null ? ONE_PER_TARGET : `${ONE_PER_TARGET} Its process ID is ${pid}.`;
-    throw new FollowingEnded(directory, 'another backup process is writing to it', advice);
+    throw new FatalBackupError(directory, 'another backup process is writing to it', advice);
   }
 }
 
-function openedError(copy: BackupCopy): FollowingEnded {
+function openedError(copy: BackupCopy): FatalBackupError {
   const problem = 'this backup has been opened as a cluster, so it is no longer updated';
-  return new FollowingEnded(copy.path, problem, MOVE_AWAY);
+  return new FatalBackupError(copy.path, problem, MOVE_AWAY);
 }

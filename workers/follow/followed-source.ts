@@ -17,7 +17,7 @@ import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../wal/follower-notes.ts';
-import { FollowingEnded } from './following-ended.ts';
+import { FatalBackupError } from './fatal-backup-error.ts';
 
 /** A note that stays the same is written again after this time, long before it ceases to count. */
 const RENEWAL_MS = NOTE_MS_MAX / 4;
@@ -73,7 +73,7 @@ export class FollowedSource {
    * Reads the latest `cluster.json` of all folders.
    *
    * @throws {RingletError} RINGLET_DATADIR if none has one
-   * @throws {FollowingEnded} if another cluster has taken their place
+   * @throws {FatalBackupError} if another cluster has taken their place
    */
   readCluster(): ClusterFile {
     const found = searchCluster(this.directories);
@@ -81,7 +81,7 @@ export class FollowedSource {
     if (found.cluster.clusterId !== this.cluster.clusterId) {
       const problem =
         'the directory now contains a different cluster, so the backup was left unchanged';
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         found.home,
         problem,
         'If the data was lost, restore it from this backup and run the command again. To back up the new cluster instead, choose another target directory.',

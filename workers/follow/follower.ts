@@ -28,9 +28,9 @@ import { syncDirectory } from '../system/sync-files.ts';
 import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
 import { type BackupCopy, copyState } from './backup-copy.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
+import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
-import { explainOrRefuse, FollowingEnded } from './following-ended.ts';
 
 /** Searches for a moment that one pass may make in vain. */
 const SEARCH_COUNT_MAX = 5;
@@ -80,7 +80,7 @@ export class Follower {
 
   /**
    * @param directory The real path of a data folder.
-   * @throws {FollowingEnded} as `FollowTarget.open`
+   * @throws {FatalBackupError} as `FollowTarget.open`
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL, RINGLET_STORE_CORRUPT
    */
   static async open(
@@ -118,14 +118,14 @@ export class Follower {
     return this.target.current?.manifest?.absentIds ?? [];
   }
 
-  /** @throws {FollowingEnded}, or a {@link RingletError} after which another pass may succeed */
+  /** @throws {FatalBackupError}, or a {@link RingletError} after which another pass may succeed */
   async pass(): Promise<PassOutcome> {
     try {
       return await this.advance();
     } catch (error) {
       // A target that has gone is the reason for whatever has failed.
       this.target.checkPresence();
-      throw explainOrRefuse(this.target.path, error);
+      throw explainUnlessFatal(this.target.path, error);
     }
   }
 
@@ -165,11 +165,11 @@ export class Follower {
     return outcome;
   }
 
-  private lossError(ids: readonly string[]): FollowingEnded {
+  private lossError(ids: readonly string[]): FatalBackupError {
     const problem = `it has lost data that the backup still has (nodes: ${ids.join(', ')}), so the backup was left unchanged`;
     const slots = this.source.slotPaths.map((file) => quote(file)).join(' and ');
     const advice = `Restore the data with \`ringlet backup\`, then start the continuous backup again. If the current state is intended, delete ${slots} instead, so that it counts as a restore.`;
-    return new FollowingEnded(this.source.path, problem, advice);
+    return new FatalBackupError(this.source.path, problem, advice);
   }
 
   /**

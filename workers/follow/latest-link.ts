@@ -12,7 +12,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf, messageOf } from '../../lib/core/errors.ts';
 import { renameFile } from '../system/rename-file.ts';
-import { FollowingEnded } from './following-ended.ts';
+import { FatalBackupError } from './fatal-backup-error.ts';
 
 /** The codes with which file systems report that they have no links. Windows reports EISDIR on FAT. */
 const UNSUPPORTED_CODES: readonly unknown[] = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'EISDIR'];
@@ -32,7 +32,7 @@ export class LatestLink {
     this.isJunction = isJunction;
   }
 
-  /** @throws {FollowingEnded} if the file system does not support links */
+  /** @throws {FatalBackupError} if the file system does not support links */
   checkSupport(): void {
     try {
       this.create(this.copiesPath);
@@ -40,7 +40,7 @@ export class LatestLink {
       if (!UNSUPPORTED_CODES.includes(codeOf(error))) throw error;
       const kind = this.isJunction ? 'junctions' : 'symbolic links';
       const volume = this.isJunction ? 'a local NTFS volume' : 'a file system that supports them';
-      throw new FollowingEnded(
+      throw new FatalBackupError(
         path.dirname(this.path),
         `${kind} cannot be created there (${messageOf(error)})`,
         `Choose a target on ${volume}, or make scheduled backups without --follow.`,

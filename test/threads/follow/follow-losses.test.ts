@@ -8,7 +8,7 @@ import { needing } from '../../helpers/runner/wanting.ts';
 import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 
-const ended = (message: RegExp) => ({ name: 'FollowingEnded', message });
+const ended = (message: RegExp) => ({ name: 'FatalBackupError', message });
 
 test.serial('a copy that a program has opened is never written to again', async (t) => {
   const followed = new FollowedCluster(t);
