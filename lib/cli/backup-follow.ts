@@ -39,7 +39,7 @@ const EVERY_MS = 3_600_000;
 
 type CommandEvent =
   | FollowerEvent
-  | StateEvent
+  | RestorePointEvent
   /** The data directory does not contain a cluster yet. */
   | { readonly type: 'waiting'; readonly folder: string }
   | { readonly type: 'started'; readonly folder: string; readonly path: string }
@@ -85,16 +85,17 @@ export async function follow(
   const follower = await Follower.open(folder, target, onEvent).catch((error: unknown) => {
     throw error instanceof FatalBackupError ? new InputError(error.message) : error;
   });
-  const states = keep === undefined ? null : new EarlierStates(follower, { keep, everyMs }, tell);
+  const restorePoints =
+    keep === undefined ? null : new RestorePoints(follower, { keep, everyMs }, tell);
   try {
     tell({ type: 'started', folder, path: follower.paths.latestPath });
-    return await new Passes(follower, states, tell).run(signal);
+    return await new Passes(follower, restorePoints, tell).run(signal);
   } catch (error) {
     if (!(error instanceof FatalBackupError)) throw error;
     tell({ type: 'stopped', reason: error.message });
     return ExitStatus.Failed;
   } finally {
-    await states?.close();
+    await restorePoints?.close();
     follower.close();
   }
 }
@@ -114,7 +115,7 @@ function isAwaitingCluster(dataDir: string): boolean {
 
 class Passes {
   private readonly follower: Follower;
-  private readonly states: EarlierStates | null;
+  private readonly restorePoints: RestorePoints | null;
   private readonly tell: (event: CommandEvent) => void;
   /** The user was told that the copy is up to date, and nothing else since. */
   private isFollowing = false;
@@ -124,11 +125,11 @@ class Passes {
 
   constructor(
     follower: Follower,
-    states: EarlierStates | null,
+    restorePoints: RestorePoints | null,
     tell: (event: CommandEvent) => void,
   ) {
     this.follower = follower;
-    this.states = states;
+    this.restorePoints = restorePoints;
     this.tell = tell;
   }
 
@@ -140,7 +141,7 @@ class Passes {
       const retryMs = hasFailed ? Math.min(RETRY_MS_MAX, RETRY_FACTOR * tookMs) : 0;
       await setTimeout(Math.max(0, PASS_MS - tookMs, retryMs), null, { signal }).catch(() => {});
     }
-    await this.states?.close();
+    await this.restorePoints?.close();
     const { moment } = await this.pass(0);
     if (moment === null) return ExitStatus.Failed;
     this.tell({ type: 'ended', path: this.follower.paths.latestPath, moment });
@@ -161,7 +162,7 @@ class Passes {
       if (outcome.status === 'advanced') this.tell({ type: 'advanced', moment });
       if (!this.isFollowing) this.tell({ type: 'following', path, moment });
       [this.isFollowing, this.toldReason, this.waitingSinceMs] = [true, null, null];
-      this.states?.saveIfDue();
+      this.restorePoints?.saveIfDue();
       return { moment, hasFailed: false };
     } catch (error) {
       if (!isRingletError(error)) throw error;
@@ -240,13 +241,13 @@ function lineOf(event: CommandEvent): string | null {
 /** After a failure the next attempt is made after this time, if the interval is longer. */
 const RETRY_MS = 600_000;
 
-type StateEvent =
+type RestorePointEvent =
   | { readonly type: 'saved'; readonly path: string; readonly removed: readonly string[] }
   | { readonly type: 'unsaved'; readonly reason: string }
   /** A restore point was saved, but an old one could not be deleted. */
   | { readonly type: 'undeleted'; readonly reason: string };
 
-interface StateOptions {
+interface RestorePointOptions {
   readonly keep: number;
   readonly everyMs: number;
 }
@@ -257,10 +258,10 @@ interface StateOptions {
  *
  * Invariant: a folder gets its timed name when it was found sound, and only then are older ones removed.
  */
-export class EarlierStates {
+export class RestorePoints {
   private readonly follower: Follower;
-  private readonly options: StateOptions;
-  private readonly tell: (event: StateEvent) => void;
+  private readonly options: RestorePointOptions;
+  private readonly tell: (event: RestorePointEvent) => void;
   /** The state that is being made. */
   private readonly unfinished: string;
   /** This file has the name and the content of the last state, for the next follower. */
@@ -269,7 +270,11 @@ export class EarlierStates {
   private work: Promise<void> | null = null;
   private retryMs = 0;
 
-  constructor(follower: Follower, options: StateOptions, tell: (event: StateEvent) => void) {
+  constructor(
+    follower: Follower,
+    options: RestorePointOptions,
+    tell: (event: RestorePointEvent) => void,
+  ) {
     this.follower = follower;
     this.options = options;
     this.tell = tell;
@@ -295,24 +300,24 @@ export class EarlierStates {
     if (!this.isDue(nowMs)) return;
     const name = newTimedName(paths.path, nowMs);
     fs.rmSync(unfinished, { recursive: true, force: true });
-    if (!(await follower.saveState(unfinished, this.ending.signal))) return;
+    if (!(await follower.saveSnapshot(unfinished, this.ending.signal))) return;
     const { problems } = await inspect(unfinished, this.ending.signal);
     const damage = problems.filter((line) => !absentIds.some((id) => line.startsWith(`${id}: `)));
     if (damage.length > 0) {
       follower.doubtCopies();
       throw new Error(`the backup is corrupt and will be copied again (${damage.join('; ')})`);
     }
-    const place = path.join(paths.path, name);
-    renameFile(unfinished, place);
+    const backupPath = path.join(paths.path, name);
+    renameFile(unfinished, backupPath);
     syncDirectory(paths.path);
-    const { removed, error } = await deleteOldBackups(place, this.options.keep);
+    const { removed, error } = await deleteOldBackups(backupPath, this.options.keep);
     try {
       fs.rmSync(this.lastFile, { force: true });
       createPrivateFile(this.lastFile, `${name} ${content}`);
     } catch {
       // Without this file, the only cost is one more restore point with the same content.
     }
-    this.tell({ type: 'saved', path: place, removed });
+    this.tell({ type: 'saved', path: backupPath, removed });
     if (error !== null) this.tell({ type: 'undeleted', reason: error.message });
   }
 

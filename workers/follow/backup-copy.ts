@@ -268,7 +268,7 @@ function appendNewCommits({ tail, appender }: FollowedLog): boolean {
  * @param directory A new folder, whose parent is there.
  * @returns `false` if the copy was changed in another way meanwhile
  */
-export async function copyState(
+export async function copySnapshot(
   copy: BackupCopy,
   directory: string,
   signal?: AbortSignal,

@@ -26,7 +26,7 @@ import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/ho
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
-import { type BackupCopy, copyState } from './backup-copy.ts';
+import { type BackupCopy, copySnapshot } from './backup-copy.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
@@ -71,7 +71,7 @@ export class Follower {
   private readonly onEvent: (event: FollowerEvent) => void;
   private readonly absent = new AbsentNodes();
   private hasSlot = true;
-  /** {@link saveState} reads a copy, whose logs are not folded meanwhile. */
+  /** {@link saveSnapshot} reads a copy, whose logs are not folded meanwhile. */
   private isSaving = false;
   /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
   private preservedContent: string | null = null;
@@ -183,19 +183,19 @@ export class Follower {
     const unfinished = path.join(this.target.copiesPath, 'new-before-restore');
     const remove = () => fs.rmSync(unfinished, { recursive: true, force: true });
     const name = path.join(this.target.path, `before-restore-${timedName(hostTime.wallMs)}`);
-    let place = name;
-    for (let count = 2; fs.existsSync(place); count++) place = `${name}-${count}`;
+    let backupPath = name;
+    for (let count = 2; fs.existsSync(backupPath); count++) backupPath = `${name}-${count}`;
     remove();
     try {
-      if (!(await copyState(copy, unfinished))) return false;
-      renameFile(unfinished, place);
+      if (!(await copySnapshot(copy, unfinished))) return false;
+      renameFile(unfinished, backupPath);
     } finally {
       // A partial backup would keep a full disk full.
       remove();
     }
     syncDirectory(this.target.path);
     this.preservedContent = content;
-    this.onEvent({ type: 'restored', path: place });
+    this.onEvent({ type: 'restored', path: backupPath });
     return true;
   }
 
@@ -327,11 +327,11 @@ export class Follower {
     }
   }
 
-  /** Makes a backup of the shown moment. Call it between passes; later ones need not wait. @returns as `copyState` */
-  async saveState(directory: string, signal: AbortSignal): Promise<boolean> {
+  /** Makes a backup of the shown moment. Call it between passes; later ones need not wait. @returns as `copySnapshot` */
+  async saveSnapshot(directory: string, signal: AbortSignal): Promise<boolean> {
     this.isSaving = true;
     try {
-      return await copyState(this.target.current!, directory, signal);
+      return await copySnapshot(this.target.current!, directory, signal);
     } finally {
       this.isSaving = false;
     }

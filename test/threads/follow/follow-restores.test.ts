@@ -22,7 +22,7 @@ async function prepare(followed: FollowedCluster) {
   await followed.write({ green: 1 });
   const follower = await followed.follow();
   const point = path.join(followed.target, '2020-01-01T00-00-00Z');
-  await follower.saveState(point, signal);
+  await follower.saveSnapshot(point, signal);
   await followed.write({ black: 2 });
   await follower.pass();
   fs.rmSync(followed.dataDir, { recursive: true });

@@ -63,7 +63,7 @@ test.serial(
     }
     const follower = await followed.follow();
     const saved = path.join(followed.parent, 'saved');
-    t.true(await follower.saveState(saved, new AbortController().signal));
+    t.true(await follower.saveSnapshot(saved, new AbortController().signal));
     t.deepEqual(await followed.read(saved), items);
 
     await followed.write({ green: 2 });

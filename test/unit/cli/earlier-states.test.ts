@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { EarlierStates } from '../../../lib/cli/backup-follow.ts';
+import { RestorePoints } from '../../../lib/cli/backup-follow.ts';
 import { timedName } from '../../../workers/host/backup-retention.ts';
 import type { Follower } from '../../../workers/internal.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -22,7 +22,7 @@ test('a state is due after the interval, unless the last one has the same conten
     };
     const follower = { content, paths: { path: folder, copiesPath: folder }, saveState };
     const options = { keep: 2, everyMs: 3_600_000 };
-    const states = new EarlierStates(follower as unknown as Follower, options, () => {});
+    const states = new RestorePoints(follower as unknown as Follower, options, () => {});
     states.saveIfDue();
     await states.close();
     return wasAsked;
