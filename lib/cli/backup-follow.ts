@@ -62,15 +62,15 @@ export async function follow(
   { keep, everyMs = EVERY_MS }: FollowOptions,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const tell = (event: CommandEvent) => tellEvent(event, output);
+  const emit = (event: CommandEvent) => printEvent(event, output);
   // A service manager may start this command before the application has created its cluster.
   checkName(dataDir);
-  if (isAwaitingCluster(dataDir)) tell({ type: 'waiting', folder: path.resolve(dataDir) });
+  if (isAwaitingCluster(dataDir)) emit({ type: 'waiting', folder: path.resolve(dataDir) });
   while (isAwaitingCluster(dataDir)) {
     await setTimeout(PASS_MS, null, { signal }).catch(() => {});
     if (!signal.aborted) continue;
     const reason = `Nothing was backed up, because ${quote(dataDir)} does not contain a cluster. Check the path.`;
-    tell({ type: 'stopped', reason });
+    emit({ type: 'stopped', reason });
     return ExitStatus.Failed;
   }
   const folder = surveyFolder(dataDir).path;
@@ -79,20 +79,20 @@ export async function follow(
   const onEvent = (event: FollowerEvent) => {
     const copying =
       event.type === 'copying' && event.reason !== 'missed' ? JSON.stringify(event) : '';
-    if (copying === '' || copying !== lastCopying) tell(event);
+    if (copying === '' || copying !== lastCopying) emit(event);
     lastCopying = copying;
   };
   const follower = await Follower.open(folder, target, onEvent).catch((error: unknown) => {
     throw error instanceof FatalBackupError ? new InputError(error.message) : error;
   });
   const restorePoints =
-    keep === undefined ? null : new RestorePoints(follower, { keep, everyMs }, tell);
+    keep === undefined ? null : new RestorePoints(follower, { keep, everyMs }, emit);
   try {
-    tell({ type: 'started', folder, path: follower.paths.latestPath });
-    return await new Passes(follower, restorePoints, tell).run(signal);
+    emit({ type: 'started', folder, path: follower.paths.latestPath });
+    return await new PassLoop(follower, restorePoints, emit).run(signal);
   } catch (error) {
     if (!(error instanceof FatalBackupError)) throw error;
-    tell({ type: 'stopped', reason: error.message });
+    emit({ type: 'stopped', reason: error.message });
     return ExitStatus.Failed;
   } finally {
     await restorePoints?.close();
@@ -113,24 +113,24 @@ function isAwaitingCluster(dataDir: string): boolean {
   }
 }
 
-class Passes {
+class PassLoop {
   private readonly follower: Follower;
   private readonly restorePoints: RestorePoints | null;
-  private readonly tell: (event: CommandEvent) => void;
+  private readonly emit: (event: CommandEvent) => void;
   /** The user was told that the copy is up to date, and nothing else since. */
   private isFollowing = false;
   /** The reason that the user was last given for a copy that is behind. */
-  private toldReason: string | null = null;
+  private reportedReason: string | null = null;
   private waitingSinceMs: number | null = null;
 
   constructor(
     follower: Follower,
     restorePoints: RestorePoints | null,
-    tell: (event: CommandEvent) => void,
+    emit: (event: CommandEvent) => void,
   ) {
     this.follower = follower;
     this.restorePoints = restorePoints;
-    this.tell = tell;
+    this.emit = emit;
   }
 
   async run(signal: AbortSignal): Promise<ExitStatus> {
@@ -144,7 +144,7 @@ class Passes {
     await this.restorePoints?.close();
     const { moment } = await this.pass(0);
     if (moment === null) return ExitStatus.Failed;
-    this.tell({ type: 'ended', path: this.follower.paths.latestPath, moment });
+    this.emit({ type: 'ended', path: this.follower.paths.latestPath, moment });
     return ExitStatus.Ok;
   }
 
@@ -154,30 +154,30 @@ class Passes {
       const outcome = await this.follower.pass();
       if (outcome.status === 'waiting') {
         this.waitingSinceMs ??= performance.now();
-        if (performance.now() >= this.waitingSinceMs + silentMsMax) this.tellBehind(outcome.reason);
+        if (performance.now() >= this.waitingSinceMs + silentMsMax) this.emitBehind(outcome.reason);
         return { moment: null, hasFailed: false };
       }
       const moment = new Date(outcome.wallMs).toISOString();
       const path = this.follower.paths.latestPath;
-      if (outcome.status === 'advanced') this.tell({ type: 'advanced', moment });
-      if (!this.isFollowing) this.tell({ type: 'following', path, moment });
-      [this.isFollowing, this.toldReason, this.waitingSinceMs] = [true, null, null];
+      if (outcome.status === 'advanced') this.emit({ type: 'advanced', moment });
+      if (!this.isFollowing) this.emit({ type: 'following', path, moment });
+      [this.isFollowing, this.reportedReason, this.waitingSinceMs] = [true, null, null];
       this.restorePoints?.saveIfDue();
       return { moment, hasFailed: false };
     } catch (error) {
       if (!isRingletError(error)) throw error;
-      this.tellBehind(problemOf(error));
+      this.emitBehind(problemOf(error));
       return { moment: null, hasFailed: true };
     }
   }
 
-  private tellBehind(reason: string): void {
-    if (reason !== this.toldReason) this.tell({ type: 'behind', reason });
-    [this.isFollowing, this.toldReason] = [false, reason];
+  private emitBehind(reason: string): void {
+    if (reason !== this.reportedReason) this.emit({ type: 'behind', reason });
+    [this.isFollowing, this.reportedReason] = [false, reason];
   }
 }
 
-function tellEvent(event: CommandEvent, output: Output): void {
+function printEvent(event: CommandEvent, output: Output): void {
   const time = new Date().toISOString();
   output.result({ time, ...event });
   const line = lineOf(event);
@@ -261,7 +261,7 @@ interface RestorePointOptions {
 export class RestorePoints {
   private readonly follower: Follower;
   private readonly options: RestorePointOptions;
-  private readonly tell: (event: RestorePointEvent) => void;
+  private readonly emit: (event: RestorePointEvent) => void;
   /** The state that is being made. */
   private readonly unfinished: string;
   /** This file has the name and the content of the last state, for the next follower. */
@@ -273,11 +273,11 @@ export class RestorePoints {
   constructor(
     follower: Follower,
     options: RestorePointOptions,
-    tell: (event: RestorePointEvent) => void,
+    emit: (event: RestorePointEvent) => void,
   ) {
     this.follower = follower;
     this.options = options;
-    this.tell = tell;
+    this.emit = emit;
     this.unfinished = path.join(follower.paths.copiesPath, 'new-state');
     this.lastFile = path.join(follower.paths.copiesPath, 'last-state');
   }
@@ -304,7 +304,7 @@ export class RestorePoints {
     const { problems } = await inspect(unfinished, this.ending.signal);
     const damage = problems.filter((line) => !absentIds.some((id) => line.startsWith(`${id}: `)));
     if (damage.length > 0) {
-      follower.doubtCopies();
+      follower.markCopiesSuspect();
       throw new Error(`the backup is corrupt and will be copied again (${damage.join('; ')})`);
     }
     const backupPath = path.join(paths.path, name);
@@ -317,8 +317,8 @@ export class RestorePoints {
     } catch {
       // Without this file, the only cost is one more restore point with the same content.
     }
-    this.tell({ type: 'saved', path: backupPath, removed });
-    if (error !== null) this.tell({ type: 'undeleted', reason: error.message });
+    this.emit({ type: 'saved', path: backupPath, removed });
+    if (error !== null) this.emit({ type: 'undeleted', reason: error.message });
   }
 
   private isDue(nowMs: number): boolean {
@@ -339,7 +339,7 @@ export class RestorePoints {
     // A part of a state would keep a full disk full. If it cannot be removed, the next attempt says so.
     await fs.promises.rm(this.unfinished, { recursive: true, force: true }).catch(() => {});
     if (this.ending.signal.aborted) return;
-    this.tell({
+    this.emit({
       type: 'unsaved',
       reason: `${quote(this.follower.paths.path)}: ${messageOf(error)}`,
     });

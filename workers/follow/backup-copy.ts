@@ -60,8 +60,8 @@ export class BackupCopy {
   }
 
   /** The worst that `CopiedStore.judge` says of a node. */
-  judge(): 'sound' | 'opened' | 'damaged' {
-    const found = this.nodes.map((node) => this.storeOf(node.id).judge(node));
+  verify(): 'sound' | 'opened' | 'damaged' {
+    const found = this.nodes.map((node) => this.storeOf(node.id).verify(node));
     if (found.includes('opened')) return 'opened';
     return found.includes('damaged') ? 'damaged' : 'sound';
   }
@@ -86,7 +86,7 @@ export class BackupCopy {
     for (const node of this.nodes) {
       const store = this.storeOf(node.id);
       const isMember = members.some(({ id }) => id === node.id);
-      if (isMember && store.judge(node) === 'sound') store.truncateLog(node);
+      if (isMember && store.verify(node) === 'sound') store.truncateLog(node);
       else this.forget(node.id);
     }
     const kept = this.nodes.flatMap(({ id }) => Object.values(this.storeOf(id).files));
@@ -212,7 +212,7 @@ export class BackupCopy {
  */
 export async function lockBackupCopy(directory: string): Promise<Lock | null> {
   const copy = new BackupCopy(directory);
-  if (copy.manifest === null || copy.judge() === 'opened') return null;
+  if (copy.manifest === null || copy.verify() === 'opened') return null;
   const lock = tryLock(directory, null);
   if (lock !== null) return lock;
   await hostTime.sleep(SWITCH_MS);
@@ -278,7 +278,7 @@ export async function copySnapshot(
   const cluster = findCluster(copy.path)!;
   createPrivateDirectory(directory);
   createMarksDirectory(directory);
-  const isSame = () => copy.changeCount === changeCount && copy.judge() === 'sound';
+  const isSame = () => copy.changeCount === changeCount && copy.verify() === 'sound';
   try {
     for (const node of nodes) {
       const [from, to] = [copy.storeOf(node.id), new CopiedStore(directory, clusterId, node.id)];

@@ -141,7 +141,7 @@ export class CopiedStore {
   }
 
   /** `opened`: a cluster has had the store. `damaged`: a file is missing or cut off. */
-  judge({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
+  verify({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
     const hasFullLength = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;

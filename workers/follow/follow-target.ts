@@ -151,9 +151,9 @@ export class FollowTarget {
   check(): void {
     this.checkPresence();
     const { current, staging } = this;
-    const found = current?.judge() ?? 'sound';
+    const found = current?.verify() ?? 'sound';
     if (found === 'opened') throw openedError(current!);
-    if (staging.judge() === 'opened') {
+    if (staging.verify() === 'opened') {
       // The program had found the link just before it was turned, and must find its writes there again.
       this.switchLink(staging);
       throw openedError(staging);
@@ -207,7 +207,7 @@ export class FollowTarget {
 function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
   const commitCountOf = ({ nodes }: BackupCopy) =>
     nodes.reduce((sum, { position }) => sum + position.commitNumber, 0);
-  const complete = copies.filter((copy) => copy.manifest?.members && copy.judge() === 'sound');
+  const complete = copies.filter((copy) => copy.manifest?.members && copy.verify() === 'sound');
   return complete.sort((one, other) => commitCountOf(other) - commitCountOf(one))[0] ?? null;
 }
 

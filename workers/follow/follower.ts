@@ -76,7 +76,7 @@ export class Follower {
   /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
   private preservedContent: string | null = null;
   /** Copies that are to be made anew, because damage was found in one. */
-  private readonly doubted = new Set<BackupCopy>();
+  private readonly suspectCopies = new Set<BackupCopy>();
 
   /**
    * @param directory The real path of a data folder.
@@ -145,7 +145,7 @@ export class Follower {
     if (lossy.length > 0 && stage !== null) {
       if (!(await this.preserve(previous!))) return inUse(previous!);
     } else if (lossy.length > 0) {
-      if (!canDoWithout(source.cluster, [...lossy, ...later.absentIds]))
+      if (!canTolerateLossOf(source.cluster, [...lossy, ...later.absentIds]))
         throw this.lossError(lossy);
       // The other nodes may be about to be set back too, one after the other. Then this must be the last good copy.
       if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
@@ -161,7 +161,7 @@ export class Follower {
       this.writeSlot(null);
     }
     if (!mustPromote) return { ...outcome, status: 'unchanged' };
-    this.tellAbsences(absentBefore);
+    this.emitAbsences(absentBefore);
     return outcome;
   }
 
@@ -201,7 +201,7 @@ export class Follower {
 
   /** True if the shown copy is to be hidden although it lacks nothing, so that it can be changed. */
   private needsWork(current: BackupCopy, staging: BackupCopy): boolean {
-    return this.doubted.has(current) || (current.hasLongLog && !staging.hasLongLog);
+    return this.suspectCopies.has(current) || (current.hasLongLog && !staging.hasLongLog);
   }
 
   private async withLock(copy: BackupCopy, work: () => Promise<PassOutcome>): Promise<PassOutcome> {
@@ -219,7 +219,7 @@ export class Follower {
   private async advanceToCut(copy: BackupCopy): Promise<PassOutcome> {
     const { source, absent } = this;
     copy.prepare(source.cluster);
-    if (this.doubted.delete(copy)) for (const { id } of copy.nodes) copy.forget(id);
+    if (this.suspectCopies.delete(copy)) for (const { id } of copy.nodes) copy.forget(id);
     if (!this.isSaving) await copy.checkpointLogs();
     const copied = new Set<string>();
     const left = new Set<string>();
@@ -237,7 +237,7 @@ export class Follower {
       if (outcome.status === 'found') {
         const { absentIds } = copy.manifest!;
         absent.keep(absentIds);
-        return this.judgeAbsences(absentIds) ?? { status: 'advanced', wallMs: outcome.wallMs };
+        return this.checkAbsences(absentIds) ?? { status: 'advanced', wallMs: outcome.wallMs };
       }
       broken = outcome.status === 'broken' ? outcome.ids : [];
       if (outcome.status === 'busy') searchCount++;
@@ -251,10 +251,10 @@ export class Follower {
   }
 
   /** @returns `null` if the copy may be shown without these nodes */
-  private judgeAbsences(ids: readonly string[]): PassOutcome | null {
+  private checkAbsences(ids: readonly string[]): PassOutcome | null {
     const { absent, source } = this;
     const isAwaited = (id: string) => absent.isAwaited(id) && !this.absentIds.includes(id);
-    if (!ids.some(isAwaited) && canDoWithout(source.cluster, ids)) return null;
+    if (!ids.some(isAwaited) && canTolerateLossOf(source.cluster, ids)) return null;
     return { status: 'waiting', reason: ids.map((id) => absent.reasonOf(id)).join('; ') };
   }
 
@@ -262,7 +262,7 @@ export class Follower {
     const { storePath, markPath } = this.source.filesOf(id);
     const problem = this.source.problemOf(id);
     if (problem === null && fs.existsSync(storePath) && HighWaterMarkFile.peek(markPath) !== null) {
-      return !this.absent.isResting(id);
+      return !this.absent.isBackingOff(id);
     }
     const reason =
       problem ?? `${quote(storePath)} or its high-water mark file is missing or unreadable`;
@@ -317,7 +317,7 @@ export class Follower {
     this.hasSlot = reason === null;
   }
 
-  private tellAbsences(before: readonly string[]): void {
+  private emitAbsences(before: readonly string[]): void {
     const { absentIds } = this;
     for (const node of absentIds.filter((id) => !before.includes(id))) {
       this.onEvent({ type: 'absent', node, reason: this.absent.reasonOf(node) });
@@ -338,8 +338,8 @@ export class Follower {
   }
 
   /** Has both copies made anew from the source, one after the other. */
-  doubtCopies(): void {
-    for (const copy of this.target.copies) this.doubted.add(copy);
+  markCopiesSuspect(): void {
+    for (const copy of this.target.copies) this.suspectCopies.add(copy);
   }
 
   close(): void {
@@ -375,7 +375,7 @@ class AbsentNodes {
   }
 
   /** True while no new attempt is due. */
-  isResting(id: string): boolean {
+  isBackingOff(id: string): boolean {
     return hostTime.nowMs < (this.absences.get(id)?.retryMs ?? 0);
   }
 
@@ -393,7 +393,7 @@ class AbsentNodes {
  * makes up for a node that has lost its store, and so does its copy. It cannot make up for most of
  * them.
  */
-function canDoWithout(cluster: ClusterFile, ids: readonly string[]): boolean {
+function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolean {
   if (ids.length === 0) return true;
   const others = cluster.members.map(({ id }) => id).filter((id) => !ids.includes(id));
   return canOpenWith(cluster, others);

@@ -59,10 +59,10 @@ export class LogTail {
     this.files = files;
     this.seed = seed;
     this.position = position;
-    this.attempt(() => this.withLogs((logs) => this.findPlace(logs)));
+    this.attempt(() => this.withLogs((logs) => this.findCursor(logs)));
   }
 
-  private findPlace(logs: readonly OpenLog[]): void {
+  private findCursor(logs: readonly OpenLog[]): void {
     const log = logs.find((one) => this.hasLastRow(one));
     const { row } = this.position;
     if (row === null) this.seek(logs);
@@ -95,7 +95,7 @@ export class LogTail {
 
   /** The next whole rows, valid until any tail is used again; `null` if there is none. */
   read(lastNumber = Number.POSITIVE_INFINITY): Buffer | null {
-    const found = this.attempt(() => this.look(lastNumber));
+    const found = this.attempt(() => this.peekRows(lastNumber));
     if (found === null) return null;
     const { bytes, last } = found;
     const cursor = this.cursor!;
@@ -106,7 +106,7 @@ export class LogTail {
     return bytes.subarray(0, last.end);
   }
 
-  private look(lastNumber: number): { bytes: Buffer; last: LogRow } | null {
+  private peekRows(lastNumber: number): { bytes: Buffer; last: LogRow } | null {
     if (!this.hasMore) return null;
     const { log, at } = this.cursor!;
     // A damaged length must not decide how much memory is taken.
@@ -142,7 +142,7 @@ export class LogTail {
       const { commitNumber, incarnation } = this.position;
       const isInPlace = logs.some((log) => this.hasLastRow(log));
       if (isInPlace) this.position = { ...this.position, incarnation: mark.incarnation };
-      if (this.look(commitNumber + 1) !== null) return 'current';
+      if (this.peekRows(commitNumber + 1) !== null) return 'current';
       if (!isInPlace && mark.incarnation !== incarnation) return 'broken';
       const next = logs.find(({ firstNumber }) => firstNumber === commitNumber);
       if (next !== undefined && next.salt !== this.cursor?.log.salt) {
