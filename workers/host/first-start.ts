@@ -160,8 +160,9 @@ export function canHaveAllWrites(
   const hasDisks = RingDisks.of(owning) !== null;
   const lost = owning.filter(({ address }) => !nodes.includes(address));
   const lostDisks = new Set(lost.map(diskOf));
-  const wasAlone = hasDisks && alone.some(({ disk }) => lostDisks.has(disk));
-  if ((hasDisks && lostDisks.size > 1) || (wasAlone && (lost.length > 1 || w < 2))) return false;
+  const hadSoleReplicas = hasDisks && alone.some(({ disk }) => lostDisks.has(disk));
+  if ((hasDisks && lostDisks.size > 1) || (hadSoleReplicas && (lost.length > 1 || w < 2)))
+    return false;
   const near = owning.filter((one) => lostDisks.has(diskOf(one))).map(({ address }) => address);
   let hasQuorum = hasDisks;
   for (let partition = 0; partition < ring.partitionCount; partition++) {
@@ -169,7 +170,7 @@ export function canHaveAllWrites(
     const count = owners.filter((owner) => nodes.includes(owner)).length;
     if (count === 0) return false;
     const isSole = count < owners.length && owners.filter((one) => near.includes(one)).length < 2;
-    if (wasAlone && isSole) return false;
+    if (hadSoleReplicas && isSole) return false;
     hasQuorum ||= count >= Math.min(w, owners.length - w + 1);
   }
   return hasQuorum;

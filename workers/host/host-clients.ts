@@ -66,7 +66,7 @@ export class HostClients {
     const start = this.startOf((thread, address) => this.linkNear(thread, address));
     const endpoint = ClientEndpoint.attach(start, former);
     this.endpoints.set(start.address, endpoint);
-    for (const notice of this.excuses()) endpoint.onNotice(notice);
+    for (const notice of this.exclusionNotices()) endpoint.onNotice(notice);
     former?.arrive(start);
     return endpoint;
   }
@@ -100,7 +100,7 @@ export class HostClients {
       open,
       links.map((one) => one.port),
     );
-    for (const notice of this.excuses()) port.postMessage(notice);
+    for (const notice of this.exclusionNotices()) port.postMessage(notice);
     serveItems(port, items);
     port.once('close', () => {
       this.remotes.delete(address);
@@ -125,9 +125,9 @@ export class HostClients {
   }
 
   /** Tells a new client of the nodes that quorums leave out. */
-  private excuses(): ClientNotice[] {
-    const excused = this.options.nodes.entries.filter(([, { isExcused }]) => isExcused);
-    return excused.map(([member]) => ({ type: 'member', member, status: 'excused' }));
+  private exclusionNotices(): ClientNotice[] {
+    const excluded = this.options.nodes.entries.filter(([, { isExcluded }]) => isExcluded);
+    return excluded.map(([member]) => ({ type: 'member', member, status: 'excused' }));
   }
 
   /** Connects a client with a thread. @returns the client's end */

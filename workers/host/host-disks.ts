@@ -38,7 +38,7 @@ interface HostDisksOptions extends HostParts {
   readonly supervisor: NodeSupervisor;
   readonly ring: () => Ring;
   /** Called when a node that is down is excused, or no longer. */
-  readonly onExcused: (address: ActorAddress) => void;
+  readonly onExclusionChange: (address: ActorAddress) => void;
 }
 
 export class HostDisks {
@@ -97,7 +97,7 @@ export class HostDisks {
     for (;;) {
       const answers = Promise.all(threads.running.map((thread) => this.ask(thread)));
       await Promise.race([answers, hostTime.sleep(LOOK_MS, true)]);
-      this.updateCover();
+      this.updateRedundancy();
       const mayCatchUp = this.conditions().every(({ stats }) => stats?.isReadOnly === false);
       const isAwaited = mayCatchUp && this.report().sinceMs !== null;
       if (!isAwaited || hostTime.nowMs >= endMs) break;
@@ -161,52 +161,52 @@ export class HostDisks {
 
   private async look(): Promise<void> {
     if (!this.hasDisks) return;
-    const { cover, directory } = this.options;
+    const { redundancy, directory } = this.options;
     const { directories } = directory;
-    this.updateCover();
-    const disk = cover.excusable;
+    this.updateRedundancy();
+    const disk = redundancy.excusable;
     for (const [address, node, own] of this.members()) {
-      if (!node.isExcused || own === disk) continue;
-      node.isExcused = false;
-      this.options.onExcused(address);
+      if (!node.isExcluded || own === disk) continue;
+      node.isExcluded = false;
+      this.options.onExclusionChange(address);
     }
-    if (disk === null || this.toExcuse(disk).length === 0) return;
+    if (disk === null || this.nodesToExclude(disk).length === 0) return;
     const { revision } = directories.cluster;
     await directories.saved(disk);
     const others = this.members().filter(([, , own]) => own !== disk);
     const isSaved = others.every(([, { id }]) => directories.hasRevision(id, revision));
-    if (isSaved && this.hasDisks && cover.excusable === disk) this.excuse(disk);
+    if (isSaved && this.hasDisks && redundancy.excusable === disk) this.exclude(disk);
   }
 
-  private updateCover(): void {
-    const { cover, directory } = this.options;
+  private updateRedundancy(): void {
+    const { redundancy, directory } = this.options;
     const { directories } = directory;
-    cover.look(this.conditions(), Math.floor(hostTime.wallMs));
-    if (cover.state !== directories.cluster.cover)
-      directories.changeIfPossible({ cover: cover.state });
-    this.tellOfCover();
+    redundancy.look(this.conditions(), Math.floor(hostTime.wallMs));
+    if (redundancy.state !== directories.cluster.cover)
+      directories.changeIfPossible({ cover: redundancy.state });
+    this.emitRedundancyChange();
   }
 
-  private excuse(disk: string): void {
-    const { supervisor, onExcused } = this.options;
-    for (const [address, node] of this.toExcuse(disk)) {
-      node.isExcused = true;
+  private exclude(disk: string): void {
+    const { supervisor, onExclusionChange } = this.options;
+    for (const [address, node] of this.nodesToExclude(disk)) {
+      node.isExcluded = true;
       // A node on a full disk would answer reads with what is outdated.
       if (node.state === 'up')
         void supervisor.stopForDisk(
           address,
           "the node's disk is not accepting writes, so the cluster continues on the other disk",
         );
-      onExcused(address);
+      onExclusionChange(address);
     }
   }
 
-  private toExcuse(disk: string): [ActorAddress, HostedNode, string][] {
+  private nodesToExclude(disk: string): [ActorAddress, HostedNode, string][] {
     // A node that is starting may not have been told that it is behind.
     const isAway = ({ state, lastState, life, startingLife }: HostedNode) =>
       state === 'up' ? lastState!.isReadOnly : life !== startingLife;
     return this.members().filter(
-      ([, node, own]) => own === disk && !node.isExcused && isAway(node),
+      ([, node, own]) => own === disk && !node.isExcluded && isAway(node),
     );
   }
 
@@ -229,35 +229,41 @@ export class HostDisks {
 
   /** @throws {RingletError} RINGLET_DATADIR if a backup without the folders that are away would not open */
   checkMayBackUp(): void {
-    const { config, directory, nodes, ring, cover } = this.options;
+    const { config, directory, nodes, ring, redundancy } = this.options;
     const { there = [], away = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
       directory.directories.isReadable(id) ? 'there' : 'away',
     );
     const addresses = there.map(([address]) => address);
-    if (away.length === 0 || canHaveAllWrites(ring(), config.replication, addresses, cover.state))
+    if (
+      away.length === 0 ||
+      canHaveAllWrites(ring(), config.replication, addresses, redundancy.state)
+    )
       return;
     throw directory.directories.errorOf(away[0]![1].id);
   }
 
   report(): DiskReport {
-    const { directory, cover } = this.options;
+    const { directory, redundancy } = this.options;
     const directories = directory.directories.reports;
     const used = new Set(
       directories.filter(({ nodes }) => nodes.length > 0).map(({ disk }) => disk),
     );
     const ringDisks = new Set(this.members().map(([, , disk]) => disk));
     const isSingle = Math.min(used.size, ringDisks.size, this.options.config.replication.n) < 2;
-    const risks = [...cover.state.alone, ...(cover.catchingUp === null ? [] : [cover.catchingUp])];
+    const risks = [
+      ...redundancy.state.alone,
+      ...(redundancy.catchingUp === null ? [] : [redundancy.catchingUp]),
+    ];
     const times = isSingle ? [] : risks.map(({ sinceMs }) => sinceMs);
     const sinceMs = times.length === 0 ? null : Math.min(...times);
     const isShared = directory.directories.onSameDevice.size > 0;
     return { folders: directories, isOnOneDisk: isSingle || isShared || sinceMs !== null, sinceMs };
   }
 
-  private tellOfCover(): void {
-    const { cover, directory, onEvent } = this.options;
-    const [alone] = cover.state.alone;
-    const isOnOne = alone !== undefined || cover.catchingUp !== null;
+  private emitRedundancyChange(): void {
+    const { redundancy, directory, onEvent } = this.options;
+    const [alone] = redundancy.state.alone;
+    const isOnOne = alone !== undefined || redundancy.catchingUp !== null;
     if (isOnOne) this.isTwoWithheld = false;
     if (isOnOne === (this.told !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
@@ -269,7 +275,7 @@ export class HostDisks {
     const members = this.members();
     const isMeant = ([address, , disk]: (typeof members)[number]) =>
       alone === undefined
-        ? address === (this.told ?? cover.catchingUp?.address)
+        ? address === (this.told ?? redundancy.catchingUp?.address)
         : disk === alone.disk;
     const [member, node] = members.find(isMeant) ?? members[0] ?? [];
     if (member === undefined || node === undefined) return;

@@ -21,7 +21,7 @@ export interface HostParts {
   readonly phase: HostPhase;
   readonly nodes: HostedNodes;
   readonly threads: ThreadFleet;
-  readonly cover: DiskCover;
+  readonly redundancy: DiskCover;
   readonly onEvent: (event: HostEvent) => void;
 }
 
@@ -69,7 +69,7 @@ export interface HostedNode {
   /** As the node has reported it last in its present life; `null` before its first start. */
   lastState: NodeState | null;
   /** It is down, and clients leave it out of their quorums: see `lib/core/runtime/disk-cover.ts`. */
-  isExcused: boolean;
+  isExcluded: boolean;
   /** Why the last attempt to start it failed; `null` if it did not. */
   startProblem: string | null;
   /** The epoch of the ring that it last reported. */
@@ -149,7 +149,7 @@ export class HostedNodes {
       isSuspect: false,
       startingLife: -1,
       lastState: null,
-      isExcused: false,
+      isExcluded: false,
       startProblem: null,
       ringEpoch: 0,
       isAtRest: false,

@@ -106,7 +106,7 @@ export class NodeSupervisor {
   }
 
   private async startLife(address: ActorAddress, life: number, peers: Peers): Promise<StartedNode> {
-    const { nodes, threads, phase, directory, memory, cover } = this.options;
+    const { nodes, threads, phase, directory, memory, redundancy } = this.options;
     const node = nodes.get(address);
     const { threadIndex } = node;
     await threads.settled(threadIndex);
@@ -123,7 +123,7 @@ export class NodeSupervisor {
       arePaused: areTransfersPaused,
       down: this.downNodes.filter((other) => other !== address),
       isSuspect: node.isSuspect,
-      isBehind: disk !== null && cover.mustCatchUp(disk),
+      isBehind: disk !== null && redundancy.mustCatchUp(disk),
       isFounding: phase.current === 'opening' && directory.isNew,
       peers,
       life,
@@ -141,7 +141,7 @@ export class NodeSupervisor {
       this.checkLife(node, life);
     }
     node.state = 'up';
-    node.isExcused = false;
+    node.isExcluded = false;
     node.startProblem = null;
     // On a full disk the store could not write its new incarnation yet, so it stays suspect.
     node.isSuspect &&= state.isReadOnly;
@@ -174,9 +174,9 @@ export class NodeSupervisor {
   }
 
   /** False while the node's folder is away. An excused node also waits for room on its disk. */
-  private mayStart({ id, isExcused }: HostedNode): boolean {
+  private mayStart({ id, isExcluded }: HostedNode): boolean {
     const { directories } = this.options.directory;
-    return isExcused
+    return isExcluded
       ? directories.isUsable(id) && directories.isHealthy(id)
       : directories.isUsable(id);
   }
@@ -312,7 +312,7 @@ export class NodeSupervisor {
    * deleted those of all nodes.
    */
   private async canDoWithout(address: ActorAddress): Promise<boolean> {
-    const { config, directory, nodes, threads, phase, ring, cover } = this.options;
+    const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
     const stats = (await threads.askAll('stats')).flatMap((thread) => thread.nodes);
     const behind = new Set(
@@ -326,7 +326,7 @@ export class NodeSupervisor {
         existsSync(directory.filesOf(id).storePath),
     );
     const addresses = complete.map(([other]) => other);
-    return canHaveAllWrites(ring().latest.ring, config.replication, addresses, cover.state);
+    return canHaveAllWrites(ring().latest.ring, config.replication, addresses, redundancy.state);
   }
 
   /** Tells of a start that has failed, and tries again if that may help. */

@@ -165,8 +165,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       ring: () => this.ring.latest.ring,
       down: () => this.supervisor.downNodes,
     });
-    const cover = new DiskCover(cluster.cover);
-    const shared = { config, directory, phase, nodes, threads, cover, onEvent };
+    const redundancy = new DiskCover(cluster.cover);
+    const shared = { config, directory, phase, nodes, threads, redundancy, onEvent };
     this.supervisor = new NodeSupervisor({
       ...shared,
       memory,
@@ -193,7 +193,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       ...shared,
       supervisor: this.supervisor,
       ring: () => this.ring.latest.ring,
-      onExcused: (address) => this.onStatus(address, 'down', null),
+      onExclusionChange: (address) => this.onStatus(address, 'down', null),
     });
   }
 
@@ -285,8 +285,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   /** Tells clients, the application and the ring of a change that the threads have been told. */
   private onStatus(member: ActorAddress, status: NodeStatus, reason: string | null): void {
-    const isExcused = status !== 'up' && this.hosted.find(member)?.isExcused === true;
-    this.clients.notify({ type: 'member', member, status: isExcused ? 'excused' : status });
+    const isExcluded = status !== 'up' && this.hosted.find(member)?.isExcluded === true;
+    this.clients.notify({ type: 'member', member, status: isExcluded ? 'excused' : status });
     if (reason === null) return;
     this.disks.onStatus();
     const type = status === 'up' ? 'up' : 'down';
