@@ -23,14 +23,14 @@ import type { NodeSupervisor } from './node-supervisor.ts';
 import { isEnd, type Thread } from './thread-fleet.ts';
 
 /** Between two looks at the folders and the nodes. */
-const LOOK_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 
 /** Between two notes of progress. Each is a sync on every disk. If a folder is set back by less, only the other nodes notice. */
 const SAVE_PROGRESS_MS = 5000;
 
 /** A closing cluster gives a disk this long to catch up. Programs that run only briefly would never be on two again. */
 const CATCH_UP_MS_MAX = 6000;
-const CATCH_UP_PAUSE_MS = 100;
+const CATCH_UP_POLL_MS = 100;
 
 type DirectoryStatus = Pick<Extract<HostEvent, { type: 'folder' }>, 'status' | 'detail'>;
 
@@ -44,12 +44,12 @@ interface HostDisksOptions extends HostParts {
 export class HostDisks {
   private readonly options: HostDisksOptions;
   private timer: HostTimer | null = null;
-  private isLookDue = false;
+  private isCheckDue = false;
   /** The threads that have been asked about their nodes, and have not answered yet. */
-  private readonly asked = new Set<Thread>();
+  private readonly polledThreads = new Set<Thread>();
   private progressSavedMs = hostTime.nowMs;
   /** The node of the last event about one disk; `null` once all was on two again. */
-  private told: ActorAddress | null = null;
+  private oneDiskNode: ActorAddress | null = null;
   /** True if all nodes have caught up since that event, but their directories share a disk. */
   private isTwoWithheld = false;
 
@@ -71,11 +71,12 @@ export class HostDisks {
   async begin(): Promise<void> {
     if (!this.hasDisks || this.timer !== null) return;
     const { directories } = this.options.directory;
-    for (const folder of directories.reports) if (folder.status !== 'ok') this.tellOf(folder);
+    for (const folder of directories.reports)
+      if (folder.status !== 'ok') this.emitDirectoryEvent(folder);
     for (const folder of directories.reports) this.warnOfDivergence(folder);
     this.warnOfSharing(this.options.directory.isNew);
-    this.timer = setTimeout(this.onTimer, LOOK_MS).unref();
-    await this.look();
+    this.timer = setTimeout(this.onTimer, CHECK_INTERVAL_MS).unref();
+    await this.checkRedundancy();
     await directories.saved();
   }
 
@@ -95,13 +96,13 @@ export class HostDisks {
     const { threads, supervisor, directory } = this.options;
     const endMs = hostTime.nowMs + CATCH_UP_MS_MAX;
     for (;;) {
-      const answers = Promise.all(threads.running.map((thread) => this.ask(thread)));
-      await Promise.race([answers, hostTime.sleep(LOOK_MS, true)]);
+      const answers = Promise.all(threads.running.map((thread) => this.pollThread(thread)));
+      await Promise.race([answers, hostTime.sleep(CHECK_INTERVAL_MS, true)]);
       this.updateRedundancy();
       const mayCatchUp = this.conditions().every(({ stats }) => stats?.isReadOnly === false);
       const isAwaited = mayCatchUp && this.report().sinceMs !== null;
       if (!isAwaited || hostTime.nowMs >= endMs) break;
-      await hostTime.sleep(CATCH_UP_PAUSE_MS);
+      await hostTime.sleep(CATCH_UP_POLL_MS);
     }
     supervisor.saveProgress();
     await directory.directories.saved();
@@ -109,49 +110,50 @@ export class HostDisks {
 
   /** Call this when a node has gone down or come up. */
   onStatus(): void {
-    if (this.timer === null || this.isLookDue) return;
-    this.isLookDue = true;
+    if (this.timer === null || this.isCheckDue) return;
+    this.isCheckDue = true;
     // The nodes of a thread go down in one step, and must do so in one look.
     queueMicrotask(() => {
-      this.isLookDue = false;
+      this.isCheckDue = false;
       void this.options.directory.directories.saved();
-      void this.look();
+      void this.checkRedundancy();
     });
   }
 
   private readonly onTimer = (): void => {
     const { directory, threads, supervisor, phase } = this.options;
     if (phase.current !== 'open') return;
-    this.timer = setTimeout(this.onTimer, LOOK_MS).unref();
+    this.timer = setTimeout(this.onTimer, CHECK_INTERVAL_MS).unref();
     const isDue = hostTime.nowMs >= this.progressSavedMs + SAVE_PROGRESS_MS;
     if (isDue) this.progressSavedMs = hostTime.nowMs;
     // A thread may be silent because a disk hangs, and a write shows which.
-    if (isDue && this.asked.size > 0) directory.directories.changeIfPossible({});
+    if (isDue && this.polledThreads.size > 0) directory.directories.changeIfPossible({});
     else if (isDue) supervisor.saveProgress();
     void directory.directories.saved();
-    for (const thread of threads.running) void this.ask(thread).then(() => this.look());
+    for (const thread of threads.running)
+      void this.pollThread(thread).then(() => this.checkRedundancy());
   };
 
-  private async ask(thread: Thread): Promise<void> {
-    if (this.asked.has(thread)) return;
-    this.asked.add(thread);
+  private async pollThread(thread: Thread): Promise<void> {
+    if (this.polledThreads.has(thread)) return;
+    this.polledThreads.add(thread);
     try {
       for (const state of await thread.control.call('nodeStates')) {
         const node = this.options.nodes.find(state.address);
         if (node?.life !== state.life) continue;
         const isNews = state.hasForgotten && node.lastState?.hasForgotten !== true;
         node.lastState = state;
-        if (isNews) this.tellOfForgetting(state.address, node);
+        if (isNews) this.emitRollback(state.address, node);
       }
     } catch (error) {
       if (!isEnd(error)) throw error;
     } finally {
-      this.asked.delete(thread);
+      this.polledThreads.delete(thread);
     }
   }
 
   /** A folder that was set back to a time after the last note looks sound when its nodes start. */
-  private tellOfForgetting(member: ActorAddress, { id }: HostedNode): void {
+  private emitRollback(member: ActorAddress, { id }: HostedNode): void {
     const { directory, onEvent } = this.options;
     const detail = `${quote(directory.directories.pathOf(id))}: the store is older than the state that other nodes last saw`;
     onEvent({ type: 'store', member, status: 'rolled-back', detail });
@@ -159,7 +161,7 @@ export class HostDisks {
 
   // -------------------------------------------------------------------------------- one disk or two
 
-  private async look(): Promise<void> {
+  private async checkRedundancy(): Promise<void> {
     if (!this.hasDisks) return;
     const { redundancy, directory } = this.options;
     const { directories } = directory;
@@ -203,10 +205,10 @@ export class HostDisks {
 
   private nodesToExclude(disk: string): [ActorAddress, HostedNode, string][] {
     // A node that is starting may not have been told that it is behind.
-    const isAway = ({ state, lastState, life, startingLife }: HostedNode) =>
+    const isUnavailable = ({ state, lastState, life, startingLife }: HostedNode) =>
       state === 'up' ? lastState!.isReadOnly : life !== startingLife;
     return this.members().filter(
-      ([, node, own]) => own === disk && !node.isExcluded && isAway(node),
+      ([, node, own]) => own === disk && !node.isExcluded && isUnavailable(node),
     );
   }
 
@@ -265,7 +267,7 @@ export class HostDisks {
     const [alone] = redundancy.state.alone;
     const isOnOne = alone !== undefined || redundancy.catchingUp !== null;
     if (isOnOne) this.isTwoWithheld = false;
-    if (isOnOne === (this.told !== null) || !directory.directories.areSeveral) return;
+    if (isOnOne === (this.oneDiskNode !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
       // This tells an operator who is waiting for `two` why it does not arrive.
       if (!this.isTwoWithheld) this.warnOfSharing(false);
@@ -275,11 +277,11 @@ export class HostDisks {
     const members = this.members();
     const isMeant = ([address, , disk]: (typeof members)[number]) =>
       alone === undefined
-        ? address === (this.told ?? redundancy.catchingUp?.address)
+        ? address === (this.oneDiskNode ?? redundancy.catchingUp?.address)
         : disk === alone.disk;
     const [member, node] = members.find(isMeant) ?? members[0] ?? [];
     if (member === undefined || node === undefined) return;
-    this.told = isOnOne ? member : null;
+    this.oneDiskNode = isOnOne ? member : null;
     const folder = directory.directories.pathOf(node.id);
     const risk =
       alone === undefined
@@ -294,7 +296,7 @@ export class HostDisks {
   private async onDirectoryStatus(folder: FolderReport): Promise<void> {
     if (this.timer === null) return;
     const { config, directory, nodes, supervisor } = this.options;
-    this.tellOf(folder);
+    this.emitDirectoryEvent(folder);
     this.warnOfDivergence(folder);
     const own = nodes.entries.filter(([, { id }]) => folder.nodes.includes(id));
     if (directory.directories.isUsable(folder.nodes[0]!)) {
@@ -307,7 +309,10 @@ export class HostDisks {
     await Promise.all(running.map(([address]) => supervisor.stopForDisk(address, reason)));
   }
 
-  private tellOf(folder: FolderReport, { status, detail }: DirectoryStatus = folder): void {
+  private emitDirectoryEvent(
+    folder: FolderReport,
+    { status, detail }: DirectoryStatus = folder,
+  ): void {
     const [member] =
       this.options.nodes.entries.find(([, { id }]) => folder.nodes.includes(id)) ?? [];
     if (member === undefined) return;
@@ -318,7 +323,7 @@ export class HostDisks {
     if (!this.options.directory.directories.takeDiverged(folder.nodes[0] ?? '')) return;
     const detail =
       'this disk and another one each accepted writes while the other was unavailable; an item that was changed on both keeps only one of the two values';
-    this.tellOf(folder, { status: 'diverged', detail });
+    this.emitDirectoryEvent(folder, { status: 'diverged', detail });
   }
 
   /** Either may be what the user wants, or a mistake in a path. */
@@ -326,7 +331,8 @@ export class HostDisks {
     const { directories } = this.options.directory;
     const { onSameDevice } = directories;
     for (const folder of directories.reports) {
-      const warn = (detail: string) => this.tellOf(folder, { status: 'shared', detail });
+      const warn = (detail: string) =>
+        this.emitDirectoryEvent(folder, { status: 'shared', detail });
       const near = onSameDevice.get(folder.path);
       if (near !== undefined)
         warn(`the directory is on the same disk as ${quote(near)}, so both would be lost together`);
