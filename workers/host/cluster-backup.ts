@@ -73,7 +73,7 @@ interface BackupCut {
 }
 
 /** Calls to one thread about its nodes. */
-type Question = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
+type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {
   readonly directory: DataDirectory;
@@ -82,7 +82,7 @@ export interface BackupHost {
   /** `null` if the thread has ended. A host that closes keeps its threads until the backup has ended. */
   controlOf(threadIndex: number): Control<ThreadApi> | null;
   /** See `ThreadFleet.askAll`. @throws {RingletError} RINGLET_CLOSED */
-  readonly askAll: ThreadFleet['askAll'];
+  readonly callAll: ThreadFleet['callAll'];
   /** The nodes and the ring, as `cluster.json` holds them. */
   members(): ClusterMembers;
 }
@@ -133,7 +133,7 @@ class ClusterBackup {
 
   /** @returns the bytes that the nodes' files have in the copy */
   async run(): Promise<number> {
-    await this.ask((control, nodes) => {
+    await this.callThreads((control, nodes) => {
       const targets = nodes.map(({ address, id }) => [address, this.copy.filesOf(id)] as const);
       return control.call('beginBackup', new Map(targets));
     });
@@ -145,7 +145,7 @@ class ClusterBackup {
     await Promise.all([this.untilDone(), ...this.closedCopies]);
     const { commitNumbers, members } = await this.cut();
     this.checkNodes();
-    await this.ask((control) => control.call('finishBackup', commitNumbers));
+    await this.callThreads((control) => control.call('finishBackup', commitNumbers));
     await this.untilDone();
     await Promise.all(this.end());
     this.copy.finish(members);
@@ -162,9 +162,9 @@ class ClusterBackup {
    */
   private async cut(): Promise<BackupCut> {
     for (let attempt = 1; attempt <= CUT_ATTEMPTS; attempt++) {
-      await this.host.askAll('holdTurns');
+      await this.host.callAll('holdTurns');
       const members = this.host.members();
-      const reports = await this.host.askAll('releaseTurns');
+      const reports = await this.host.callAll('releaseTurns');
       const commitNumbers = new Map(reports.flatMap((report) => [...report.commitNumbers]));
       if (reports.every(({ wasHeld }) => wasHeld)) return { commitNumbers, members };
     }
@@ -184,38 +184,38 @@ class ClusterBackup {
   }
 
   private end(): Promise<void>[] {
-    return this.askEach(async (control) => {
+    return this.callEachThread(async (control) => {
       while (!(await control.call('endBackup')));
     });
   }
 
-  private async ask(question: Question): Promise<void> {
-    await Promise.all(this.askEach(question));
+  private async callThreads(call: ThreadCall): Promise<void> {
+    await Promise.all(this.callEachThread(call));
   }
 
-  private askEach(question: Question): Promise<void>[] {
+  private callEachThread(call: ThreadCall): Promise<void>[] {
     return [...this.running].map(async ([threadIndex, nodes]) => {
       const control = this.host.controlOf(threadIndex);
       if (control === null) this.checkNodes();
-      else await question(control, nodes);
+      else await call(control, nodes);
     });
   }
 
   /** Waits until all threads have done their part, and reports progress meanwhile. */
   private async untilDone(): Promise<void> {
-    await this.ask(async (control, [node]) => {
+    await this.callThreads(async (control, [node]) => {
       for (let isDone = false; !isDone; ) {
         checkAborted('backup()', this.options.signal);
         this.host.phase.checkNotClosed();
         const { isDone: isThreadDone, ...progress } = await control.call('awaitBackup');
         isDone = isThreadDone;
         this.progress.set(node!.threadIndex, progress);
-        this.tell();
+        this.reportProgress();
       }
     });
   }
 
-  private tell(): void {
+  private reportProgress(): void {
     const parts = [...this.progress.values()];
     const copiedBytes = parts.reduce((sum, part) => sum + part.copiedBytes, 0);
     const totalBytes = parts.reduce((sum, part) => sum + part.totalBytes, 0);

@@ -84,7 +84,7 @@ export class HostClients {
   }
 
   private forget({ client: { address } }: ClientEndpoint): void {
-    if (this.endpoints.delete(address)) this.options.threads.tellAll('detachClient', address);
+    if (this.endpoints.delete(address)) this.options.threads.notifyAll('detachClient', address);
   }
 
   /** Serves the client at the other end, which may be in another thread or process. */
@@ -104,7 +104,7 @@ export class HostClients {
     serveItems(port, items);
     port.once('close', () => {
       this.remotes.delete(address);
-      this.options.threads.tellAll('detachClient', address);
+      this.options.threads.notifyAll('detachClient', address);
     });
     // An idle client must not keep the process running.
     port.unref();
@@ -133,7 +133,7 @@ export class HostClients {
   /** Connects a client with a thread. @returns the client's end */
   private link(thread: Thread, client: ActorAddress): MessagePort {
     const { port1, port2 } = new MessageChannel();
-    this.options.threads.tell(thread, [port1], 'attachClient', client, port1);
+    this.options.threads.notify(thread, [port1], 'attachClient', client, port1);
     return port2;
   }
 

@@ -96,8 +96,8 @@ export class HostDisks {
     const { threads, supervisor, directory } = this.options;
     const endMs = hostTime.nowMs + CATCH_UP_MS_MAX;
     for (;;) {
-      const answers = Promise.all(threads.running.map((thread) => this.pollThread(thread)));
-      await Promise.race([answers, hostTime.sleep(CHECK_INTERVAL_MS, true)]);
+      const responses = Promise.all(threads.running.map((thread) => this.pollThread(thread)));
+      await Promise.race([responses, hostTime.sleep(CHECK_INTERVAL_MS, true)]);
       this.updateRedundancy();
       const mayCatchUp = this.conditions().every(({ stats }) => stats?.isReadOnly === false);
       const isAwaited = mayCatchUp && this.report().sinceMs !== null;

@@ -40,14 +40,14 @@ export class HostNetwork {
 
   onThreadStarted(thread: Thread): void {
     for (const [id, { filter }] of this.observers) {
-      this.threads.tell(thread, [], 'observeNetwork', id, filter);
+      this.threads.notify(thread, [], 'observeNetwork', id, filter);
     }
   }
 
   async apply(command: NetworkCommand): Promise<void> {
     this.network.apply(command, 0, () => {});
     this.updateMemory();
-    await this.threads.tellAll('applyNetwork', command);
+    await this.threads.notifyAll('applyNetwork', command);
   }
 
   async observe(
@@ -57,11 +57,11 @@ export class HostNetwork {
     const id = this.nextObserver++;
     this.observers.set(id, { filter, listener });
     this.updateMemory();
-    await this.threads.tellAll('observeNetwork', id, filter);
+    await this.threads.notifyAll('observeNetwork', id, filter);
     return async () => {
       this.observers.delete(id);
       this.updateMemory();
-      await this.threads.tellAll('unobserveNetwork', id);
+      await this.threads.notifyAll('unobserveNetwork', id);
     };
   }
 

@@ -99,7 +99,7 @@ export class HostRing {
       this.save([member]);
       await directory.directories.saved();
       onNode(address, threadIndex);
-      await threads.tellAll('assignNode', address, threadIndex);
+      await threads.notifyAll('assignNode', address, threadIndex);
       await supervisor.start(address);
     } catch (error) {
       if (phase.current !== 'closed') await this.retire(address, 'departed');
@@ -117,7 +117,7 @@ export class HostRing {
     if (node === undefined || node.isRetiring) return;
     node.isRetiring = true;
     await supervisor.kill(address, outcome === 'removed' ? 'removed' : 'has left');
-    await supervisor.tell('forgetNode', address);
+    await supervisor.notifyThread('forgetNode', address);
     await threads.settled(node.threadIndex);
     // The files are then taken away when the folder is opened again.
     if (phase.current === 'closed') return;

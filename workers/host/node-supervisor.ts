@@ -129,7 +129,7 @@ export class NodeSupervisor {
       life,
       memory,
     });
-    if (node.skewMs !== 0) threads.tell(thread, [], 'skewClock', address, node.skewMs);
+    if (node.skewMs !== 0) threads.notify(thread, [], 'skewClock', address, node.skewMs);
     const { open, state, ring } = await started;
     this.checkLife(node, life);
     node.lastState = state;
@@ -145,7 +145,7 @@ export class NodeSupervisor {
     node.startProblem = null;
     // On a full disk the store could not write its new incarnation yet, so it stays suspect.
     node.isSuspect &&= state.isReadOnly;
-    await threads.tellAll('setMemberStatus', address, 'up');
+    await threads.notifyAll('setMemberStatus', address, 'up');
     this.checkLife(node, life);
     this.options.onStatus(address, 'up', open.status);
     const { status } = open;
@@ -206,7 +206,7 @@ export class NodeSupervisor {
   /** Stops a node at once, as a crash would. It stays down. */
   async kill(address: ActorAddress, reason: string): Promise<void> {
     this.setDown(address, 'killed', reason);
-    await this.tell('killNode', address);
+    await this.notifyThread('killNode', address);
   }
 
   /** Stops a node because of its disk. It is started again when that allows it. */
@@ -217,16 +217,16 @@ export class NodeSupervisor {
     if (node.state === 'up') this.setDown(address, 'down', reason);
     else node.life++;
     const { life } = node;
-    await this.tell('killNode', address);
+    await this.notifyThread('killNode', address);
     const isWaiting = config.restartNodes && nodes.find(address)?.life === life;
     if (isWaiting && this.mayStart(node)) this.retryAfterDiskTrouble(address);
   }
 
   /** Has a node's thread stop it, or remove what it has in memory after that, if the thread runs. */
-  async tell(method: 'killNode' | 'forgetNode', address: ActorAddress): Promise<void> {
+  async notifyThread(method: 'killNode' | 'forgetNode', address: ActorAddress): Promise<void> {
     const { threads, nodes } = this.options;
     const thread = threads.get(nodes.get(address).threadIndex);
-    if (thread !== undefined) await threads.tell(thread, [], method, address);
+    if (thread !== undefined) await threads.notify(thread, [], method, address);
   }
 
   /** @param willReturn It is started again at once, so requests may wait for it. */
@@ -239,7 +239,7 @@ export class NodeSupervisor {
     const node = this.options.nodes.get(address);
     node.state = state;
     node.life++;
-    this.options.threads.tellAll('setMemberStatus', address, 'down');
+    this.options.threads.notifyAll('setMemberStatus', address, 'down');
     this.options.onStatus(address, willReturn ? 'returning' : 'down', reason);
   }
 
@@ -314,7 +314,7 @@ export class NodeSupervisor {
   private async canDoWithout(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
-    const stats = (await threads.askAll('stats')).flatMap((thread) => thread.nodes);
+    const stats = (await threads.callAll('stats')).flatMap((thread) => thread.nodes);
     const behind = new Set(
       stats.filter(({ counters }) => counters.behindCount > 0).map((node) => node.address),
     );

@@ -97,8 +97,8 @@ export class ThreadFleet {
     );
     for (const other of this.threads.values()) {
       const { port1, port2 } = new MessageChannel();
-      this.tell(thread, [port1], 'attachThread', other.index, port1);
-      this.tell(other, [port2], 'attachThread', index, port2);
+      this.notify(thread, [port1], 'attachThread', other.index, port1);
+      this.notify(other, [port2], 'attachThread', index, port2);
     }
     this.threads.set(index, thread);
     this.options.onStarted(thread);
@@ -171,7 +171,7 @@ export class ThreadFleet {
    * Makes a call whose effect does not matter if the thread ends. Resolves when the thread has
    * answered or has ended.
    */
-  async tell<Name extends keyof ThreadApi>(
+  async notify<Name extends keyof ThreadApi>(
     thread: Thread,
     ports: readonly MessagePort[],
     name: Name,
@@ -184,22 +184,22 @@ export class ThreadFleet {
     }
   }
 
-  /** {@link tell} for all threads. */
-  async tellAll<Name extends keyof ThreadApi>(
+  /** {@link notify} for all threads. */
+  async notifyAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
   ): Promise<void> {
-    await Promise.all(this.running.map((thread) => this.tell(thread, [], name, ...parameters)));
+    await Promise.all(this.running.map((thread) => this.notify(thread, [], name, ...parameters)));
   }
 
   /**
    * Calls a method of all threads. A thread that ends before it answers is left out of the result.
    */
-  async askAll<Name extends keyof ThreadApi>(
+  async callAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
   ): Promise<Awaited<ReturnType<ThreadApi[Name]>>[]> {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       this.running.map(async (thread) => {
         try {
           return [await thread.control.call(name, ...parameters)];
@@ -209,7 +209,7 @@ export class ThreadFleet {
         }
       }),
     );
-    return answers.flat();
+    return responses.flat();
   }
 
   /**

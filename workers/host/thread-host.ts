@@ -250,7 +250,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const restarted = this.supervisor.onThreadEnded(index, cause, willRestart);
     // Only now that its nodes are down: a client without a port to a node that is up takes it for overloaded.
     this.clients.notify({ type: 'detach', threadIndex: index });
-    this.threads.tellAll('detachThread', index);
+    this.threads.notifyAll('detachThread', index);
     for (const address of restarted) this.supervisor.startInBackground(address);
   }
 
@@ -295,12 +295,12 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (type === 'down') this.ring.onChanged();
   }
 
-  private async askAll<Name extends keyof ThreadApi>(
+  private async callAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
   ): Promise<Awaited<ReturnType<ThreadApi[Name]>>[]> {
     this.phase.checkNotClosed();
-    return this.threads.askAll(name, ...parameters);
+    return this.threads.callAll(name, ...parameters);
   }
 
   /**
@@ -323,7 +323,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   stats(): Promise<ThreadStats[]> {
-    return this.askAll('stats');
+    return this.callAll('stats');
   }
 
   async diskReport(): Promise<DiskReport> {
@@ -355,7 +355,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     // A start of the node meanwhile would go on with files that are gone.
     do {
       await this.killNode(address);
-      await this.supervisor.tell('forgetNode', address);
+      await this.supervisor.notifyThread('forgetNode', address);
       this.phase.checkNotClosed();
       await directory.directories.recreateDirectoryOf(node.id);
     } while (node.state !== 'killed');
@@ -379,7 +379,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.hosted.get(address).skewMs = skewMs;
     if (!this.isUp(address)) return;
     const thread = this.supervisor.threadOf(address);
-    await this.threads.tell(thread, [], 'skewClock', address, skewMs);
+    await this.threads.notify(thread, [], 'skewClock', address, skewMs);
   }
 
   readonly listRecords: ClusterHost<unknown>['listRecords'] = async (address, ...page) =>
@@ -450,13 +450,13 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   async ringReports(): Promise<NodeRingReport[]> {
-    return (await this.askAll('ringReports')).flat();
+    return (await this.callAll('ringReports')).flat();
   }
 
   async pauseTransfers(isPaused: boolean): Promise<void> {
     this.phase.checkNotClosed();
     this.ring.areTransfersPaused = isPaused;
-    await this.threads.tellAll('pauseTransfers', isPaused);
+    await this.threads.notifyAll('pauseTransfers', isPaused);
   }
 
   readonly controlTransfer: ClusterHost<unknown>['controlTransfer'] = async (address, ...asked) =>
@@ -492,7 +492,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   async networkCounters(): Promise<LinkCounters[]> {
-    return (await this.askAll('networkCounters')).flat();
+    return (await this.callAll('networkCounters')).flat();
   }
 
   readonly observeNetwork: ClusterHost<unknown>['observeNetwork'] = async (filter, listener) => {
@@ -548,7 +548,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
           isUp: state === 'up',
         })),
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
-      askAll: (name, ...parameters) => this.askAll(name, ...parameters),
+      callAll: (name, ...parameters) => this.callAll(name, ...parameters),
       members: () => this.ring.savedMembers(),
     };
   }

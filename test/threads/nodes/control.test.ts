@@ -221,7 +221,7 @@ test('no call waits once the threads are stopped, even if their ports are not cl
   const { promise: ended, resolve: exit } = Promise.withResolvers<void>();
   const fleet = startFleet(t, ended, exit);
   const stopped = fleet.stopAll();
-  const told = fleet.tellAll('detachClient', clientAddress(0)).then(() => 'has ended');
+  const told = fleet.notifyAll('detachClient', clientAddress(0)).then(() => 'has ended');
   await stopped;
   t.is(await Promise.race([told, setImmediate('waits')]), 'has ended');
 });
