@@ -61,13 +61,13 @@ export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
   const outcomes = await Promise.all(addresses.map((address) => attempt(address, peers)));
   const errors = errorsOf(outcomes);
   for (const error of errors) if (!isStoreLoss(error) && !isTransientDiskError(error)) throw error;
-  const sound = addresses.filter((_, index) => {
+  const intact = addresses.filter((_, index) => {
     const outcome = outcomes[index]!;
     return 'open' in outcome && !beginsEmpty(outcome.open);
   });
   if (errors.length === 0) return outcomes;
-  if (!canHaveAllWrites(ring, replication, sound, cover))
-    throw withDiskTrouble(refusalOf(errors), errors);
+  if (!canHaveAllWrites(ring, replication, intact, cover))
+    throw withDiskError(startupErrorOf(errors), errors);
   const repeated = await Promise.all(
     outcomes.map((outcome, index) =>
       'error' in outcome && isStoreLoss(outcome.error)
@@ -85,11 +85,11 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
 
 /** True if one node's disk or folder gives trouble. A lack of descriptors would stop the program too. */
 function isTransientDiskError(error: unknown): boolean {
-  return (isDiskTrouble(error) && !tellsOfFileLimit(error)) || isDirectoryError(error);
+  return (isDiskError(error) && !tellsOfFileLimit(error)) || isDirectoryError(error);
 }
 
 /** True for errors that are, or may be, the fault of the disk. */
-export function isDiskTrouble(error: unknown): boolean {
+export function isDiskError(error: unknown): boolean {
   return (
     isRingletError(error, 'RINGLET_DISK_FULL') || isRingletError(error, 'RINGLET_STORE_FAILED')
   );
@@ -116,7 +116,7 @@ export function beginsEmpty({ status }: { readonly status: string }): boolean {
  * The error if too many nodes cannot start. Its message gives the number of those that have lost
  * something, because the loss of one alone could have been repaired.
  */
-function refusalOf(errors: readonly unknown[]): unknown {
+function startupErrorOf(errors: readonly unknown[]): unknown {
   const losses = errors.filter(isStoreLoss);
   const away = errors.find(isDirectoryError);
   const first = away ?? losses[0];
@@ -133,8 +133,8 @@ function refusalOf(errors: readonly unknown[]): unknown {
 }
 
 /** A node that only cannot open its files has lost nothing, so fixing it may avoid a recovery. */
-function withDiskTrouble(refusal: unknown, errors: readonly unknown[]): unknown {
-  const other = errors.find(isDiskTrouble);
+function withDiskError(refusal: unknown, errors: readonly unknown[]): unknown {
+  const other = errors.find(isDiskError);
   if (other === undefined || other === refusal || !isRingletError(refusal)) return refusal;
   const problem = `${asSentence(problemOf(refusal))} Another node cannot start either: ${problemOf(other)}`;
   const advice = `${adviceOf(other) ?? ''} If the cluster still does not open, the next error says how to recover it.`;

@@ -139,7 +139,7 @@ export class HostClients {
 
   /** The same for a client in this thread. */
   private linkNear(thread: Thread, client: ActorAddress): MessageLink {
-    return thread.body.linkClient?.(client) ?? this.link(thread, client);
+    return thread.runner.linkClient?.(client) ?? this.link(thread, client);
   }
 
   /**

@@ -20,7 +20,7 @@ import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/ho
 import { canHaveAllWrites } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
-import { isEnd, type Thread } from './thread-fleet.ts';
+import { isThreadGone, type Thread } from './thread-fleet.ts';
 
 /** Between two looks at the folders and the nodes. */
 const CHECK_INTERVAL_MS = 500;
@@ -146,7 +146,7 @@ export class HostDisks {
         if (isNews) this.emitRollback(state.address, node);
       }
     } catch (error) {
-      if (!isEnd(error)) throw error;
+      if (!isThreadGone(error)) throw error;
     } finally {
       this.polledThreads.delete(thread);
     }

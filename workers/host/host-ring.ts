@@ -138,7 +138,7 @@ export class HostRing {
    * True when all other members that are up use a ring without this node, so that none of them
    * waits for it.
    */
-  private isForgotten(address: ActorAddress): boolean {
+  private isDroppedByAll(address: ActorAddress): boolean {
     const { ring } = this.latest;
     return ring.members.every((member) => {
       const other = this.options.nodes.find(member.address);
@@ -173,7 +173,7 @@ export class HostRing {
     if (phase.current !== 'open') return;
     for (const [address, { isRetiring }] of nodes.entries) {
       const outcome = isRetiring ? null : membershipOutcome(this.latest, address);
-      if (outcome === 'removed' || (outcome === 'departed' && this.isForgotten(address))) {
+      if (outcome === 'removed' || (outcome === 'departed' && this.isDroppedByAll(address))) {
         this.retire(address, outcome);
       }
     }
@@ -247,7 +247,7 @@ function membershipOutcome(
 }
 
 /** True if the members know the node, or know that it has left. */
-export function wasAskedFor(state: MembershipState, address: ActorAddress): boolean {
+export function isKnownToMembers(state: MembershipState, address: ActorAddress): boolean {
   return (
     state.ring.members.some((member) => member.address === address) ||
     state.changes.some((change) => isJoin(change, address)) ||

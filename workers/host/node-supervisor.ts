@@ -17,9 +17,9 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { performance, setTimeout } from '../system/host-time.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/thread-messages.ts';
-import { canHaveAllWrites, isDiskTrouble, isStoreLoss, type StartedNode } from './first-start.ts';
+import { canHaveAllWrites, isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
-import { isEnd, type Thread } from './thread-fleet.ts';
+import { isThreadGone, type Thread } from './thread-fleet.ts';
 
 /**
  * Starts after trouble with a disk that have no pause. On a disk that fills up a node may fail several times, until so little
@@ -219,7 +219,7 @@ export class NodeSupervisor {
     const { life } = node;
     await this.notifyThread('killNode', address);
     const isWaiting = config.restartNodes && nodes.find(address)?.life === life;
-    if (isWaiting && this.mayStart(node)) this.retryAfterDiskTrouble(address);
+    if (isWaiting && this.mayStart(node)) this.retryAfterDiskError(address);
   }
 
   /** Has a node's thread stop it, or remove what it has in memory after that, if the thread runs. */
@@ -266,12 +266,12 @@ export class NodeSupervisor {
     // A disk error says nothing against the thread, so it does not count as one of its deaths.
     // Opened again, the store may serve reads.
     const cause = decodeError(error);
-    const isOfDisk = isDiskTrouble(cause);
+    const isOfDisk = isDiskError(cause);
     const willRestart = isOfDisk ? config.restartNodes : threads.mayRestart(node.threadIndex);
     if (error.code === 'RINGLET_STORE_FAILED') node.isSuspect = true;
     const reason = downReason(problemOf(cause), willRestart);
     this.setDown(address, 'down', reason, willRestart && !isOfDisk);
-    if (willRestart && isOfDisk) this.retryAfterDiskTrouble(address);
+    if (willRestart && isOfDisk) this.retryAfterDiskError(address);
     else if (willRestart) this.startInBackground(address);
   }
 
@@ -282,7 +282,7 @@ export class NodeSupervisor {
     this.startOrReplace(address).catch((error: unknown) => {
       // If the thread has ended, or the node was stopped meanwhile, that is dealt with where it is
       // noticed.
-      const isHandled = this.options.phase.current === 'closed' || isEnd(error);
+      const isHandled = this.options.phase.current === 'closed' || isThreadGone(error);
       if (!isHandled) this.onStartFailed(address, error);
     });
   }
@@ -300,7 +300,7 @@ export class NodeSupervisor {
       const node = nodes.get(address);
       const { life, state } = node;
       if (!isStoreLoss(error) || state === 'killed') throw error;
-      if (!(await this.canDoWithout(address))) throw error;
+      if (!(await this.canTolerateLossOf(address))) throw error;
       this.checkLife(node, life);
       await this.start(address, 'some');
     }
@@ -311,7 +311,7 @@ export class NodeSupervisor {
    * or were killed, lack nothing as far as they know, and still have their files: somebody may have
    * deleted those of all nodes.
    */
-  private async canDoWithout(address: ActorAddress): Promise<boolean> {
+  private async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
     phase.checkNotClosed();
     const stats = (await threads.callAll('stats')).flatMap((thread) => thread.nodes);
@@ -335,20 +335,20 @@ export class NodeSupervisor {
     const node = nodes.find(address);
     // An application that has killed the node meanwhile wants it to stay down.
     if (node === undefined || node.state === 'killed') return;
-    const isTransient = isDiskTrouble(error) || (isStoreLoss(error) && nodes.count > 1);
+    const isTransient = isDiskError(error) || (isStoreLoss(error) && nodes.count > 1);
     const willRetry = (isTransient || !this.mayStart(node)) && config.restartNodes;
     const outlook = willRetry ? ' and will keep retrying' : '';
     // Other advice is about opening a cluster, and does not apply to a node that recovers by itself.
-    const advice = isDiskTrouble(error) ? adviceOf(error) : undefined;
+    const advice = isDiskError(error) ? adviceOf(error) : undefined;
     const reason = `the node failed to start${outlook}: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
     // Attempts that fail for the same reason are reported once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
-    if (willRetry) this.retryAfterDiskTrouble(address);
+    if (willRetry) this.retryAfterDiskError(address);
   }
 
   /** Starts a node again after a pause that grows while its disk goes on giving trouble. */
-  retryAfterDiskTrouble(address: ActorAddress): void {
+  retryAfterDiskError(address: ActorAddress): void {
     const { phase, nodes } = this.options;
     const pauseMs = this.diskRetries.pauseAfterTrouble(address);
     if (pauseMs === 0) {

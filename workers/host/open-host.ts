@@ -88,7 +88,7 @@ export async function openHost(
     const { config, ring, host, openEvents, listeners } = started;
     const { client, latencies } = await host.openClient();
     if (config.dataDir === null)
-      void hostTime.sleep(REMOVAL_PAUSE_MS, true).then(() => removeAbandonedDirectories());
+      void hostTime.sleep(REMOVAL_DELAY_MS, true).then(() => removeAbandonedDirectories());
     return {
       config,
       host,
@@ -213,10 +213,10 @@ export async function startHost(
 }
 
 /** From the opening until folders of others are removed. The first requests do not wait for that. */
-const REMOVAL_PAUSE_MS = 1000;
+const REMOVAL_DELAY_MS = 1000;
 
 /** The pause between two attempts to lock a folder that is still open. */
-const LOCK_PAUSE_MS = 50;
+const LOCK_RETRY_MS = 50;
 
 /** Opens the folder. If another process has it open, waits for up to `lockTimeoutMs`. */
 async function openWhenFree(
@@ -233,7 +233,7 @@ async function openWhenFree(
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
       if (hostTime.nowMs >= endMs) throw isLink(dataDir) ? linkError(error) : error;
     }
-    await hostTime.sleep(LOCK_PAUSE_MS);
+    await hostTime.sleep(LOCK_RETRY_MS);
   }
 }
 

@@ -29,14 +29,14 @@ import type { NodeThread, ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
 import { createNearLink, type MessageLink } from '../transport/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
-import { type ThreadBody, ThreadWorker } from './thread-worker.ts';
+import { type ThreadRunner, ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. After a restart it is another object. */
 export interface Thread {
   readonly index: number;
   readonly control: Control<ThreadApi>;
   readonly noticePort: MessagePort;
-  readonly body: ThreadBody;
+  readonly runner: ThreadRunner;
 }
 
 interface ThreadFleetOptions {
@@ -45,7 +45,7 @@ interface ThreadFleetOptions {
   /** See `HostExperiment`. */
   readonly threadEntry?: string;
   /** Workers without a task. The fleet takes those that it needs out of the list. */
-  readonly workers: ThreadBody[];
+  readonly workers: ThreadRunner[];
   /** Called when a thread has been started. It accepts calls already. */
   readonly onStarted: (thread: Thread) => void;
   /** Called when a thread has ended. If `willRestart` is true it is started again. */
@@ -72,7 +72,7 @@ export class ThreadFleet {
    * Threads that have ended, but whose workers still exist. Each promise resolves when the thread
    * may start again.
    */
-  private readonly endings = new Map<number, Promise<void>>();
+  private readonly pendingExits = new Map<number, Promise<void>>();
   private readonly deathTimes = new Map<number, number[]>();
   private isStopping = false;
 
@@ -91,7 +91,7 @@ export class ThreadFleet {
   /** Starts a thread, and connects it with all others. It must not be running. */
   start(index: number): void {
     const thread = this.launch(index);
-    thread.body.ended.then(
+    thread.runner.ended.then(
       () => this.onEnded(thread, null),
       (error: unknown) => this.onEnded(thread, error),
     );
@@ -110,11 +110,11 @@ export class ThreadFleet {
     const notice = new MessageChannel();
     const ports = { controlPort: control.port2, noticePort: notice.port2 };
     const isOwn = config.threads === 0;
-    const body: ThreadBody = isOwn
-      ? new OwnThread()
+    const runner: ThreadRunner = isOwn
+      ? new InlineThread()
       : (workers.shift() ?? new ThreadWorker(config, threadEntry));
-    body.begin({ ...createTask(index), ...ports });
-    const end = (reason: Error) => body.end(reason);
+    runner.begin({ ...createTask(index), ...ports });
+    const end = (reason: Error) => runner.end(reason);
     // This thread cannot be late for itself: when it was busy, it has neither asked nor answered.
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
     const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, processorMs);
@@ -122,7 +122,7 @@ export class ThreadFleet {
       if (message === PROGRESS) calls.noteProgress();
       else onNotice(message);
     });
-    return { index, control: calls, noticePort: notice.port1, body };
+    return { index, control: calls, noticePort: notice.port1, runner };
   }
 
   private onEnded(thread: Thread, error: unknown): void {
@@ -140,20 +140,20 @@ export class ThreadFleet {
     if (error !== null || !this.isStopping) thread.control.close();
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
-    this.endings.set(index, this.restartWhenGone(thread, cause, willRestart));
+    this.pendingExits.set(index, this.restartWhenGone(thread, cause, willRestart));
     this.options.onEnded(index, cause, willRestart);
   }
 
   /** Waits until the worker is gone, then starts the thread again if that is wanted. */
   private async restartWhenGone(thread: Thread, cause: Error, willRestart: boolean): Promise<void> {
-    await thread.body.end(cause);
-    this.endings.delete(thread.index);
+    await thread.runner.end(cause);
+    this.pendingExits.delete(thread.index);
     if (willRestart && this.options.restartsThreads()) this.start(thread.index);
   }
 
   /** Resolves when a thread is running, or has ended and may be started again. */
   async settled(index: number): Promise<void> {
-    while (this.endings.has(index)) await this.endings.get(index);
+    while (this.pendingExits.has(index)) await this.pendingExits.get(index);
   }
 
   /** Counts a death of a thread or of a node on it. @returns `true` if it is to be started again */
@@ -180,7 +180,7 @@ export class ThreadFleet {
     try {
       await thread.control.transferCall(name, ports, ...parameters);
     } catch (error) {
-      if (!isEnd(error)) throw error;
+      if (!isThreadGone(error)) throw error;
     }
   }
 
@@ -204,7 +204,7 @@ export class ThreadFleet {
         try {
           return [await thread.control.call(name, ...parameters)];
         } catch (error) {
-          if (!isEnd(error)) throw error;
+          if (!isThreadGone(error)) throw error;
           return [];
         }
       }),
@@ -221,25 +221,25 @@ export class ThreadFleet {
   async stopAll(): Promise<void> {
     this.isStopping = true;
     const problems = await Promise.all(this.running.map((thread) => this.stop(thread)));
-    await Promise.all(this.endings.values());
+    await Promise.all(this.pendingExits.values());
     const problem = problems.find((error) => error !== null);
     if (problem !== undefined) throw problem;
   }
 
   /** @returns what the thread threw when it stopped, or `null` */
-  private async stop({ control, body }: Thread): Promise<unknown> {
+  private async stop({ control, runner }: Thread): Promise<unknown> {
     let problem: unknown = null;
     const stopped = control.call('stop').catch((error) => {
-      if (!isEnd(error)) problem = error;
-      body.end(error);
+      if (!isThreadGone(error)) problem = error;
+      runner.end(error);
     });
-    const over = body.ended.catch(() => {});
+    const over = runner.ended.catch(() => {});
     // The thread may be gone before its answer is read.
     await Promise.race([stopped, over]);
     // The stores are closed, so the thread should end at once.
     const { controlTimeoutMs } = this.options.config;
     const timer = setTimeout(
-      () => body.end(new Error('the thread did not stop in time')),
+      () => runner.end(new Error('the thread did not stop in time')),
       controlTimeoutMs,
     );
     await over;
@@ -247,7 +247,7 @@ export class ThreadFleet {
     await stopped;
     // The port's end may be heard of later. Until then calls that came behind `stop` would keep their timers.
     control.close();
-    await body.end(new Error('stopped'));
+    await runner.end(new Error('stopped'));
     return problem;
   }
 }
@@ -258,7 +258,7 @@ function adviceAfterExit(error: unknown): string | undefined {
 }
 
 /** True if a call failed because its thread had ended, or was ended because it did not answer. */
-export function isEnd(error: unknown): boolean {
+export function isThreadGone(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_NODE_STOPPED') || isRingletError(error, 'RINGLET_TIMEOUT');
 }
 
@@ -266,7 +266,7 @@ export function isEnd(error: unknown): boolean {
  * Runs nodes in the thread that has opened their cluster (`threads: 0`), in place of a worker. The same
  * code runs them, and gets the same messages, but no other thread wakes for each.
  */
-class OwnThread implements ThreadBody {
+class InlineThread implements ThreadRunner {
   private readonly outcome = Promise.withResolvers<void>();
   readonly ended = this.outcome.promise;
   private running: Promise<NodeThread | null> = Promise.resolve(null);

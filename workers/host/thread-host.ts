@@ -55,7 +55,7 @@ import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
 import { HostDisks } from './host-disks.ts';
 import { HostNetwork } from './host-network.ts';
-import { HostRing, wasAskedFor } from './host-ring.ts';
+import { HostRing, isKnownToMembers } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
 import { ThreadFleet } from './thread-fleet.ts';
@@ -218,14 +218,14 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     }
     // The process died after these nodes were added, and before any member was asked to let them
     // in.
-    const strangers = addresses.filter(
-      (address) => !known.some((state) => wasAskedFor(state, address)),
+    const unannounced = addresses.filter(
+      (address) => !known.some((state) => isKnownToMembers(state, address)),
     );
     this.endWatch = watchForForgottenClose(() => this.countPorts());
     void directory.directories.lost.then(() => this.abandon());
     for (const state of known) this.ring.learn(state);
     for (const notice of this.failedEarly) this.onNodeFailed(notice);
-    await Promise.all([this.disks.begin(), ...strangers.map((one) => this.discardNode(one))]);
+    await Promise.all([this.disks.begin(), ...unannounced.map((one) => this.discardNode(one))]);
   }
 
   // -------------------------------------------------------------------------------- threads
@@ -258,7 +258,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (notice.type === 'verdicts') {
       this.network.onVerdicts(notice);
     } else if (notice.type === 'ring') {
-      if (this.isPresent(notice)) this.ring.onNotice(notice);
+      if (this.isCurrentNotice(notice)) this.ring.onNotice(notice);
     } else {
       // The node's last messages before it failed came through other ports, and are read in this
       // round of the event loop.
@@ -267,7 +267,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   private onNodeFailed(notice: NodeFailure): void {
-    if (!this.isPresent(notice)) return;
+    if (!this.isCurrentNotice(notice)) return;
     if (this.phase.current !== 'opening') {
       this.supervisor.onNodeFailed(notice);
     } else if (notice.error.code === 'RINGLET_STORE_FAILED' && this.hosted.addresses.length > 1) {
@@ -279,7 +279,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /** False for a notice from before the node was last started or stopped. */
-  private isPresent({ address, life }: { address: ActorAddress; life: number }): boolean {
+  private isCurrentNotice({ address, life }: { address: ActorAddress; life: number }): boolean {
     return this.phase.current !== 'closed' && this.hosted.find(address)?.life === life;
   }
 
@@ -319,7 +319,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
    */
   async terminateThread(threadIndex: number): Promise<void> {
     await this.threads.settled(threadIndex);
-    this.threads.get(threadIndex)?.body.end(new Error('terminated'));
+    this.threads.get(threadIndex)?.runner.end(new Error('terminated'));
   }
 
   stats(): Promise<ThreadStats[]> {
@@ -590,7 +590,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     for (const { address } of this.nodes) this.onStatus(address, 'down', problem);
     this.phase.current = 'closed';
     this.disks.stop();
-    const ends = this.threads.running.map(({ body }) => body.end(new Error(problem)));
+    const ends = this.threads.running.map(({ runner }) => runner.end(new Error(problem)));
     this.closing = Promise.all(ends).then(() => this.stopAll());
     await this.closing.catch(() => {});
   }

@@ -24,7 +24,7 @@ const MEBIBYTE = 1024 * 1024;
 const YOUNG_GENERATION_MIB = 48;
 
 /** What runs a thread's nodes: a worker, or the host's own thread. */
-export interface ThreadBody {
+export interface ThreadRunner {
   /** Resolves when the thread was stopped, rejects with the reason when it died. */
   readonly ended: Promise<void>;
   /** Tells the thread what to do. Call this once. */
@@ -35,7 +35,7 @@ export interface ThreadBody {
   end(reason: Error): Promise<void>;
 }
 
-export class ThreadWorker implements ThreadBody {
+export class ThreadWorker implements ThreadRunner {
   private readonly worker: Worker;
   readonly ended: Promise<void>;
   private readonly exited: Promise<void>;

@@ -3,7 +3,7 @@
  * {@link faultyThreads}.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
-import { isEnd } from '../../../workers/host/thread-fleet.ts';
+import { isThreadGone } from '../../../workers/host/thread-fleet.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
 import type { Control } from '../../../workers/transport/control.ts';
 import type { FaultyThreadApi, ThreadFault } from './faulty-thread.ts';
@@ -22,7 +22,7 @@ export async function injectFault(
     await controlOf(host, threadIndex).call('injectFault', fault);
   } catch (error) {
     // The thread may end before its answer has left.
-    if (!isEnd(error)) throw error;
+    if (!isThreadGone(error)) throw error;
   }
 }
 

@@ -6,7 +6,7 @@ import { clientAddress } from '../../../lib/core/base/address.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { isRingletError, RingletError } from '../../../lib/core/errors.ts';
 import { ThreadFleet } from '../../../workers/host/thread-fleet.ts';
-import type { ThreadBody } from '../../../workers/host/thread-worker.ts';
+import type { ThreadRunner } from '../../../workers/host/thread-worker.ts';
 import { Control, exposeControl } from '../../../workers/transport/control.ts';
 import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 
@@ -185,7 +185,7 @@ test('a deadline counts from the last sign of progress', async (t) => {
 
 /** Starts a fleet of one thread, which exits when the test says so. Its port stays open. */
 function startFleet(t: ExecutionContext, ended: Promise<void>, stop: () => unknown): ThreadFleet {
-  const body: ThreadBody = {
+  const body: ThreadRunner = {
     ended,
     begin({ controlPort }) {
       t.teardown(() => controlPort.close());
