@@ -42,16 +42,16 @@ import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { attachClient } from '../transport/remote-client.ts';
 import type { RemoteItems } from '../transport/remote-items.ts';
-import { OwnHost, traceScope } from './own-host.ts';
+import { InProcessHost, traceScope } from './in-process-host.ts';
 import { ProcessClient } from './process-client.ts';
-import { type PresentHost, SharedHost } from './shared-host.ts';
+import { type CurrentHost, SharedHost } from './shared-host.ts';
 import { type ItemSource, SharedItems } from './shared-items.ts';
 
 /** What the cluster rests on now: the nodes of this process, or a connection to another one. */
-interface Base {
+interface Backend {
   readonly config: ClusterConfig;
   readonly endpoint: ClientEndpoint;
-  readonly host: PresentHost;
+  readonly host: CurrentHost;
   readonly items: ItemAccess;
   /** What happened while the nodes started, if that was for this. */
   readonly openEvents: readonly HostEvent[];
@@ -71,7 +71,7 @@ interface Outage {
 }
 
 /** The pause until the requests under way are counted again. */
-const LEAVE_PAUSE_MS = 2;
+const DRAIN_POLL_MS = 2;
 
 /** The pause between two attempts to find the process that has the folder. */
 const PAUSE_MS = 10;
@@ -144,8 +144,8 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
  */
 export async function hasOtherProcesses(dataDir: string): Promise<boolean> {
   const directory = realPathOf(dataDir);
-  const guestCount = await OwnHost.countGuestsIn(directory);
-  return guestCount === null ? isServed(directory) : guestCount > 0;
+  const clientCount = await InProcessHost.countClientProcesses(directory);
+  return clientCount === null ? isServed(directory) : clientCount > 0;
 }
 
 /**
@@ -157,7 +157,7 @@ function findHome(names: readonly string[]): string | null {
   const folders = searchQuietly(names)?.folders.filter(({ trouble }) => trouble === null) ?? [];
   const paths = folders.map(({ path }) => realPathOf(path));
   const usable = paths.filter(isWritable);
-  return usable.find(OwnHost.isIn) ?? usable.find(hasSocket) ?? usable[0] ?? null;
+  return usable.find(InProcessHost.isIn) ?? usable.find(hasSocket) ?? usable[0] ?? null;
 }
 
 function hasSocket(directory: string): boolean {
@@ -196,14 +196,14 @@ class SharedDirectory implements ItemSource {
   private hostUser: number | null = null;
   /** Known as soon as this is open: what was read and written there must not be missed in another cluster. */
   private clusterId: string | null = null;
-  private base: Base | null = null;
+  private backend: Backend | null = null;
   /** The last one, for what is asked while there is none. */
-  private latest: Base | null = null;
+  private latest: Backend | null = null;
   /** Called when there is a base again, or when this is closed. */
   private readonly waiting = new Set<() => void>();
-  private readonly newsListeners = new Set<() => void>();
+  private readonly ringListeners = new Set<() => void>();
   private outage: Outage = { problem: 'no host process has started yet', advice: AWAIT_FAILOVER };
-  private keeping: Promise<void> = Promise.resolve();
+  private failoverLoop: Promise<void> = Promise.resolve();
   private readonly openedMs = hostTime.nowMs;
   /** How long others may take over first. */
   private yieldMs = 0;
@@ -220,48 +220,48 @@ class SharedDirectory implements ItemSource {
     this.options = options;
   }
 
-  async open(): Promise<Base> {
+  async open(): Promise<Backend> {
     const { host = true, lockTimeoutMs = 0, requestTimeoutMs = HOST_MS_MAX } = this.options;
     const patienceMs = Math.max(host ? LISTEN_MS_MAX : requestTimeoutMs, lockTimeoutMs);
-    const base = await this.find(hostTime.nowMs + patienceMs);
+    const backend = await this.find(hostTime.nowMs + patienceMs);
     try {
       // This part of the program may have to open the folder itself one day.
       const found = findMatchingCluster(this.directory, shapeOptionsOf(this.options));
       this.clusterId = found?.cluster.clusterId ?? null;
       this.others = found?.folders.map(({ path }) => path) ?? [];
     } catch (error) {
-      await base.close();
+      await backend.close();
       throw error;
     }
-    this.enter(base);
-    this.keeping = this.keep(base);
-    return base;
+    this.enter(backend);
+    this.failoverLoop = this.runFailoverLoop(backend);
+    return backend;
   }
 
   /** Looks for another base whenever the present one has ended. */
-  private async keep(first: Base): Promise<void> {
-    for (let base = first; ; ) {
-      await base.ended;
+  private async runFailoverLoop(first: Backend): Promise<void> {
+    for (let backend = first; ; ) {
+      await backend.ended;
       if (this.isClosed) return;
-      this.base = null;
-      base.endpoint.leave();
+      this.backend = null;
+      backend.endpoint.leave();
       this.outage = { problem: 'the host process has exited', advice: AWAIT_FAILOVER };
-      this.yieldMs = base.yieldMs();
+      this.yieldMs = backend.yieldMs();
       this.vacantMs = null;
       const next = await this.findAgain();
       if (next === null) return;
-      base = next;
-      this.enter(base);
+      backend = next;
+      this.enter(backend);
     }
   }
 
   /** @returns `null` if this was closed */
-  private async findAgain(): Promise<Base | null> {
+  private async findAgain(): Promise<Backend | null> {
     for (let retryCount = 0; !this.isClosed; retryCount++) {
       try {
-        const base = await this.find(hostTime.nowMs + LISTEN_MS_MAX);
-        if (!this.isClosed) return base;
-        await base.close();
+        const backend = await this.find(hostTime.nowMs + LISTEN_MS_MAX);
+        if (!this.isClosed) return backend;
+        await backend.close();
       } catch (error) {
         const advice = adviceOf(error) ?? AWAIT_FAILOVER;
         this.outage = { problem: problemOf(error), advice, cause: error };
@@ -272,21 +272,21 @@ class SharedDirectory implements ItemSource {
     return null;
   }
 
-  private enter(base: Base): void {
-    this.base = base;
-    this.latest = base;
+  private enter(backend: Backend): void {
+    this.backend = backend;
+    this.latest = backend;
     this.urgentMs = Number.POSITIVE_INFINITY;
-    base.host.onRingNews(this.tellNews);
-    this.tellNews();
+    backend.host.onRingNews(this.notifyRingListeners);
+    this.notifyRingListeners();
     for (const resolve of [...this.waiting]) resolve();
   }
 
-  private readonly tellNews = (): void => {
-    for (const listener of [...this.newsListeners]) listener();
+  private readonly notifyRingListeners = (): void => {
+    for (const listener of [...this.ringListeners]) listener();
   };
 
   /** @param endMs When to give up if the folder is locked by a process that does not share it. */
-  private async find(endMs: number): Promise<Base> {
+  private async find(endMs: number): Promise<Backend> {
     const { options } = this;
     const former = this.latest?.endpoint ?? null;
     const timeoutMs = options.controlTimeoutMs ?? CONTROL_TIMEOUT_MS;
@@ -297,7 +297,7 @@ class SharedDirectory implements ItemSource {
       const { directory } = this;
       // Whoever listens is asked first: an attempt to lock a folder that is in use blocks this thread for a while.
       this.hostUser = findSocketUser(directory) ?? this.hostUser;
-      const client = OwnHost.isIn(directory)
+      const client = InProcessHost.isIn(directory)
         ? null
         : await ProcessClient.join(directory, timeoutMs, {
             mayHost: this.mayTakeOver,
@@ -305,19 +305,19 @@ class SharedDirectory implements ItemSource {
             signal: this.closing.signal,
           });
       // Another part of this process may have taken the nodes meanwhile. It needs no socket to reach them.
-      if (OwnHost.isIn(directory)) client?.close();
+      if (InProcessHost.isIn(directory)) client?.close();
       else if (client !== null) {
-        this.checkPresent(client);
-        return this.baseOfOther(client, former);
+        this.checkSameCluster(client);
+        return this.remoteBackend(client, former);
       }
-      if (!OwnHost.isIn(directory) && !this.mayHostNow(endMs)) {
+      if (!InProcessHost.isIn(directory) && !this.mayHostNow(endMs)) {
         await hostTime.sleep(PAUSE_MS);
         continue;
       }
-      const found = await OwnHost.open(directory, options, this.clusterId).catch(
+      const found = await InProcessHost.open(directory, options, this.clusterId).catch(
         (error: unknown) => error,
       );
-      if (found instanceof OwnHost) return this.baseOfOwn(found, former);
+      if (found instanceof InProcessHost) return this.localBackend(found, former);
       if (!isRingletError(found, 'RINGLET_DATADIR_LOCKED')) throw found;
       this.checkMayWait(found, endMs);
       await hostTime.sleep(PAUSE_MS);
@@ -385,7 +385,7 @@ class SharedDirectory implements ItemSource {
   }
 
   /** @throws {RingletError} RINGLET_DATADIR if a process runs another cluster where the one of this program was */
-  private checkPresent(client: ProcessClient): void {
+  private checkSameCluster(client: ProcessClient): void {
     const { directory, options, clusterId } = this;
     if (clusterId === null) return;
     try {
@@ -396,7 +396,7 @@ class SharedDirectory implements ItemSource {
     }
   }
 
-  private async baseOfOwn(own: OwnHost, former: ClientEndpoint | null): Promise<Base> {
+  private async localBackend(own: InProcessHost, former: ClientEndpoint | null): Promise<Backend> {
     const endpoint = await own.enter(former).catch(async (error) => {
       await own.leave(null);
       throw error;
@@ -413,7 +413,7 @@ class SharedDirectory implements ItemSource {
     };
     const handOver = async () => {
       if (left !== null) return;
-      this.base = null;
+      this.backend = null;
       this.outage = {
         problem: 'this process is handing over its role as the host',
         advice: AWAIT_FAILOVER,
@@ -447,9 +447,13 @@ class SharedDirectory implements ItemSource {
    *
    * @returns a function that ends the looks
    */
-  private whenIdle(own: OwnHost, { client }: ClientEndpoint, handOver: () => void): () => void {
+  private whenIdle(
+    own: InProcessHost,
+    { client }: ClientEndpoint,
+    handOver: () => void,
+  ): () => void {
     const isInUse = () =>
-      this.sharedItems.checkInUse() || client.pendingCount > 0 || this.newsListeners.size > 0;
+      this.sharedItems.checkInUse() || client.pendingCount > 0 || this.ringListeners.size > 0;
     const onIdle = () => {
       this.idleMs = Math.min(IDLE_GROWTH * this.idleMs, IDLE_MS_MAX);
       handOver();
@@ -457,7 +461,7 @@ class SharedDirectory implements ItemSource {
     return own.whenIdle({ isInUse, onIdle }, this.idleMs);
   }
 
-  private baseOfOther(client: ProcessClient, former: ClientEndpoint | null): Base {
+  private remoteBackend(client: ProcessClient, former: ClientEndpoint | null): Backend {
     const { open } = client;
     const { config } = open;
     const { endpoint, items, receive } = attachClient(client.items, open, {
@@ -499,11 +503,11 @@ class SharedDirectory implements ItemSource {
     endpoint: ClientEndpoint,
     items: RemoteItems,
   ): Promise<void> {
-    this.base = null;
+    this.backend = null;
     this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };
     endpoint.client.prepareToLeave();
     while (items.askedCount > 0 || endpoint.client.sentCount > 0)
-      await hostTime.sleep(LEAVE_PAUSE_MS);
+      await hostTime.sleep(DRAIN_POLL_MS);
     client.close();
   }
 
@@ -519,16 +523,16 @@ class SharedDirectory implements ItemSource {
   };
 
   get hasNodes(): boolean {
-    return !this.isClosed && this.base !== null && !(this.base.host instanceof ProcessClient);
+    return !this.isClosed && this.backend !== null && !(this.backend.host instanceof ProcessClient);
   }
 
   get items(): ItemAccess | null {
     // Those of this process go on for others after this was closed.
-    return this.isClosed ? null : (this.base?.items ?? null);
+    return this.isClosed ? null : (this.backend?.items ?? null);
   }
 
   /** The host as it was last seen. */
-  get host(): PresentHost {
+  get host(): CurrentHost {
     return this.latest!.host;
   }
 
@@ -539,7 +543,7 @@ class SharedDirectory implements ItemSource {
     return (await this.next(operation, timeoutMs, signal)).items;
   }
 
-  async nextHost(operation: string): Promise<PresentHost> {
+  async nextHost(operation: string): Promise<CurrentHost> {
     return (await this.next(operation, CONTROL_TIMEOUT_MS, null)).host;
   }
 
@@ -547,14 +551,14 @@ class SharedDirectory implements ItemSource {
     operation: string,
     timeoutMs: number,
     signal: AbortSignal | null,
-  ): Promise<Base> {
-    if (this.base === null && !this.isClosed && signal?.aborted !== true) {
+  ): Promise<Backend> {
+    if (this.backend === null && !this.isClosed && signal?.aborted !== true) {
       this.urgentMs = Math.min(this.urgentMs, hostTime.nowMs + timeoutMs / 2);
       await this.wait(timeoutMs, { signal });
     }
     if (this.isClosed) throw closedError(operation);
     if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
-    if (this.base !== null) return this.base;
+    if (this.backend !== null) return this.backend;
     const { problem: reason, ...details } = this.outage;
     const problem = `${callName(operation)}: no process is running the nodes of the shared cluster (${reason})`;
     throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, ...details });
@@ -580,8 +584,8 @@ class SharedDirectory implements ItemSource {
   }
 
   onRingNews(listener: () => void): () => void {
-    this.newsListeners.add(listener);
-    return () => this.newsListeners.delete(listener);
+    this.ringListeners.add(listener);
+    return () => this.ringListeners.delete(listener);
   }
 
   async close(): Promise<void> {
@@ -589,10 +593,10 @@ class SharedDirectory implements ItemSource {
     this.isClosed = true;
     this.closing.abort();
     for (const resolve of [...this.waiting]) resolve();
-    this.tellNews();
-    const { base } = this;
-    if (base === null) this.latest?.endpoint.close();
-    else await base.close();
-    await (base === null ? this.keeping : null);
+    this.notifyRingListeners();
+    const { backend } = this;
+    if (backend === null) this.latest?.endpoint.close();
+    else await backend.close();
+    await (backend === null ? this.failoverLoop : null);
   }
 }

@@ -30,7 +30,7 @@ import {
   ITEMS_CHANNEL,
   NEWS_CHANNEL,
 } from './host-messages.ts';
-import type { PresentHost } from './shared-host.ts';
+import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
 
 /** A copy takes as long as it takes. Its end, or that of the other process, is heard of. */
@@ -44,7 +44,7 @@ interface JoinOptions {
   readonly signal?: AbortSignal | null;
 }
 
-export class ProcessClient implements PresentHost {
+export class ProcessClient implements CurrentHost {
   /** Resolves when the other process has closed the cluster or has ended. */
   readonly closed: Promise<void>;
   readonly items: MessageLink;

@@ -41,8 +41,8 @@ import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 const JOIN_BYTES_MAX = 4096;
 
 /** Requests take some milliseconds. Those of a process that is busy, or suspended, are given up. */
-const END_MS_MAX = 1000;
-const END_PAUSE_MS = 5;
+const DRAIN_MS_MAX = 1000;
+const DRAIN_POLL_MS = 5;
 
 /** How often to look whether others can still find the socket. */
 const CHECK_MS = 500;
@@ -192,7 +192,7 @@ export class ProcessServer {
   }
 
   /** Resolves when the clients have got the answers that they wait for. Whoever joins now waits for {@link close}. */
-  async endRequests(requestTimeoutMs: number): Promise<void> {
+  async drain(requestTimeoutMs: number): Promise<void> {
     this.isLeaving = true;
     this.started = Promise.withResolvers();
     this.started.promise.catch(() => {});
@@ -201,8 +201,8 @@ export class ProcessServer {
     const { isWorker } = process.getBuiltinModule('node:cluster') as unknown as Cluster;
     const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
     this.tell({ type: 'leaving', replacementMs: isWorker ? this.heirs.replacementMs(own) : 0 });
-    const endMs = nowMs + END_MS_MAX;
-    while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(END_PAUSE_MS);
+    const endMs = nowMs + DRAIN_MS_MAX;
+    while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);
   }
 
   /** Nobody new finds this from now on. Call it while the folder is locked. */

@@ -7,23 +7,23 @@ import type { HostHandle } from '../host/open-host.ts';
 import { stoppedError } from './shared-items.ts';
 
 /** The host in one process. The folder closes it, because other users may share it. */
-export type PresentHost = Omit<HostHandle, 'close' | 'isClosed'>;
+export type CurrentHost = Omit<HostHandle, 'close' | 'isClosed'>;
 
 /** Finds the present host. */
 interface HostSource {
   readonly isClosed: boolean;
   /** The host as it was last seen. */
-  readonly host: PresentHost;
-  nextHost(operation: string): Promise<PresentHost>;
+  readonly host: CurrentHost;
+  nextHost(operation: string): Promise<CurrentHost>;
   onRingNews(listener: () => void): () => void;
   close(): Promise<void>;
 }
 
 type AsyncMethod = {
-  [Name in keyof PresentHost]-?: HostHandle[Name] extends (...given: never[]) => Promise<unknown>
+  [Name in keyof CurrentHost]-?: HostHandle[Name] extends (...given: never[]) => Promise<unknown>
     ? Name
     : never;
-}[keyof PresentHost];
+}[keyof CurrentHost];
 
 /** These change nothing, so the next host is asked if one ends before it has answered. */
 const questions: ReadonlySet<AsyncMethod> = new Set([

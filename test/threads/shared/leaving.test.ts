@@ -85,7 +85,7 @@ test('processes that have gone leave nothing behind, and no close waits for them
   }
   await askUntil(countWires, (count) => count < wireCount + 5);
   // No timer runs out before the next round of the event loop, however busy the machine is.
-  const closed = server.endRequests(WAIT_MS_MAX).then(() => 'closed');
+  const closed = server.drain(WAIT_MS_MAX).then(() => 'closed');
   t.is(await Promise.race([closed, setImmediate('waiting')]), 'closed');
 });
 
@@ -107,7 +107,7 @@ test('a process goes when it is asked to, however its requests have ended', asyn
   await t.throwsAsync(aborted);
   for (const node of ['a', 'b']) await cluster.node(node).kill();
   t.like(await readMany(), Array(3).fill({ status: 'rejected' }));
-  await server.endRequests(WAIT_MS_MAX);
+  await server.drain(WAIT_MS_MAX);
   await askUntil(() => server.clientCount === 0);
   // It has asked to join again by now, and gets no answer while the nodes are being closed.
   await t.throwsAsync(items.get('a', { timeoutMs: 100 }), { code: 'RINGLET_UNAVAILABLE' });

@@ -16,7 +16,7 @@ import { ProcessServer } from './process-server.ts';
 
 /** A host that is open, or is being opened. */
 interface Opening {
-  readonly own: Promise<OwnHost>;
+  readonly own: Promise<InProcessHost>;
   /** The parts of this process that have the folder open, or are about to. */
   readonly users: { count: number };
 }
@@ -39,7 +39,7 @@ interface IdleUser {
   onIdle(): void;
 }
 
-export class OwnHost {
+export class InProcessHost {
   /** The process got the nodes because another one ended. */
   isTakenOver = false;
   /** Set when the last user leaves. */
@@ -64,7 +64,7 @@ export class OwnHost {
   }
 
   /** @returns the number of other processes that use the nodes of this one; `null` if it is not the host */
-  static async countGuestsIn(directory: string): Promise<number | null> {
+  static async countClientProcesses(directory: string): Promise<number | null> {
     const own = await openings.get(directory)?.own;
     return own === undefined ? null : (own.server?.clientCount ?? 0);
   }
@@ -79,7 +79,7 @@ export class OwnHost {
     directory: string,
     options: ClusterOptions,
     clusterId: string | null,
-  ): Promise<OwnHost> {
+  ): Promise<InProcessHost> {
     const wanted = { ...shapeOptionsOf(options), clusterId };
     const exitedOwners = openings.has(directory)
       ? new Map()
@@ -88,7 +88,7 @@ export class OwnHost {
     if (opening === undefined) {
       const folder = openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
       const users = { count: 0 };
-      opening = { own: OwnHost.start(directory, folder, options, users), users };
+      opening = { own: InProcessHost.start(directory, folder, options, users), users };
       openings.set(directory, opening);
     }
     // Counted at once: the first user may leave before this one has entered.
@@ -101,7 +101,7 @@ export class OwnHost {
     folder: DataDirectory,
     options: ClusterOptions,
     users: Opening['users'],
-  ): Promise<OwnHost> {
+  ): Promise<InProcessHost> {
     // The threads load their code meanwhile.
     const workers = startWorkers(options);
     let server: ProcessServer | null = null;
@@ -134,7 +134,7 @@ export class OwnHost {
       ({ host } = started);
       const endpoint = await started.host.openClient();
       endpoint.isInBackground = true;
-      const own = new OwnHost(directory, folder, users, started, server, endpoint.client);
+      const own = new InProcessHost(directory, folder, users, started, server, endpoint.client);
       started.listeners.add((event) => server?.onEvent(event, started.host));
       server?.start(started.host);
       return own;
@@ -214,7 +214,7 @@ export class OwnHost {
 
   private async close(): Promise<void> {
     this.items.keepEphemeral();
-    await this.server?.endRequests(this.started.config.requestTimeoutMs);
+    await this.server?.drain(this.started.config.requestTimeoutMs);
     await this.items.close();
     await this.host.close();
   }
