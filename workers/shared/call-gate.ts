@@ -258,11 +258,11 @@ const parameterShapes = {
 } satisfies Partial<Record<keyof HostHandle, Shape>>;
 
 /** The methods that another process may call: plain data in, plain data out. */
-export type PassedMethod = keyof typeof parameterShapes;
+export type ForwardedMethod = keyof typeof parameterShapes;
 
 /** @throws {MalformedError} unless the method may be called with these parameters; as `resolveCommand` */
-export function checkPassed(
-  method: PassedMethod,
+export function checkForwardedCall(
+  method: ForwardedMethod,
   parameters: readonly unknown[],
   host: Pick<ThreadHost, 'nodes'>,
 ): void {

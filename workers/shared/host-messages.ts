@@ -3,12 +3,12 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
-import type { PassedMethod } from './call-gate.ts';
+import type { ForwardedMethod } from './call-gate.ts';
 
 /** The channels of a {@link Wire}. Those of links to threads follow. */
 export const ITEMS_CHANNEL = 0;
 export const HOST_CHANNEL = 1;
-export const NEWS_CHANNEL = 2;
+export const NOTIFICATION_CHANNEL = 2;
 export const FIRST_LINK_CHANNEL = 3;
 
 /** The state of the host that its methods return at once. */
@@ -20,7 +20,7 @@ export interface HostView
   readonly up: readonly ActorAddress[];
 }
 
-export type HostNews =
+export type HostNotification =
   /** How many processes are to take over before this one: those that have opened the folder later. */
   | { readonly type: 'heirs'; readonly count: number }
   /** The nodes are about to stop. Requests under way are still answered, and then the client goes. */
@@ -46,7 +46,7 @@ export interface HostMethods {
     readonly readsPacked?: boolean;
   }): Promise<{ readonly takesBatches: boolean; readonly readsPacked?: boolean } | null>;
   call(request: {
-    readonly method: PassedMethod;
+    readonly method: ForwardedMethod;
     readonly parameters: readonly unknown[];
   }): Promise<unknown>;
   readRecord(request: {

@@ -478,7 +478,7 @@ class SharedDirectory implements ItemSource {
     // An idle client lets its process end: the nodes are elsewhere.
     client.unref();
     void client.closed.then(() => items.close());
-    client.onNews = (news) => {
+    client.onNotification = (news) => {
       if (news.type === 'event') this.onEvent(news.event);
       if (news.type === 'leaving') void this.leave(client, endpoint, items);
     };

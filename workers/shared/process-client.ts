@@ -21,14 +21,14 @@ import {
   type OpenNotice,
   withPorts,
 } from '../transport/thread-messages.ts';
-import type { PassedMethod } from './call-gate.ts';
+import type { ForwardedMethod } from './call-gate.ts';
 import {
   HOST_CHANNEL,
   type HostMethods,
-  type HostNews,
+  type HostNotification,
   type HostView,
   ITEMS_CHANNEL,
-  NEWS_CHANNEL,
+  NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
 import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
@@ -68,7 +68,7 @@ export class ProcessClient implements CurrentHost {
   heirsBefore = 0;
   /** How long all of them wait for a new process first. */
   replacementMs = 0;
-  onNews: (news: HostNews) => void = () => {};
+  onNotification: (news: HostNotification) => void = () => {};
   /** A cluster makes one backup at a time. */
   private onBackupProgress: (progress: BackupProgress) => void = () => {};
   private readonly ringListeners = new Set<() => void>();
@@ -120,7 +120,7 @@ export class ProcessClient implements CurrentHost {
       else if (this.takeNotice === null) this.waiting.push(notice);
       else this.takeNotice(notice);
     });
-    wire.open(NEWS_CHANNEL, 'values').on('message', (news: HostNews) => {
+    wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (news: HostNotification) => {
       if (news.type === 'view') Object.assign(this, news.view);
       if (news.type === 'heirs') this.heirsBefore = news.count;
       if (news.type === 'leaving') this.replacementMs = news.replacementMs ?? 0;
@@ -128,7 +128,7 @@ export class ProcessClient implements CurrentHost {
       if (news.type === 'view' || news.type === 'heirs') {
         for (const listener of [...this.ringListeners]) listener();
       }
-      this.onNews(news);
+      this.onNotification(news);
     });
     void wire.closed.then(() => this.calls.close());
   }
@@ -184,22 +184,22 @@ export class ProcessClient implements CurrentHost {
     return () => this.ringListeners.delete(listener);
   }
 
-  readonly killNode = this.pass('killNode');
-  readonly restartNode = this.pass('restartNode');
-  readonly wipeNode = this.pass('wipeNode');
-  readonly pauseNode = this.pass('pauseNode');
-  readonly resumeNode = this.pass('resumeNode');
-  readonly skewClock = this.pass('skewClock');
-  readonly applyNetwork = this.pass('applyNetwork');
-  readonly networkCounters = this.pass('networkCounters');
-  readonly stats = this.pass('stats');
-  readonly diskReport = this.pass('diskReport');
-  readonly listRecords = this.pass('listRecords');
-  readonly ringReports = this.pass('ringReports');
-  readonly pauseTransfers = this.pass('pauseTransfers');
-  readonly controlTransfer = this.pass('controlTransfer');
+  readonly killNode = this.forward('killNode');
+  readonly restartNode = this.forward('restartNode');
+  readonly wipeNode = this.forward('wipeNode');
+  readonly pauseNode = this.forward('pauseNode');
+  readonly resumeNode = this.forward('resumeNode');
+  readonly skewClock = this.forward('skewClock');
+  readonly applyNetwork = this.forward('applyNetwork');
+  readonly networkCounters = this.forward('networkCounters');
+  readonly stats = this.forward('stats');
+  readonly diskReport = this.forward('diskReport');
+  readonly listRecords = this.forward('listRecords');
+  readonly ringReports = this.forward('ringReports');
+  readonly pauseTransfers = this.forward('pauseTransfers');
+  readonly controlTransfer = this.forward('controlTransfer');
 
-  private pass<Method extends PassedMethod>(method: Method): HostHandle[Method] {
+  private forward<Method extends ForwardedMethod>(method: Method): HostHandle[Method] {
     const call = (...parameters: readonly unknown[]) => this.call('call', { method, parameters });
     return call as HostHandle[Method];
   }
@@ -243,20 +243,20 @@ export class ProcessClient implements CurrentHost {
   }
 
   freeAddresses(): never {
-    throw refusedHere('plan(): changing the membership');
+    throw hostOnlyError('plan(): changing the membership');
   }
 
-  readonly addNode = refuse('plan(): changing the membership');
-  readonly discardNode = refuse('plan(): changing the membership');
-  readonly observeNetwork = refuse('Observing or tracing messages');
-  readonly openClientPort = refuse('client(): opening a port for another thread');
+  readonly addNode = hostOnly('plan(): changing the membership');
+  readonly discardNode = hostOnly('plan(): changing the membership');
+  readonly observeNetwork = hostOnly('Observing or tracing messages');
+  readonly openClientPort = hostOnly('client(): opening a port for another thread');
 }
 
-function refuse(what: string): () => Promise<never> {
-  return () => Promise.reject(refusedHere(what));
+function hostOnly(what: string): () => Promise<never> {
+  return () => Promise.reject(hostOnlyError(what));
 }
 
-function refusedHere(what: string): RingletError {
+function hostOnlyError(what: string): RingletError {
   return new RingletError(
     'RINGLET_ELSEWHERE',
     `${what} is possible only in the host process of a shared cluster`,

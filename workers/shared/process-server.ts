@@ -24,16 +24,16 @@ import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { type ClientNotice, withPorts } from '../transport/thread-messages.ts';
-import { amount, CallGate, checkClientFrame, checkPassed } from './call-gate.ts';
+import { amount, CallGate, checkClientFrame, checkForwardedCall } from './call-gate.ts';
 import { Heirs } from './heirs.ts';
 import {
   FIRST_LINK_CHANNEL,
   HOST_CHANNEL,
   type HostMethods,
-  type HostNews,
+  type HostNotification,
   type HostView,
   ITEMS_CHANNEL,
-  NEWS_CHANNEL,
+  NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
@@ -104,16 +104,16 @@ export class ProcessServer {
 
   /** Answers those that wait, and all that follow. */
   start(host: ThreadHost): void {
-    this.endNews = host.onRingNews(() => this.tell({ type: 'view', view: viewOf(host) }));
+    this.endNews = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
     this.started.resolve(host);
   }
 
   onEvent(event: HostEvent, host: ThreadHost): void {
-    this.tell({ type: 'view', view: viewOf(host) });
-    this.tell({ type: 'event', event });
+    this.broadcast({ type: 'view', view: viewOf(host) });
+    this.broadcast({ type: 'event', event });
   }
 
-  private tell(news: HostNews): void {
+  private broadcast(news: HostNotification): void {
     for (const link of this.news.values()) link.postMessage(news);
   }
 
@@ -126,7 +126,7 @@ export class ProcessServer {
     // Those that go now keep their places. Otherwise each one would be the first when it goes.
     if (this.isLeaving) return;
     for (const [count, heir] of this.heirs.ranked().entries()) {
-      this.news.get(heir)!.postMessage({ type: 'heirs', count } satisfies HostNews);
+      this.news.get(heir)!.postMessage({ type: 'heirs', count } satisfies HostNotification);
     }
   }
 
@@ -136,7 +136,7 @@ export class ProcessServer {
     this.wires.add(wire);
     wire.unref();
     const items = wire.open(ITEMS_CHANNEL, 'plain');
-    const news = wire.open(NEWS_CHANNEL, 'values');
+    const news = wire.open(NOTIFICATION_CHANNEL, 'values');
     const port = wire.open(HOST_CHANNEL, 'values');
     let joined: ThreadHost | null = null;
     const host = (): ThreadHost => {
@@ -161,12 +161,12 @@ export class ProcessServer {
         this.news.set(wire, news);
         if (mayHost) this.heirs.add(wire, openedMs);
         this.rankHeirs();
-        news.postMessage({ type: 'view', view: viewOf(started) } satisfies HostNews);
+        news.postMessage({ type: 'view', view: viewOf(started) } satisfies HostNotification);
         started.serveClient(new Relay(wire, items));
         return { takesBatches: true, readsPacked: true };
       },
       call: async ({ method, parameters }) => {
-        checkPassed(method, parameters, host());
+        checkForwardedCall(method, parameters, host());
         const run = host()[method] as (...given: readonly unknown[]) => Promise<unknown>;
         return run.apply(host(), parameters as unknown[]);
       },
@@ -179,7 +179,7 @@ export class ProcessServer {
         host().backUp(name, {
           signal,
           onProgress: (progress) =>
-            news.postMessage({ type: 'backup', progress } satisfies HostNews),
+            news.postMessage({ type: 'backup', progress } satisfies HostNotification),
         }),
     });
     port.on('message', (message: CallMessage) => calls.receive(message));
@@ -200,7 +200,10 @@ export class ProcessServer {
     // PM2 runs the processes of a server as such workers too.
     const { isWorker } = process.getBuiltinModule('node:cluster') as unknown as Cluster;
     const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
-    this.tell({ type: 'leaving', replacementMs: isWorker ? this.heirs.replacementMs(own) : 0 });
+    this.broadcast({
+      type: 'leaving',
+      replacementMs: isWorker ? this.heirs.replacementMs(own) : 0,
+    });
     const endMs = nowMs + DRAIN_MS_MAX;
     while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);
   }

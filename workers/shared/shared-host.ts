@@ -26,7 +26,7 @@ type AsyncMethod = {
 }[keyof CurrentHost];
 
 /** These change nothing, so the next host is asked if one ends before it has answered. */
-const questions: ReadonlySet<AsyncMethod> = new Set([
+const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'networkCounters',
   'stats',
   'diskReport',
@@ -90,28 +90,28 @@ export class SharedHost implements HostHandle {
     return this.source.onRingNews(listener);
   }
 
-  readonly killNode = this.ask('killNode');
-  readonly restartNode = this.ask('restartNode');
-  readonly wipeNode = this.ask('wipeNode');
-  readonly pauseNode = this.ask('pauseNode');
-  readonly resumeNode = this.ask('resumeNode');
-  readonly skewClock = this.ask('skewClock');
-  readonly applyNetwork = this.ask('applyNetwork');
-  readonly networkCounters = this.ask('networkCounters');
-  readonly observeNetwork = this.ask('observeNetwork');
-  readonly stats = this.ask('stats');
-  readonly diskReport = this.ask('diskReport');
-  readonly listRecords = this.ask('listRecords');
-  readonly readRecord = this.ask('readRecord');
-  readonly addNode = this.ask('addNode');
-  readonly discardNode = this.ask('discardNode');
-  readonly ringReports = this.ask('ringReports');
-  readonly pauseTransfers = this.ask('pauseTransfers');
-  readonly controlTransfer = this.ask('controlTransfer');
-  readonly openClientPort = this.ask('openClientPort');
-  readonly backUp = this.ask('backUp');
+  readonly killNode = this.withFailover('killNode');
+  readonly restartNode = this.withFailover('restartNode');
+  readonly wipeNode = this.withFailover('wipeNode');
+  readonly pauseNode = this.withFailover('pauseNode');
+  readonly resumeNode = this.withFailover('resumeNode');
+  readonly skewClock = this.withFailover('skewClock');
+  readonly applyNetwork = this.withFailover('applyNetwork');
+  readonly networkCounters = this.withFailover('networkCounters');
+  readonly observeNetwork = this.withFailover('observeNetwork');
+  readonly stats = this.withFailover('stats');
+  readonly diskReport = this.withFailover('diskReport');
+  readonly listRecords = this.withFailover('listRecords');
+  readonly readRecord = this.withFailover('readRecord');
+  readonly addNode = this.withFailover('addNode');
+  readonly discardNode = this.withFailover('discardNode');
+  readonly ringReports = this.withFailover('ringReports');
+  readonly pauseTransfers = this.withFailover('pauseTransfers');
+  readonly controlTransfer = this.withFailover('controlTransfer');
+  readonly openClientPort = this.withFailover('openClientPort');
+  readonly backUp = this.withFailover('backUp');
 
-  private ask<Name extends AsyncMethod>(name: Name): HostHandle[Name] {
+  private withFailover<Name extends AsyncMethod>(name: Name): HostHandle[Name] {
     const call = async (...given: readonly unknown[]): Promise<unknown> => {
       for (;;) {
         const host = await this.source.nextHost(name);
@@ -121,7 +121,7 @@ export class SharedHost implements HostHandle {
         } catch (error) {
           const hasGone = isRingletError(error, 'RINGLET_CLOSED') && !this.source.isClosed;
           if (!hasGone) throw error;
-          if (!questions.has(name)) throw stoppedError(name);
+          if (!readOnlyMethods.has(name)) throw stoppedError(name);
         }
       }
     };

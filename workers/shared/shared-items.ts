@@ -4,7 +4,6 @@
  *
  * Invariant: a request is sent to a second keeper only if the first one has certainly done nothing for it.
  */
-
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import type { ClusterItems } from '../../lib/api/cluster/cluster.ts';
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
@@ -34,8 +33,8 @@ export class SharedItems implements ClusterItems {
   private readonly watches = new Set<() => void>();
 
   /** Requests that have not ended. */
-  private askedCount = 0;
-  private wasAsked = false;
+  private inFlightCount = 0;
+  private wasUsed = false;
 
   constructor(source: ItemSource) {
     this.source = source;
@@ -43,60 +42,68 @@ export class SharedItems implements ClusterItems {
 
   /** True if a request or a watch is under way, or has begun since the last call. */
   checkInUse(): boolean {
-    const { wasAsked } = this;
-    this.wasAsked = false;
-    return wasAsked || this.askedCount > 0 || this.watches.size > 0;
+    const { wasUsed } = this;
+    this.wasUsed = false;
+    return wasUsed || this.inFlightCount > 0 || this.watches.size > 0;
   }
 
   readonly read: ItemAccess['read'] = (location, settings) =>
-    this.ask('get', settings, (items, left) => items.read(location, left));
+    this.withFailover('get', settings, (items, left) => items.read(location, left));
 
   readonly set: ItemAccess['set'] = (operation, location, next, settings) =>
-    this.ask(operation, settings, (items, left) => items.set(operation, location, next, left));
+    this.withFailover(operation, settings, (items, left) =>
+      items.set(operation, location, next, left),
+    );
 
   readonly setMany: ItemAccess['setMany'] = async (writes, settings, firstIndex = 0) => {
     const { source } = this;
     if (source.hasNodes) {
-      this.askedCount++;
-      return source.items!.setMany(writes, settings, firstIndex).finally(() => this.askedCount--);
+      this.inFlightCount++;
+      return source
+        .items!.setMany(writes, settings, firstIndex)
+        .finally(() => this.inFlightCount--);
     }
     let index = firstIndex;
     // A part that the keeper has stored must not be written again: others may have changed its items.
     for (const part of partsOf(writes)) {
-      await this.ask('setMany', settings, (items, left) => items.setMany(part, left, index));
+      await this.withFailover('setMany', settings, (items, left) =>
+        items.setMany(part, left, index),
+      );
       index += part.length;
     }
   };
 
   readonly change: ItemAccess['change'] = (operation, locations, decide, settings) =>
-    this.ask(operation, settings, (items, left) =>
+    this.withFailover(operation, settings, (items, left) =>
       items.change(operation, locations, decide, left),
     );
 
   readonly ready: ItemAccess['ready'] = (settings) =>
-    this.ask('scan', settings, (items, left) => items.ready(left));
+    this.withFailover('scan', settings, (items, left) => items.ready(left));
 
   readonly setEphemeral: ItemAccess['setEphemeral'] = (location, isTied, settings) =>
-    this.ask('map', settings, (items, left) => items.setEphemeral(location, isTied, left));
+    this.withFailover('map', settings, (items, left) => items.setEphemeral(location, isTied, left));
 
   readonly indexes: IndexAccess = {
     define: (map, wanted, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.define(map, wanted, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.define(map, wanted, left)),
     drop: (map, name, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.drop(map, name, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.drop(map, name, left)),
     forget: (map, id, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.forget(map, id, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.forget(map, id, left)),
     beginFill: (map, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.beginFill(map, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.beginFill(map, left)),
     endFill: (map, fill, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.endFill(map, fill, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.endFill(map, fill, left)),
     fill: (item, indexer, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.fill(item, indexer, left)),
+      this.withFailover('map', settings, ({ indexes }, left) => indexes.fill(item, indexer, left)),
     check: (item, entry, indexer, settings) =>
-      this.ask('map', settings, ({ indexes }, left) => indexes.check(item, entry, indexer, left)),
+      this.withFailover('map', settings, ({ indexes }, left) =>
+        indexes.check(item, entry, indexer, left),
+      ),
   };
 
-  private async ask<Result>(
+  private async withFailover<Result>(
     operation: string,
     settings: RequestSettings,
     request: (items: ItemAccess, settings: RequestSettings) => Promise<Result>,
@@ -105,16 +112,16 @@ export class SharedItems implements ClusterItems {
     const endMs = hostTime.nowMs + settings.timeoutMs;
     for (let left = settings; ; ) {
       const items = source.items ?? (await source.nextItems(operation, left));
-      this.wasAsked = true;
-      this.askedCount++;
+      this.wasUsed = true;
+      this.inFlightCount++;
       try {
         return await request(items, left);
       } catch (error) {
-        if (source.isClosed || source.items === items || !isLoss(error)) throw error;
+        if (source.isClosed || source.items === items || !isHostLoss(error)) throw error;
         if (!error.definite) throw stoppedError(operation);
         left = { ...settings, timeoutMs: Math.max(1, endMs - hostTime.nowMs) };
       } finally {
-        this.askedCount--;
+        this.inFlightCount--;
       }
     }
   }
@@ -168,7 +175,7 @@ export class SharedItems implements ClusterItems {
 }
 
 /** The keeper has gone, or its client was closed with it. */
-function isLoss(error: unknown): error is RingletError {
+function isHostLoss(error: unknown): error is RingletError {
   return isRingletError(error, 'RINGLET_INTERRUPTED') || isRingletError(error, 'RINGLET_CLOSED');
 }
 

@@ -36,7 +36,7 @@ test('heirs are ranked by their age, and keep their places while the nodes are c
   await askUntil(() => old.heirsBefore === 2);
   gone.close();
   await askUntil(() => old.heirsBefore === 1 && young.heirsBefore === 0);
-  young.onNews = ({ type }) => type === 'leaving' && young.close();
+  young.onNotification = ({ type }) => type === 'leaving' && young.close();
   await cluster.close();
   await old.closed;
   t.like(old, { heirsBefore: 1, replacementMs: 0 });
