@@ -3,7 +3,7 @@ import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/a
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
-import type { ForwardedMethod } from './call-gate.ts';
+import type { ForwardedMethod } from './call-validator.ts';
 
 /** The channels of a {@link Wire}. Those of links to threads follow. */
 export const ITEMS_CHANNEL = 0;

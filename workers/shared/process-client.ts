@@ -21,7 +21,7 @@ import {
   type OpenNotice,
   withPorts,
 } from '../transport/thread-messages.ts';
-import type { ForwardedMethod } from './call-gate.ts';
+import type { ForwardedMethod } from './call-validator.ts';
 import {
   HOST_CHANNEL,
   type HostMethods,

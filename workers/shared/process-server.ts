@@ -24,7 +24,12 @@ import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { type ClientNotice, withPorts } from '../transport/thread-messages.ts';
-import { amount, CallGate, checkClientFrame, checkForwardedCall } from './call-gate.ts';
+import {
+  CallValidator,
+  checkClientFrame,
+  checkForwardedCall,
+  nonNegative,
+} from './call-validator.ts';
 import { Heirs } from './heirs.ts';
 import {
   FIRST_LINK_CHANNEL,
@@ -150,7 +155,7 @@ export class ProcessServer {
     const calls = new CallPort<HostMethods, Record<never, never>>(port, {
       join: async ({ version, mayHost = true, ageMs, readsPacked }) => {
         checkVersion(version);
-        const openedMs = hostTime.nowMs - (amount(ageMs) ? ageMs! : 0);
+        const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs! : 0);
         const started = await this.started.promise;
         if (joined !== null) throw new Error('The client process has already joined');
         // It may have ended meanwhile, and nobody would notice the end of its client.
@@ -250,7 +255,7 @@ class Relay implements MessageLink {
   private lastChannel = FIRST_LINK_CHANNEL - 1;
   /** These come with the first notice. */
   private address!: ActorAddress;
-  private gate!: CallGate;
+  private validator!: CallValidator;
 
   constructor(wire: Wire, link: MessageLink) {
     this.wire = wire;
@@ -260,8 +265,8 @@ class Relay implements MessageLink {
   postMessage(message: ClientNotice<MessagePort>): void {
     if (message.type === 'open') {
       this.address = message.address;
-      this.gate = new CallGate(message.ring.partitionCount);
-    } else if ('id' in message) this.gate.onSent(message);
+      this.validator = new CallValidator(message.ring.partitionCount);
+    } else if ('id' in message) this.validator.onSent(message);
     this.link.postMessage(withoutMemory(withPorts(message, (port) => this.relay(port))));
   }
 
@@ -281,7 +286,7 @@ class Relay implements MessageLink {
 
   on(event: 'message', listener: (message: CallMessage) => void): void {
     this.link.on(event, (message: CallMessage) => {
-      this.gate.check(message);
+      this.validator.check(message);
       listener(message);
     });
   }

@@ -14,7 +14,7 @@ import {
   registerOpen,
 } from '../../../workers/directory/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
-import { CallGate } from '../../../workers/shared/call-gate.ts';
+import { CallValidator } from '../../../workers/shared/call-validator.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
@@ -40,7 +40,7 @@ async function serve(t: ExecutionContext) {
 }
 
 test('calls of another process count until they have ended, in whatever way', (t) => {
-  const gate = new CallGate(16);
+  const gate = new CallValidator(16);
   const call = (id: number) => gate.check({ type: 'call', id, method: 'endWatch', request: 1 });
   for (let id = 0; id < CALL_COUNT_MAX; id++) call(id);
   gate.onSent({ type: 'answer', id: 0, value: null });
@@ -54,7 +54,7 @@ test('calls of another process count until they have ended, in whatever way', (t
 });
 
 test('a call to another process is forgotten when it has ended, in whatever way', (t) => {
-  const gate = new CallGate(16);
+  const gate = new CallValidator(16);
   const ends = [
     () => gate.check({ type: 'answer', id: 1, value: [] }),
     () => gate.check({ type: 'failure', id: 1, error: encodeError(new Error('no')) }),

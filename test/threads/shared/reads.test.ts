@@ -10,7 +10,7 @@ import { MAP_START } from '../../../lib/core/base/address.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { CallGate } from '../../../workers/shared/call-gate.ts';
+import { CallValidator } from '../../../workers/shared/call-validator.ts';
 import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { serveItems } from '../../../workers/transport/item-server.ts';
 import type { MessageLink } from '../../../workers/transport/message-link.ts';
@@ -30,7 +30,7 @@ function itemOf(ticket: number, bytes: readonly number[] | null): Item {
 }
 
 function connect({ takesBatches = true, clientCountMax = defaultLimits.clientCountMax } = {}) {
-  const gate = new CallGate(1);
+  const gate = new CallValidator(1);
   /** The methods that the client has called, and the reads that the keeper has got. */
   const methods: string[] = [];
   const asked: PromiseWithResolvers<Item>[] = [];

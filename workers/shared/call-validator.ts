@@ -34,7 +34,7 @@ import { BATCH_COUNT_MAX } from '../transport/read-batches.ts';
  */
 const CALL_COUNT_MAX = 1024 * 1024;
 
-const COPY_COUNT_MAX = 16;
+const REPLICA_COUNT_MAX = 16;
 
 /** Before the entries of all indexes. */
 const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
@@ -42,88 +42,91 @@ const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 const SKEW_MS_MAX = 2 ** 53;
 
 /** True for a value of the shape. Data of another shape is refused before anybody uses it. */
-type Shape = (value: unknown) => boolean;
+type Schema = (value: unknown) => boolean;
 
-const text: Shape = (value) => typeof value === 'string';
-const flag: Shape = (value) => typeof value === 'boolean';
-const bytes: Shape = (value) => value instanceof Uint8Array;
+const text: Schema = (value) => typeof value === 'string';
+const flag: Schema = (value) => typeof value === 'boolean';
+const bytes: Schema = (value) => value instanceof Uint8Array;
 
 /** 0 or more, and perhaps without end. */
-export const amount: Shape = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
+export const nonNegative: Schema = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
 
-function whole(min = 0, max = Number.MAX_SAFE_INTEGER): Shape {
+function integer(min = 0, max = Number.MAX_SAFE_INTEGER): Schema {
   return (value) => isWhole(value, min, max);
 }
 
-function oneOf(...values: readonly unknown[]): Shape {
+function oneOf(...values: readonly unknown[]): Schema {
   return (value) => values.includes(value);
 }
 
-function either(...shapes: readonly Shape[]): Shape {
-  return (value) => shapes.some((shape) => shape(value));
+function either(...schemas: readonly Schema[]): Schema {
+  return (value) => schemas.some((schema) => schema(value));
 }
 
-function listOf(shape: Shape, countMin = 0): Shape {
+function listOf(schema: Schema, countMin = 0): Schema {
   return (value) => {
     if (!Array.isArray(value) || value.length < countMin) return false;
     // A list may have holes, which its own methods would pass over.
-    for (let index = 0; index < value.length; index++) if (!shape(value[index])) return false;
+    for (let index = 0; index < value.length; index++) if (!schema(value[index])) return false;
     return true;
   };
 }
 
 /** A list with these members and no others. */
-function tuple(...shapes: readonly Shape[]): Shape {
+function tuple(...schemas: readonly Schema[]): Schema {
   return (value) =>
     Array.isArray(value) &&
-    value.length === shapes.length &&
-    shapes.every((shape, index) => shape(value[index]));
+    value.length === schemas.length &&
+    schemas.every((schema, index) => schema(value[index]));
 }
 
 /** It may have more members. */
-function struct(members: Readonly<Record<string, Shape>>): Shape {
-  const shapes = Object.entries(members);
+function struct(members: Readonly<Record<string, Schema>>): Schema {
+  const schemas = Object.entries(members);
   return (value) =>
     typeof value === 'object' &&
     value !== null &&
-    shapes.every(([name, shape]) => shape((value as Readonly<Record<string, unknown>>)[name]));
+    schemas.every(([name, schema]) => schema((value as Readonly<Record<string, unknown>>)[name]));
 }
 
-const copies = whole(0, COPY_COUNT_MAX);
+const replicaCount = integer(0, REPLICA_COUNT_MAX);
 
 /** The keys of maps, and those of their indexes. No other process touches the keeper's own records. */
-const recordKey: Shape = (value) =>
+const recordKey: Schema = (value) =>
   typeof value === 'string' && value >= MAP_START && (value < INTENT_PREFIX || value > INDEXED_END);
 
 const sentValue = struct({
   value: either(oneOf(null), bytes),
-  ttlMs: amount,
-  expiresMs: amount,
-  indexer: either(oneOf(undefined), whole()),
+  ttlMs: nonNegative,
+  expiresMs: nonNegative,
+  indexer: either(oneOf(undefined), integer()),
 });
 
 /** What the client answers when it is asked. */
-const answerShapes: Readonly<Record<keyof ClientMethods, Shape>> = {
+const responseSchemas: Readonly<Record<keyof ClientMethods, Schema>> = {
   decide: listOf(either(oneOf(null), sentValue)),
   readIndexed: either(oneOf(null), listOf(listOf(text))),
   endReads: oneOf(null),
 };
 
-export class CallGate {
-  private readonly requests: Readonly<Record<keyof (ItemMethods & WatchMethods), Shape>>;
+export class CallValidator {
+  private readonly requests: Readonly<Record<keyof (ItemMethods & WatchMethods), Schema>>;
   /** The shapes of answers that the client owes, by the ids of the calls. */
-  private readonly owed = new Map<number, Shape>();
+  private readonly expectedResponses = new Map<number, Schema>();
   private callCount = 0;
 
   constructor(partitionCount: number) {
-    this.requests = requestShapes(partitionCount);
+    this.requests = requestSchemas(partitionCount);
   }
 
   /** Notes what the client is sent. */
   onSent(message: CallMessage): void {
     if (message.type === 'call') {
-      this.owed.set(message.id, answerShapes[message.method as keyof ClientMethods]);
-    } else if (message.type === 'abandon') this.owed.delete(message.id);
+      this.expectedResponses.set(
+        message.id,
+        responseSchemas[message.method as keyof ClientMethods],
+      );
+    } else if (message.type === 'abandon') this.expectedResponses.delete(message.id);
     else this.callCount--;
   }
 
@@ -133,30 +136,37 @@ export class CallGate {
     if (!Number.isSafeInteger(id)) throw new MalformedError('Invalid call id');
     if (type === 'answer') {
       // The others were given up. Nobody looks at their answers.
-      if (this.owed.get(id)?.(message.value) === false)
+      if (this.expectedResponses.get(id)?.(message.value) === false)
         throw new MalformedError('Invalid response');
     } else if (type === 'call') {
       const { method, request } = message;
-      const shape = Object.hasOwn(this.requests, method)
+      const schema = Object.hasOwn(this.requests, method)
         ? this.requests[method as keyof ItemMethods]
         : null;
-      if (shape?.(request) !== true) throw new MalformedError('Invalid request');
+      if (schema?.(request) !== true) throw new MalformedError('Invalid request');
       if (++this.callCount > CALL_COUNT_MAX)
         throw new MalformedError('Too many requests in flight');
     } else if (type !== 'failure' && type !== 'abandon')
       throw new MalformedError('Unknown message type');
-    if (type === 'answer' || type === 'failure') this.owed.delete(id);
+    if (type === 'answer' || type === 'failure') this.expectedResponses.delete(id);
   }
 }
 
-function requestShapes(partitionCount: number): CallGate['requests'] {
-  const partition = whole(0, partitionCount - 1);
+function requestSchemas(partitionCount: number): CallValidator['requests'] {
+  const partition = integer(0, partitionCount - 1);
   const location = struct({ partition, recordKey });
   const settings = {
     operation: text,
-    replication: struct({ n: copies, r: copies, w: copies, pr: copies, pw: copies, strict: flag }),
-    timeoutMs: amount,
-    sentMs: either(oneOf(undefined), amount),
+    replication: struct({
+      n: replicaCount,
+      r: replicaCount,
+      w: replicaCount,
+      pr: replicaCount,
+      pw: replicaCount,
+      strict: flag,
+    }),
+    timeoutMs: nonNegative,
+    sentMs: either(oneOf(undefined), nonNegative),
     coordinator: either(oneOf(undefined), text),
   };
   const general = struct({ ...settings, locations: listOf(location) });
@@ -169,34 +179,38 @@ function requestShapes(partitionCount: number): CallGate['requests'] {
     isLatestOnly: flag,
   });
   const index = struct({ name: text, fields: listOf(text, 1), codec: text });
-  const fill = struct({ ids: listOf(whole()), unknownCount: whole() });
-  const indexCalls: Readonly<Record<keyof IndexAccess, Shape>> = {
+  const fill = struct({ ids: listOf(integer()), unknownCount: integer() });
+  const indexCalls: Readonly<Record<keyof IndexAccess, Schema>> = {
     define: tuple(text, listOf(index)),
     drop: tuple(text, text),
-    forget: tuple(text, whole()),
+    forget: tuple(text, integer()),
     beginFill: tuple(text),
     endFill: tuple(text, fill),
     fill: tuple(location),
     check: tuple(location, location),
   };
   const indexNames = Object.keys(indexCalls);
-  const withIndexer = struct({ indexer: whole() });
+  const withIndexer = struct({ indexer: integer() });
   const alone = struct({ indexer: oneOf(null) });
   return {
     read: ofItems,
     readMany: both(
       ofItems,
       struct({
-        batch: whole(),
+        batch: integer(),
         locations: (list) => (list as unknown[]).length <= BATCH_COUNT_MAX,
       }),
     ),
     set: both(ofItems, struct({ next: sentValue })),
-    setMany: both(ofItems, struct({ next: listOf(sentValue), firstIndex: whole() }), (request) => {
-      const { locations, next } = request as Readonly<Record<string, readonly unknown[]>>;
-      return locations!.length === next!.length;
-    }),
-    change: both(ofItems, struct({ change: whole() })),
+    setMany: both(
+      ofItems,
+      struct({ next: listOf(sentValue), firstIndex: integer() }),
+      (request) => {
+        const { locations, next } = request as Readonly<Record<string, readonly unknown[]>>;
+        return locations!.length === next!.length;
+      },
+    ),
+    change: both(ofItems, struct({ change: integer() })),
     ready: general,
     tie: both(ofItems, struct({ isTied: flag })),
     index: both(general, struct({ method: oneOf(...indexNames) }), (request) => {
@@ -204,14 +218,14 @@ function requestShapes(partitionCount: number): CallGate['requests'] {
       const hasIndexer = method === 'fill' || method === 'check';
       return indexCalls[method](parameters) && (hasIndexer ? withIndexer : alone)(request);
     }),
-    watch: both(general, struct({ watch: whole(), wanted })),
-    takeChanges: whole(),
-    endWatch: whole(),
+    watch: both(general, struct({ watch: integer(), wanted })),
+    takeChanges: integer(),
+    endWatch: integer(),
   };
 }
 
-function both(...shapes: readonly Shape[]): Shape {
-  return (value) => shapes.every((shape) => shape(value));
+function both(...schemas: readonly Schema[]): Schema {
+  return (value) => schemas.every((schema) => schema(value));
 }
 
 // Frames of other processes, which are input from outside: a thread takes those of its own process as they are.
@@ -236,11 +250,11 @@ function isRequest({ kind }: Message): boolean {
 
 // Calls of the host that come from another process, with what each of them takes.
 
-const node = whole(0, ADDRESS_MAX);
-const partition = whole();
-const skewMs: Shape = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
+const node = integer(0, ADDRESS_MAX);
+const partition = integer();
+const skewMs: Schema = (value) => typeof value === 'number' && Math.abs(value) <= SKEW_MS_MAX;
 
-const parameterShapes = {
+const parameterSchemas = {
   killNode: tuple(node),
   restartNode: tuple(node),
   wipeNode: tuple(node),
@@ -255,10 +269,10 @@ const parameterShapes = {
   ringReports: tuple(),
   pauseTransfers: tuple(flag),
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
-} satisfies Partial<Record<keyof HostHandle, Shape>>;
+} satisfies Partial<Record<keyof HostHandle, Schema>>;
 
 /** The methods that another process may call: plain data in, plain data out. */
-export type ForwardedMethod = keyof typeof parameterShapes;
+export type ForwardedMethod = keyof typeof parameterSchemas;
 
 /** @throws {MalformedError} unless the method may be called with these parameters; as `resolveCommand` */
 export function checkForwardedCall(
@@ -266,8 +280,8 @@ export function checkForwardedCall(
   parameters: readonly unknown[],
   host: Pick<ThreadHost, 'nodes'>,
 ): void {
-  const shape = Object.hasOwn(parameterShapes, method) ? parameterShapes[method] : null;
-  if (shape?.(parameters) !== true)
+  const schema = Object.hasOwn(parameterSchemas, method) ? parameterSchemas[method] : null;
+  if (schema?.(parameters) !== true)
     throw new MalformedError(`Invalid call of the host method ${method}`);
   if (method !== 'applyNetwork') return;
   const addresses = host.nodes.map(({ address }) => address);
