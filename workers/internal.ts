@@ -31,12 +31,12 @@ export { type OpenedHost, openHost } from './host/open-host.ts';
 export type { ThreadHost } from './host/thread-host.ts';
 export { copyDirectory } from './inspect/directory-copy.ts';
 export {
+  combineReports,
   type DirectoryReport,
   type DirectorySurvey,
   FOREIGN_DETAIL_PREFIX,
   findLosses,
   inspectNode,
-  judgeDirectory,
   type Losses,
   type NodeReport,
   pendingChanges,

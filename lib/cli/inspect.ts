@@ -3,9 +3,9 @@
  * may be in use.
  */
 import {
+  combineReports,
   type DirectoryReport,
   type DirectorySurvey,
-  judgeDirectory,
   type NodeReport,
   pendingChanges,
   probeCluster,
@@ -36,7 +36,7 @@ export async function inspect(
 async function inspectFolder(folder: string, signal: AbortSignal): Promise<DirectoryReport> {
   await probeCluster([folder]);
   const survey = surveyFolder(folder);
-  return judgeDirectory(survey, await inspectNodes(survey, signal));
+  return combineReports(survey, await inspectNodes(survey, signal));
 }
 
 /** Turns errors of reading and copying into bad input: they do not show that a file is damaged. */

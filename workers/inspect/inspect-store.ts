@@ -26,7 +26,7 @@ const SLICE_COUNT = 4096;
 const NAMED_COUNT_MAX = 20;
 
 /** A damaged row. */
-interface DamagedRow {
+interface CorruptRow {
   readonly partition: number;
   /** The names of the bucket or map and of the key, percent-encoded, with a slash between them. */
   readonly key: string;
@@ -43,7 +43,7 @@ interface SpaceContent {
   readonly journalCount: number;
   readonly damagedCount: number;
   /** The first of these rows. */
-  readonly damaged: readonly DamagedRow[];
+  readonly damaged: readonly CorruptRow[];
 }
 
 /** A bucket that has records in the store. */
@@ -130,17 +130,17 @@ async function readSpace(
 ): Promise<SpaceContent> {
   const tally = new SpaceTally(space, versions);
   for (const row of tables.rows(space)) {
-    if (++tally.tableCount % SLICE_COUNT === 0) await pause(signal);
+    if (++tally.tableCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
     const key = row.key.toString('latin1') as RecordKey;
     const { partition, record } = row;
     // A record that the journal replaces may be half gone here, and that is no damage.
     if (buffer.get(placeOf(space, partition as PartitionId), key) !== null) continue;
-    if (record === null) tally.addDamaged(partition, key);
+    if (record === null) tally.addCorrupt(partition, key);
     else tally.add(partition, key, record);
   }
   for (const place of buffer.places().filter((candidate) => spaceOf(candidate) === space)) {
     for (const key of buffer.sortedKeys(place)) {
-      if (++tally.journalCount % SLICE_COUNT === 0) await pause(signal);
+      if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
       const record = buffer.get(place, key)!;
       if (!isRemoval(record)) tally.add(partitionOfPlace(place), key, record);
     }
@@ -149,7 +149,7 @@ async function readSpace(
 }
 
 /** Lets the event loop run, so that a signal to stop can arrive. */
-async function pause(signal: AbortSignal): Promise<void> {
+async function yieldToEventLoop(signal: AbortSignal): Promise<void> {
   await setImmediate();
   signal.throwIfAborted();
 }
@@ -160,7 +160,7 @@ class SpaceTally {
   private count = 0;
   private bytes = 0;
   private damagedCount = 0;
-  private readonly damaged: DamagedRow[] = [];
+  private readonly damaged: CorruptRow[] = [];
   private readonly space: SpaceName;
   private readonly versions: VersionTally;
 
@@ -171,14 +171,14 @@ class SpaceTally {
 
   add(partition: number, key: RecordKey, record: Uint8Array): void {
     if (this.space === 'records' && !this.versions.add(partition, key, record)) {
-      this.addDamaged(partition, key);
+      this.addCorrupt(partition, key);
       return;
     }
     this.count++;
     this.bytes += key.length + record.length;
   }
 
-  addDamaged(partition: number, key: RecordKey): void {
+  addCorrupt(partition: number, key: RecordKey): void {
     this.damagedCount++;
     if (this.damaged.length === NAMED_COUNT_MAX) return;
     this.damaged.push({ partition, key: nameOf(this.space, key) });

@@ -198,7 +198,7 @@ export async function inspectNode(
   signal: AbortSignal,
 ): Promise<NodeReport> {
   const { path: folder, problem } = locateNode({ ...survey, home: survey.path }, node.id);
-  if (problem !== null) return reportAway(node, problem);
+  if (problem !== null) return reportUnavailable(node, problem);
   const temporary = openTemporaryDirectory();
   try {
     const source = storeFilesIn(folder, node.id);
@@ -223,7 +223,7 @@ export async function inspectNode(
 }
 
 /** The report on a node whose folder is not there. */
-function reportAway(node: SurveyedNode, detail: string): NodeReport {
+function reportUnavailable(node: SurveyedNode, detail: string): NodeReport {
   const files = { mark: null, fileBytes: null, logBytes: null, isWhole: true, setAside: [] };
   const opening = { status: 'refused', detail } as const;
   const store = { opening, fileCheck: null, session: null, content: null };
@@ -243,10 +243,10 @@ async function inspectStore(
   signal: AbortSignal,
 ): Promise<StoreReport> {
   const note = survey.cluster && progressEntryOf(survey.cluster, node.id);
-  const judge = (report: OpenReport) => refuseAsOpened(report, copy.mark, survey);
+  const predict = (report: OpenReport) => predictOpening(report, copy.mark, survey);
   if (copy.fileBytes === null) {
     const report = judgeMissing(copy.mark, hasCompanion(source), note);
-    const opening = refuseAsOpened(report, copy.mark ?? note, survey);
+    const opening = predictOpening(report, copy.mark ?? note, survey);
     return { opening, fileCheck: null, session: null, content: null };
   }
   try {
@@ -260,8 +260,8 @@ async function inspectStore(
       const journal = readJournal(database, log, meta, mark, readBootId());
       const content = await readContent(database, meta.writtenNumber, journal, signal);
       const session = sessionOf(meta, content);
-      const foreign = foreignness(meta, survey, node);
-      const opening = foreign ?? judge(judgeContent(copy, meta, content, note));
+      const foreign = checkForeignFile(meta, survey, node);
+      const opening = foreign ?? predict(checkContent(copy, meta, content, note));
       return { opening, fileCheck: 'ok', session, content };
     } finally {
       database.close();
@@ -269,12 +269,12 @@ async function inspectStore(
   } catch (error) {
     if (!(error instanceof DamagedFileError || isDamage(error))) throw error;
     const detail = messageOf(error);
-    const opening = judge({ status: 'quarantined', detail });
+    const opening = predict({ status: 'quarantined', detail });
     return { opening, fileCheck: detail, session: null, content: null };
   }
 }
 
-function judgeContent(
+function checkContent(
   { markOf }: StoreCopy,
   meta: StoreMeta,
   { journal }: StoreContent,
@@ -292,7 +292,7 @@ function judgeContent(
 }
 
 /** The only node of a cluster refuses to open if it has lost something. */
-function refuseAsOpened(
+function predictOpening(
   report: OpenReport,
   witness: HighWaterMark | StoreNote | null,
   { nodes }: DirectorySurvey,
@@ -309,7 +309,7 @@ function refuseAsOpened(
 export const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
 
 /** Refuses a file that belongs to another node or cluster. */
-function foreignness(
+function checkForeignFile(
   { clusterId, nodeId }: StoreMeta,
   { cluster }: DirectorySurvey,
   { id }: SurveyedNode,
@@ -358,11 +358,11 @@ export interface DirectoryReport extends DirectorySurvey {
 }
 
 /** Combines the reports on all nodes. @param found One report for each node of the survey. */
-export function judgeDirectory(
+export function combineReports(
   survey: DirectorySurvey,
   found: readonly NodeReport[],
 ): DirectoryReport {
-  const nodes = survey.cluster === null ? found : refuseTogether(survey.cluster, found);
+  const nodes = survey.cluster === null ? found : markUnrecoverable(survey.cluster, found);
   const hasCommits = nodes.some(({ session }) => session !== null && session.commitNumber > 0);
   const problems = [
     ...survey.problems,
@@ -383,7 +383,10 @@ export function judgeDirectory(
  * Marks nodes as `refused` that have lost something which the others cannot have. Opening the
  * cluster would refuse them too: see `workers/host/first-start.ts`.
  */
-function refuseTogether(cluster: ClusterFile, nodes: readonly NodeReport[]): readonly NodeReport[] {
+function markUnrecoverable(
+  cluster: ClusterFile,
+  nodes: readonly NodeReport[],
+): readonly NodeReport[] {
   const lossy = nodes.filter((node) => hasLoss(node, cluster));
   if (lossy.length === 0) return nodes;
   const sound = nodes.filter((node) => !lossy.includes(node) && !beginsEmpty(node.opening));

@@ -9,9 +9,9 @@ import test, { type ExecutionContext } from 'ava';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
 import { string } from '../../../lib/index.ts';
 import {
+  combineReports,
   type DirectoryReport,
   inspectNode,
-  judgeDirectory,
   surveyDirectory,
 } from '../../../workers/inspect/inspect.ts';
 import {
@@ -90,7 +90,7 @@ async function inspectFolder(folder: string): Promise<DirectoryReport> {
   const survey = surveyDirectory(folder)!;
   const { signal } = new AbortController();
   const nodes = await Promise.all(survey.nodes.map((node) => inspectNode(survey, node, signal)));
-  return judgeDirectory(survey, nodes);
+  return combineReports(survey, nodes);
 }
 
 /** The incarnation of each node's store. */

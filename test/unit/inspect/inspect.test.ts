@@ -12,9 +12,9 @@ import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import {
+  combineReports,
   type DirectoryReport,
   inspectNode,
-  judgeDirectory,
   type NodeReport,
   type Opening,
   surveyDirectory,
@@ -88,7 +88,7 @@ async function inspectFolder(folder: string): Promise<DirectoryReport> {
   const survey = surveyDirectory(folder)!;
   const nodes: NodeReport[] = [];
   for (const node of survey.nodes) nodes.push(await inspectNode(survey, node, signal));
-  return judgeDirectory(survey, nodes);
+  return combineReports(survey, nodes);
 }
 
 /** Opens the stores. Gives the result for each node, and whether every record is there. */
