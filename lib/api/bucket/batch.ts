@@ -1,4 +1,4 @@
-/** The operations of `bucket.batch`: what a caller passes for each, and how it ended. */
+/** The operations that `bucket.batch` accepts, their validation, and their results. */
 
 import { checkOneOf, readOptions } from '../../core/base/check.ts';
 import type { Key } from '../../core/base/key.ts';
@@ -42,18 +42,22 @@ const deleteNames = { type: true, key: true, context: true, ifContext: true } as
 const setNames = { type: true, key: true, value: true, ttlMs: true } as const;
 const putNames = { ...deleteNames, value: true, ttlMs: true } as const;
 
-/** An operation whose members were read once, so that the caller cannot change them any more. */
+/** A snapshot of a batch operation's fields, which later changes by the caller do not affect. */
 interface ReadOperation<T> {
   readonly type: BatchOperation<T>['type'];
   readonly key: Key;
-  /** `null` for a delete. */
+  /** The value to write, or `null` for a delete. */
   readonly value: { readonly value: T } | null;
   readonly context: string | undefined;
   readonly ifContext: string | undefined;
   readonly ttlMs: number | undefined;
 }
 
-/** @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID */
+/**
+ * Validates and copies one batch operation.
+ *
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID
+ */
 export function readOperation<T>(operation: BatchOperation<T>): ReadOperation<T> {
   const given = readOptions('batch operation field', operation as PutOperation<T>, putNames);
   const type = checkOneOf('type', given.type as string, ['set', 'put', 'delete']);
@@ -81,8 +85,8 @@ export function checkDistinct(keys: readonly unknown[]): void {
 }
 
 /**
- * Turns the error of a failed write into an outcome. Errors that are not a RingletError are bugs
- * and pass through.
+ * Runs a write, and converts a RingletError into a `failed` outcome. Any other error is a bug, and
+ * is rethrown.
  */
 export async function batchOutcome(write: () => Promise<PutResult>): Promise<BatchOutcome> {
   try {

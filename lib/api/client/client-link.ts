@@ -1,4 +1,4 @@
-/** The interfaces between a client, the host that carries its messages, and those who watch it. */
+/** The interfaces between a client, the host that transports its messages, and its observers. */
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type {
@@ -20,34 +20,32 @@ export type Reply =
   | ChangeRingReply;
 
 /**
- * Carries a client's messages. In the simulator this is `WorldClients`. In threads a message goes
- * through `workers/transport/client-endpoint.ts` and `frame-port.ts` to the node's thread. There
- * `workers/thread/node-thread.ts` takes it, and `lib/core/runtime/turn.ts` gives it to the node.
+ * Transports a client's messages. The simulator implements it in `WorldClients`. On real threads, a
+ * message goes through `workers/transport/client-endpoint.ts` and `frame-port.ts` to the node's
+ * thread, where the mailbox router delivers it.
  */
 export interface ClientLink {
-  /** Queues a message for a node. @returns `false` if too much waits already */
+  /** Queues a message for a node. Returns `false` if the send buffer is full. */
   send(source: ActorAddress, target: ActorAddress, message: Message): boolean;
-  /**
-   * Sends queued messages now. Otherwise they leave at the end of this round of the
-   * event loop.
-   */
+  /** Sends the queued messages now instead of at the end of this event loop iteration. */
   flush(): void;
-  /** Makes sure that `Client.sweep` is called regularly until no request is left. */
+  /** Ensures that `Client.sweep` is called periodically for as long as requests are pending. */
   keepSweeping(): void;
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   nowMs(): number;
-  /** The thread of a node; `undefined` if it is not known. */
+  /** Returns the thread that runs a node, or `undefined` if it is unknown. */
   threadOf(node: ActorAddress): number | undefined;
-  /** Calls back after everything that waits in the event loop now. */
+  /** Runs the callback in the next iteration of the event loop. */
   inNextRound(callback: () => void): void;
 }
 
 /**
- * Called when a request ends.
+ * Called when a request finishes.
  *
- * @param latencyMs 0 if the client refused the request.
- * @param requestId 0 if the client read shared memory, or refused the request before it had an id.
- * @param end The reply or error that ended it; `null` if it read shared memory.
+ * @param latencyMs 0 if the client rejected the request without sending it.
+ * @param requestId 0 for a read from the shared-memory cache, or for a request that was rejected
+ * before it got an ID.
+ * @param end The final reply or error, or `null` for a read from the shared-memory cache.
  */
 export type EndListener = (
   operation: ClientOperation,
@@ -57,11 +55,11 @@ export type EndListener = (
   end: Reply | RingletError | null,
 ) => void;
 
-/** Follows the requests of a client. */
+/** Receives the events of a client's requests for tracing. */
 export interface ClientTracer {
-  /** Called when a request is made. It may be sent later. */
+  /** Called when a request is created, which can be before it is sent. */
   onAsked(requestId: RequestId, operation: ClientOperation): void;
-  /** Called before a message is sent. @returns the message to send instead */
+  /** Called before a message is sent. Returns the message to send in its place. */
   onSend(target: ActorAddress, message: Message): Message;
   readonly onEnded: EndListener;
 }

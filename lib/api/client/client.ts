@@ -1,15 +1,16 @@
 /**
- * The client. It chooses a coordinator for each request from the ring (Dynamo §4.5, the
- * partition-aware client library), and turns replies into results or typed errors.
+ * The partition-aware client (Dynamo §4.5). It uses the ring to choose a coordinator for each
+ * request, and converts replies into results or typed errors.
  *
- * It has no thread and no timer. A {@link ClientLink} carries its messages, and the host calls
- * {@link Client.sweep} regularly. `lib/api/client/requests.ts` has the life of a request.
+ * The client has no thread or timer of its own. A {@link ClientLink} transports its messages, and
+ * the host calls {@link Client.sweep} periodically. `lib/api/client/requests.ts` implements
+ * timeouts, retries and backpressure.
  *
- * Each kind of request has a method with a promise, such as `get`, and one with callbacks, `startGet`.
- * Exactly one of the callbacks is called, once.
+ * Each kind of request has a method that returns a promise, such as `get`, and one that takes
+ * callbacks, such as `startGet`. Exactly one of the callbacks is called, exactly once.
  *
- * Invariant: if a node no longer owns a key, it sends the client the present ring, and the client
- * sends the request to another node (Dynamo §6.4).
+ * Invariant: a node that is no longer a replica node of a key sends the client the current ring,
+ * and the client resends the request to another node (Dynamo §6.4).
  */
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -59,16 +60,16 @@ export type {
 interface ClientOptions {
   readonly address: ActorAddress;
   readonly link: ClientLink;
-  /** The present ring. Nodes send later ones. */
+  /** The initial ring. Nodes send the client newer ones. */
   readonly ring: Ring;
   readonly random: Prng;
   readonly limits: ClientLimits;
-  /** Answers reads from shared memory where possible. @default null */
+  /** Serves reads from the shared-memory cache where possible. @default null */
   readonly direct?: DirectReads | null;
   readonly onEnded?: EndListener;
 }
 
-/** After this many direct reads in a row, a millisecond or two, the event loop goes on. */
+/** The client yields to the event loop after this many direct reads, which take 1 to 2 ms. */
 const DIRECT_COUNT_MAX = 256;
 
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
@@ -77,13 +78,15 @@ export class Client {
   private readonly nodes: NodeChoice;
   private readonly requests: ClientRequests;
   private isClosed = false;
-  /** Answers reads from shared memory where possible. */
+  /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
   private ownDirect: DirectReads | null;
-  /** `null` while a tracer must see all requests as messages. */
+  /**
+   * The cache reader in use. It is `null` during tracing, which must see every read as a message.
+   */
   private direct: DirectReads | null;
-  /** Direct reads in this round of the event loop. */
+  /** The number of direct reads in this iteration of the event loop. */
   private directCount = 0;
-  /** The last membership state that a node has sent, encoded. */
+  /** The encoded membership state that the client last received from a node. */
   private heardState: Uint8Array | null = null;
 
   constructor(options: ClientOptions) {
@@ -97,10 +100,10 @@ export class Client {
     this.requests = new ClientRequests({ address, link, nodes, limits, firstId, onEnded });
   }
 
-  /** Makes requests for the user of this client too, and is traced with it. */
+  /** A second client that sends requests for the same application, and is traced with this one. */
   helper: Pick<Client, 'trace'> | null = null;
 
-  /** Sets the tracer of all further requests; `null` ends tracing. */
+  /** Sets the tracer for all subsequent requests. `null` stops tracing. */
   trace(tracer: ClientTracer | null): void {
     this.helper?.trace(tracer);
     this.requests.tracer = tracer;
@@ -111,24 +114,27 @@ export class Client {
     return this.requests.address;
   }
 
-  /** The host is about to go. Requests that were not sent wait for {@link moveTo}, and the others are answered. */
+  /**
+   * Prepares for the host's shutdown. Requests in flight still get their responses, and unsent
+   * requests wait for {@link moveTo}.
+   */
   prepareToLeave(): void {
     for (const { address } of this.ring.members) this.nodes.onMemberStatus(address, 'returning');
     this.requests.onNodesChanged();
   }
 
-  /** Requests that a node may be working on. */
+  /** The number of requests in flight. */
   get sentCount(): number {
     return this.requests.sentCount;
   }
 
-  /** The host has gone. Reads wait for {@link moveTo}, and writes that were sent end. */
+  /** Handles the loss of the host. Reads wait for {@link moveTo}, and writes in flight fail. */
   leaveHost(): void {
     this.requests.keepReads();
     for (const { address } of this.ring.members) this.onMemberStatus(address, 'returning');
   }
 
-  /** Goes on with another host, which runs the same nodes. */
+  /** Completes a failover by switching to the new host, which runs the same nodes. */
   moveTo(address: ActorAddress, direct: DirectReads | null): void {
     this.requests.address = address;
     this.ownDirect = direct;
@@ -139,12 +145,12 @@ export class Client {
     return this.nodes.lists.ring;
   }
 
-  /** How often a node went down. */
+  /** The number of times that any node has gone down. */
   get outageCount(): number {
     return this.nodes.outageCount;
   }
 
-  /** Requests that have not ended. */
+  /** The number of requests that are queued or in flight. */
   get pendingCount(): number {
     return this.requests.table.count;
   }
@@ -181,10 +187,10 @@ export class Client {
   }
 
   /**
-   * Counts as a read whose answer the caller knows already. Faults must not be hidden by that, so it
-   * takes place only while all owners would answer.
+   * Records a read whose result the caller has cached. A cached result must not hide faults, so it
+   * may be used only while all replica nodes of the partition would respond.
    *
-   * @param onDone Gets `false` if the caller has to ask the nodes.
+   * @param onDone Receives `false` if the caller must read from the nodes instead.
    */
   recall(
     partition: PartitionId,
@@ -198,14 +204,14 @@ export class Client {
     } else onDone(false);
   }
 
-  /** @returns `null` if a read with these settings has to be a message */
+  /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
   private directFor({ required, signal, coordinatorId }: RequestSettings): DirectReads | null {
     if (this.nodes.downCount > 0 || this.isClosed) return null;
     if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
     return this.direct;
   }
 
-  /** @returns `null` if a coordinator must be asked: see {@link DirectReads} */
+  /** Reads from the shared-memory cache. Returns `null` if the read must go to a coordinator. */
   private readDirectly(
     partition: PartitionId,
     key: RecordKey,
@@ -239,9 +245,9 @@ export class Client {
   };
 
   /**
-   * Writes a value, or a tombstone for `null`, to W nodes.
+   * Writes a value to W nodes. A `null` value writes a tombstone.
    *
-   * @throws {RingletError} as {@link get}, RINGLET_SESSION_BEHIND aside; and
+   * @throws {RingletError} the errors of {@link get} except RINGLET_SESSION_BEHIND, and
    * RINGLET_CONTEXT_UNKNOWN_DOT, RINGLET_TOO_MANY_SIBLINGS, RINGLET_DISK_FULL
    */
   put(
@@ -255,7 +261,7 @@ export class Client {
     });
   }
 
-  /** @returns the id of the request; 0 if the client refused it */
+  /** Starts a put. Returns its request ID, or 0 if the client rejected it. */
   startPut(
     partition: PartitionId,
     key: RecordKey,
@@ -268,9 +274,10 @@ export class Client {
   }
 
   /**
-   * Reads a page of a partition from R owners.
+   * Reads one page of a partition from R replicas.
    *
-   * @throws {RingletError} as {@link get}, RINGLET_RECORD_CORRUPT and RINGLET_SESSION_BEHIND aside
+   * @throws {RingletError} the errors of {@link get} except RINGLET_RECORD_CORRUPT and
+   * RINGLET_SESSION_BEHIND
    */
   scan(wanted: PageRequest, settings: RequestSettings): Promise<ScanResult> {
     return new Promise((resolve, reject) => this.startScan(wanted, settings, resolve, reject));
@@ -286,9 +293,9 @@ export class Client {
   }
 
   /**
-   * Makes an owner compare a partition with the other owners now.
+   * Makes a replica node run anti-entropy for a partition immediately.
    *
-   * @throws {RingletError} RINGLET_UNAVAILABLE if no owner is up, RINGLET_TIMEOUT,
+   * @throws {RingletError} RINGLET_UNAVAILABLE if no replica node is up, RINGLET_TIMEOUT,
    * RINGLET_NODE_STOPPED, RINGLET_OVERLOADED, RINGLET_ABORTED, RINGLET_CLOSED, RINGLET_INTERRUPTED
    */
   repair(request: ClientRepair): Promise<ClientRepairResult> {
@@ -304,10 +311,11 @@ export class Client {
   }
 
   /**
-   * Proposes changes of the ring to a member. They take effect when all members have agreed.
-   * Without changes, only returns the present state.
+   * Proposes ring changes to a member. They take effect when all members have agreed. With an empty
+   * list, the call only returns the current membership state.
    *
-   * @throws {RingletError} RINGLET_OVERLOADED if too many wait already; as {@link repair} besides
+   * @throws {RingletError} RINGLET_OVERLOADED if too many changes are pending, and the errors of
+   * {@link repair}
    */
   changeRing(
     changes: readonly ProposedChange[],
@@ -359,8 +367,9 @@ export class Client {
   }
 
   /**
-   * Uses the host's ring from now on, unless it is older than the present one. It replaces one of the same
-   * epoch: the few nodes that knew that one may have lost their disk, and all agreed on another.
+   * Switches to the host's ring, unless it is older than the current one. A ring with the same
+   * epoch is replaced too: the few nodes that knew it may have lost their disks, after which the
+   * members agreed on a different ring.
    */
   updateRing(ring: Ring): void {
     this.nodes.updateRing(ring);
@@ -372,7 +381,7 @@ export class Client {
     this.requests.onNodesChanged();
   }
 
-  /** See {@link ClientRequests.sweep}. */
+  /** Handles timeouts and retries. See {@link ClientRequests.sweep}. */
   sweep(): void {
     this.requests.sweep();
   }

@@ -1,13 +1,13 @@
 /**
- * Direct reads: the caller's own thread reads copies that the nodes keep in shared memory, without
- * a message.
+ * Direct reads: the caller's thread reads records from the nodes' shared-memory read caches,
+ * without sending a message.
  *
- * A direct read succeeds if R owners share the same bytes for the key. So it never has to merge or
- * repair. Otherwise the client asks a coordinator as usual.
+ * A direct read succeeds only if R replica nodes have cached identical bytes for the key, so it
+ * never needs a merge or read repair. Otherwise, the client sends the read to a coordinator.
  *
- * The result is as recent as that of a quorum. An owner removes its shared copy before it stores a
- * new version, and an acknowledged write is at W owners. Where that does not hold, or while owners
- * change, the gate is closed: `lib/core/runtime/read-gate.ts`.
+ * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
+ * new version, and an acknowledged write is on W replicas. When that does not hold, or during a
+ * ring change, the read gate disables direct reads.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
@@ -38,7 +38,10 @@ export class DirectReads {
     this.copiesOf[node] = new SharedCopies(copies);
   }
 
-  /** True if these owners would answer a read at once, and nothing simulates or observes their links. */
+  /**
+   * Returns true if all these nodes would respond to a read immediately, and their links have
+   * neither injected faults nor observers.
+   */
   areAnswering(owners: readonly ActorAddress[], ringEpoch: number): boolean {
     const { gate } = this;
     for (const node of owners) if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
@@ -46,10 +49,10 @@ export class DirectReads {
   }
 
   /**
-   * @param needed Owners that must share the same record (R).
-   * @param disks If there are several owners, they must not all be on one of these disks.
+   * Reads a record from the caches. Returns `null` if the read must go to a coordinator.
    *
-   * @returns `null` if a coordinator must be asked
+   * @param needed The number of replica nodes that must have cached the same record (R).
+   * @param disks If given, a quorum of several replicas must span more than one disk.
    */
   read(
     partition: PartitionId,

@@ -1,6 +1,6 @@
 /**
- * The memory that nodes share with clients, as their host has it. Nodes publish records there that
- * were read lately, and clients read them without a message: see `lib/api/client/direct-reads.ts`.
+ * The host's handle on the shared-memory read caches. Nodes publish recently read records in them,
+ * and clients read those without a message. See `lib/api/client/direct-reads.ts`.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts';
@@ -8,15 +8,15 @@ import { createSharedCopies, SharedCopies } from '../../core/runtime/shared-copi
 import type { SharedMemory } from './direct-reads.ts';
 
 export class HostMemory {
-  /** `null` if there is none: then all reads are messages. */
+  /** The shared buffers, or `null` if caching is disabled and every read is a message. */
   readonly shared: SharedMemory | null;
   private readonly copies = new Map<ActorAddress, SharedArrayBuffer>();
   private readonly gate: ReadGate;
   private readonly copyBytes: number;
 
   /**
-   * @param copyBytes The size of each node's part; `null` if nothing is shared. The system allocates a
-   * page only when it is first written to.
+   * @param copyBytes The size of each node's cache, or `null` to disable caching. The operating
+   * system allocates a page only when it is first written.
    */
   constructor(copyBytes: number | null) {
     const gate = createReadGate();
@@ -29,25 +29,25 @@ export class HostMemory {
     if (this.shared !== null) this.copies.set(node, createSharedCopies(this.copyBytes));
   }
 
-  /** Call this when a node is gone for good: reads no longer wait for it to open the gate. */
+  /** Forgets a permanently removed node, so that it no longer keeps the read gate closed. */
   forgetNode(node: ActorAddress): void {
     this.gate.forget(node);
     this.copies.delete(node);
   }
 
-  /** A node that starts is not paused, whatever it was before. */
+  /** Records whether a node is paused. A restart always clears this flag. */
   setPaused(node: ActorAddress, isPaused: boolean): void {
     this.gate.setPaused(node, isPaused);
   }
 
-  /** While links have faults or observers, direct reads are forbidden: they would bypass both. */
+  /** Disables direct reads while links have faults or observers, which such reads would bypass. */
   setWatched(isWatched: boolean): void {
     if (isWatched) this.gate.close(HOST);
     else this.gate.forget(HOST);
   }
 }
 
-/** The part of the memory that a node writes to; `null` if it shares nothing. */
+/** Returns a node's read cache and the read gate, or `null` if caching is disabled. */
 export function memoryOf(
   memory: SharedMemory | null,
   node: ActorAddress,

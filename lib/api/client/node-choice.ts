@@ -1,20 +1,22 @@
 /**
- * Chooses the node that a client sends a request to. It knows the ring, and which nodes are down,
- * silent, cut off or busy.
+ * Selects the coordinator for a client's request, based on the ring and on each node's health and
+ * load.
+ *
+ * A node is **unresponsive** if it has not replied to a request for too long. It is **isolated** if
+ * it reports that other nodes do not respond to it.
  *
  * Invariants:
- * 1. It never chooses a node that is down.
- * 2. Nodes that are silent (they owe an answer for too long) or cut off (they say that others do not
- *    answer them) get requests only if there are no others. Then those that are cut off come first: they
- *    may only have waited for the silent one.
- * 3. A read does not turn to fallbacks while an owner that they would replace starts again. They lack
- *    what it has, and it will be back in a moment.
- * 4. A node that answers anything is no longer silent. One that does not is tried again from time to
- *    time: with a read every {@link READ_RETRY_MS}, because another node can still answer it; with a
- *    write only every {@link WRITE_RETRY_MS}, because nobody would know whether it was applied.
+ * 1. A node that is down is never selected.
+ * 2. Unresponsive and isolated nodes are selected only if there are no others. Isolated nodes are
+ *    then preferred, since they may only have been waiting for the unresponsive one.
+ * 3. A read does not use fallback nodes while a replica node that they would replace is restarting.
+ *    They do not have its data, and it will be back shortly.
+ * 4. Any message from a node makes it responsive again. Until then it is probed with a read every
+ *    {@link READ_RETRY_MS}, which another node can still serve. It gets a write only every
+ *    {@link WRITE_RETRY_MS}, because the outcome of that write might remain unknown.
  *
- * A choice is made for each request, so it allocates nothing in the usual case. Loops count indexes,
- * because the engine allocates memory for each step of an iterator over a frozen list.
+ * Selection runs for every request, so it normally allocates nothing. The loops use indexes,
+ * because V8 allocates memory for each step of an iterator over a frozen array.
  */
 import { type ActorAddress, NODE_COUNT_MAX, type PartitionId } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -25,12 +27,12 @@ import type { Ring } from '../../core/ring/ring.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
 import type { ClientLink } from './client-link.ts';
 
-/** A node is silent if it owes an answer for this long. */
+/** A node is considered unresponsive after a request has waited this long for a reply. */
 export const SILENT_MS = 500;
 const READ_RETRY_MS = 5000;
 export const WRITE_RETRY_MS = 60_000;
 
-/** A node that cannot reach enough others is tried again after this time. */
+/** A node that reported that it cannot reach a quorum is avoided for this long. */
 export const CUT_OFF_MS = 1000;
 
 interface NodeChoiceOptions {
@@ -40,8 +42,9 @@ interface NodeChoiceOptions {
 }
 
 /**
- * A node that is `returning` is down, and the host is starting it again. One that is `excused` is down,
- * and will come back as behind, so quorums do without it: see `lib/core/runtime/disk-cover.ts`.
+ * A node's status as a client knows it. Both `returning` and `excused` mean that the node is down.
+ * The host is restarting a `returning` node. An `excused` node is excluded from quorums, because
+ * its disk failed and it will have to catch up before it serves requests again.
  */
 export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
 
@@ -51,16 +54,19 @@ export class NodeChoice {
   private readonly options: NodeChoiceOptions;
   private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
   downCount = 0;
-  /** Nodes that are down, and that the host is starting again. */
+  /** The nodes that the host is restarting. */
   private readonly returning = new Set<ActorAddress>();
-  /** Nodes that are down, and that quorums do without. */
+  /** The nodes that are down and excluded from quorums. */
   private readonly excused = new Set<ActorAddress>();
-  /** How often a node went down. */
+  /** The number of times that any node has gone down. */
   outageCount = 0;
   lists: PreferenceLists;
-  /** `null` unless the ring is on several disks. */
+  /** The assignment of nodes to disks, or `null` if the cluster uses a single disk. */
   disks: RingDisks | null;
-  /** The owners of the key that a node is being chosen for, and how many must answer. */
+  /**
+   * The replica nodes and the quorum of the selection in progress. They are fields so that no
+   * closure is allocated for each request.
+   */
   private owners: readonly ActorAddress[] = [];
   private needed = 0;
 
@@ -71,7 +77,7 @@ export class NodeChoice {
     this.learnWeights();
   }
 
-  /** Uses this ring from now on, unless it is older than the present one. */
+  /** Switches to this ring, unless it is older than the current one. */
   updateRing(ring: Ring): void {
     if (ring.epoch < this.lists.ring.epoch || ring === this.lists.ring) return;
     this.lists = new PreferenceLists(ring);
@@ -97,8 +103,8 @@ export class NodeChoice {
   }
 
   /**
-   * The quorums of a request, lowered to the number of the key's owners that are not excused. The same
-   * object if they need not be lowered.
+   * Returns the quorums of a request, capped at the number of replica nodes that are not excluded
+   * from quorums. Returns the same object if nothing has to be lowered.
    */
   quorumsOf(partition: PartitionId, asked: Replication): Replication {
     if (this.excused.size === 0) return asked;
@@ -111,17 +117,16 @@ export class NodeChoice {
   }
 
   /**
-   * Chooses the coordinator of a read or a write:
+   * Selects the coordinator of a read or a write, in this order:
+   * 1. The preferred replica node, if it is up.
+   * 2. The less busy of two random replica nodes that are up. Unresponsive and isolated nodes are
+   *    considered only if there are no others.
+   * 3. A fallback node, if no replica node is up and `strict` is off.
    *
-   * 1. The preferred owner if it is up.
-   * 2. Otherwise the less busy of two random owners that are up. Those that are silent or cut off
-   *    count only if all are.
-   * 3. If no owner is up and `strict` is off, a fallback.
+   * `'first'` selects the first replica node that is up. Writes that replace all versions use it,
+   * so that all clients write through one node and create no siblings.
    *
-   * With `'first'` it is the first owner that is up. Writes that replace everything use it, so that
-   * those of all clients meet at one node and leave no siblings.
-   *
-   * @returns `null` if fewer nodes are up than must answer, or a read should wait for an owner
+   * @returns `null` if too few nodes are up for the quorum, or if a read should wait for a restart
    */
   coordinator(
     operation: 'get' | 'put',
@@ -157,30 +162,30 @@ export class NodeChoice {
     return this.load.choose(candidates, this.options.random, this.needsOtherThread);
   }
 
-  /** True while the host starts nodes again. A request that finds none may wait for them. */
+  /** True while the host is restarting a node, so a request without a quorum may wait for it. */
   get isAnyReturning(): boolean {
     return this.returning.size > 0;
   }
 
-  /** True if a node is up, and does not owe an answer for too long. It may be cut off from others. */
+  /** Returns true if a node is up and responsive. It may still be isolated from other nodes. */
   isAnswering(node: ActorAddress, nowMs: number): boolean {
     return this.isDown[node] === 0 && !this.silence.isSilent(node, nowMs);
   }
 
-  /** The member of this id if it is up, else `null`. */
+  /** Returns the member with this ID, or `null` if it is down or unknown. */
   memberById(id: string): ActorAddress | null {
     const member = this.lists.ring.members.find((candidate) => candidate.id === id);
     return member === undefined || this.isDown[member.address] === 1 ? null : member.address;
   }
 
-  /** The first owner that is up; `null` if there is none. */
+  /** Returns the first replica node of the partition that is up, or `null` if all are down. */
   firstOwner(partition: PartitionId, replicationFactor: number): ActorAddress | null {
     return this.upOf(this.lists.of(partition, replicationFactor))[0] ?? null;
   }
 
   /**
-   * A random member that is up. Those that are silent or cut off count only if all are. `null` if
-   * there is none but `avoided`.
+   * Returns a random member that is up and not in `avoided`, or `null` if there is none.
+   * Unresponsive and isolated members are considered only if there are no others.
    */
   member(avoided: readonly ActorAddress[], nowMs: number): ActorAddress | null {
     const awake = this.responsiveOf(this.membersUp, avoided, nowMs, READ_RETRY_MS);
@@ -193,8 +198,8 @@ export class NodeChoice {
   }
 
   /**
-   * True unless the thread of `node` has as many owners as must answer. Then a request needs no
-   * other thread.
+   * Returns true if the node's thread runs too few replica nodes for the quorum, so that the
+   * request would need messages between threads.
    */
   private readonly needsOtherThread = (node: ActorAddress): boolean => {
     const { owners } = this;
@@ -207,7 +212,10 @@ export class NodeChoice {
     return count < this.needed;
   };
 
-  /** The nodes that are neither silent nor cut off; else those that are only cut off, and not avoided; else all. */
+  /**
+   * Returns the nodes that are responsive and not isolated. If there are none, it returns the
+   * responsive isolated nodes that are not avoided, and as a last resort all nodes.
+   */
   private responsiveOf(
     nodes: readonly ActorAddress[],
     avoided: readonly ActorAddress[],
@@ -231,29 +239,30 @@ export class NodeChoice {
   }
 }
 
-/** The node owes no answer. */
+/** The timestamp of a node that has no unanswered request. */
 const NOT_SET = Number.POSITIVE_INFINITY;
 
-/** Remembers which nodes are silent, and which are cut off. */
+/** Tracks which nodes are unresponsive, and which are isolated from their peers. */
 export class Silence {
-  /** For each node, when the first request was sent since its last answer. */
+  /** For each node, the send time of the first request since the node's last message. */
   private readonly sinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
-  /** For each node, until when it counts as cut off from the others. */
+  /** For each node, the time until which it is considered isolated. */
   private readonly cutOffUntilMs = new Float64Array(NODE_COUNT_MAX);
 
   onSent(node: ActorAddress, nowMs: number): void {
     const sinceMs = this.sinceMs[node]!;
     if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs;
-    // This request tries the node again. The node stays silent, or all other requests would follow.
+    // This request is a probe. The node must stay unresponsive, or all other requests would go to
+    // it too.
     else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - SILENT_MS;
   }
 
-  /** Call this for any message from the node, and when it starts. */
+  /** Marks a node as responsive. Call this for every message from it, and when it starts. */
   onHeard(node: ActorAddress): void {
     this.sinceMs[node] = NOT_SET;
   }
 
-  /** The node has said that it cannot reach enough others. */
+  /** Records that a node has reported that it cannot reach a quorum. */
   onCutOff(node: ActorAddress, nowMs: number): void {
     this.cutOffUntilMs[node] = nowMs + CUT_OFF_MS;
   }
@@ -268,9 +277,9 @@ export class Silence {
   }
 
   /**
-   * True if the node is neither silent nor cut off.
+   * Returns true if the node is neither unresponsive nor isolated.
    *
-   * @param retryMs The node is tried again this long after its first unanswered request.
+   * @param retryMs An unresponsive node is probed this long after its first unanswered request.
    */
   isAwake(node: ActorAddress, nowMs: number, retryMs: number): boolean {
     const silenceMs = nowMs - this.sinceMs[node]!;

@@ -1,5 +1,5 @@
 /**
- * The errors of a client's requests, made from a node's reply or from the state of the ring.
+ * Builds the errors of a client's requests from a node's reply or from the state of the ring.
  *
  * Invariant: an error is definite only if the operation was not applied and never will be.
  */
@@ -18,7 +18,7 @@ import type {
 import type { Ring } from '../../core/ring/ring.ts';
 import type { ClientOperation } from './client-link.ts';
 
-/** What an error needs to know about its request. */
+/** The fields of a request that its error message uses. */
 interface FailedRequest {
   readonly caller: string;
   /** The key, or the first key of a scan. `null` for repairs and ring changes. */
@@ -53,10 +53,10 @@ function quorumAdvice({ operation, subject }: FailedRequest): string {
 }
 
 /**
- * The error of a request for which too few nodes are up, or for a named node that is down or
- * unknown.
+ * Returns the error for a request without enough live nodes, or whose requested coordinator is down
+ * or unknown.
  *
- * @param upCount Members that are up.
+ * @param upCount The number of members that are up.
  */
 export function unavailableError(
   request: FailedRequest,
@@ -82,7 +82,7 @@ export function unavailableError(
   return new RingletError('RINGLET_NODE_UNKNOWN', problem, { advice });
 }
 
-/** The error of a call that began after the cluster was closed. */
+/** Returns the error for a call that was made after the cluster was closed. */
 export function closedError(caller: string): RingletError {
   return new RingletError('RINGLET_CLOSED', `${callName(caller)}: the cluster is closed`, {
     advice: 'Await all requests before you call close(), or open the cluster again.',
@@ -104,7 +104,7 @@ function needOf({ operation, subject, settings: { replication } }: FailedRequest
   return `${count} ${count === 1 ? 'node' : 'nodes'}${primaries}`;
 }
 
-/** The error of a read or scan whose reply has this status. */
+/** Returns the error for a read or scan that failed with this status. */
 export function readError(
   request: FailedRequest,
   status: Exclude<GetStatus, 'found' | 'missing'>,
@@ -139,7 +139,7 @@ export function readError(
   });
 }
 
-/** The error of a write whose reply has this status. */
+/** Returns the error for a write that failed with this status. */
 export function putError(
   request: FailedRequest,
   status: Exclude<PutStatus, 'stored'>,

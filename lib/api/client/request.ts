@@ -1,8 +1,9 @@
 /**
- * The requests of a client: what each kind says, which node it is for, and its result.
+ * A class for each kind of client request, which defines its message, selects its coordinator and
+ * converts its reply into a result.
  *
- * The object is itself the message that its coordinator gets, and it has the state of the request.
- * `lib/api/client/requests.ts` has the life of a request.
+ * To avoid an allocation, the request object is itself the message to the coordinator, and it also
+ * holds the request's state. `lib/api/client/requests.ts` manages the lifecycle of requests.
  */
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -29,17 +30,17 @@ import type { ClientOperation, Reply } from './client-link.ts';
 import type { NodeChoice } from './node-choice.ts';
 import { putError, readError } from './request-errors.ts';
 
-/** True for operations that may have been applied although no answer came. */
+/** Returns true for operations that may have been applied even if no response arrived. */
 export function isWriting(operation: ClientOperation): boolean {
   return operation === 'put' || operation === 'change';
 }
 
 export interface RequestTiming {
   readonly timeoutMs: number;
-  /** The timeout counts from the call instead of the first sending. @default false */
+  /** True if the timeout starts at the call instead of at the first send. @default false */
   readonly countsWaiting?: boolean;
   readonly signal: AbortSignal | null;
-  /** Names what the application has called, for errors. @default the operation */
+  /** The API method to name in error messages. @default the operation */
   readonly caller?: string;
 }
 
@@ -48,60 +49,61 @@ export type OpenSettings = RequestTiming &
 
 export const NO_NODES: readonly ActorAddress[] = [];
 
-/** Stands for the id of a request that the client refused. */
+/** The request ID of a request that the client rejected without sending it. */
 export const NOT_SENT = 0 as RequestId;
 
 export abstract class Request implements Linked<Request> {
   readonly operation: ClientOperation;
   readonly settings: OpenSettings;
   /**
-   * The request waits while the nodes are busy. Repairs and ring changes do not: they are few, and
-   * help the nodes.
+   * True if backpressure applies to the request. Repairs and ring changes are exempt, because they
+   * are rare and help the cluster recover.
    */
   readonly isThrottled: boolean;
-  /** Size of the value in the message. */
+  /** The size of the value in the message. */
   readonly bytes: number;
   readonly reject: (error: RingletError) => void;
 
-  // The first fields of the message. A message that is sent again has new times.
+  // This and the next two fields are part of the message, which is updated before each resend.
   requestId: RequestId = NOT_SENT;
-  /** The part of the timeout that is left to the coordinator. */
+  /** The part of the remaining timeout that the coordinator may use. */
   timeoutMs = 0;
   ringEpoch = 0;
 
-  /** The node that the request was last sent to, and in the end the one that has answered. */
+  /** The node that the request was last sent to. After a response, it is the node that sent it. */
   coordinator = 0 as ActorAddress;
   openedMs = 0;
   firstSentMs = 0;
   lastSentMs = 0;
-  /** Counts once the request was sent. */
+  /** The time at which the request times out. It is set when the request is first sent. */
   deadlineMs = 0;
   /**
-   * The coordinator's refusal. The next sweep sends the request again. `null` while an answer is
-   * awaited.
+   * The reply with which the coordinator rejected the request, or `null` while a response is
+   * awaited. The next sweep resends a rejected request.
    */
   refusal: Reply | null = null;
-  /** If the coordinator is silent, the request may be sent to a second node too. */
+  /** True if the request may be hedged: sent to a second node when the first is unresponsive. */
   mayAskSecondNode: boolean;
-  /** How often a node said that another one must handle the request. */
+  /** The number of times that a node has redirected the request to another node. */
   redirectCount = 0;
-  /** The nodes that said that they cannot reach enough others. */
+  /** The nodes that reported that they cannot reach a quorum for this request. */
   cutOff: readonly ActorAddress[] = NO_NODES;
   /**
-   * Earlier coordinators that may still answer. They were silent, or said that others do not answer
-   * them.
+   * Earlier coordinators of this request that were unresponsive or isolated, but may still respond.
    */
   earlier: readonly ActorAddress[] = NO_NODES;
-  /** A node may have stored the write, so no refusal of another one is definite. */
+  /**
+   * True if some node may have stored the write, so a rejection by another node is not definite.
+   */
   isDoubtful = false;
-  /** A node has refused the write because its disk is full. */
+  /** True if a node has rejected the write because its disk is full. */
   hasMetFullDisk = false;
-  /** It was sent with smaller quorums than its caller asked for, because owners were excused. */
+  /** True if the request was sent with lowered quorums, because some replica nodes are excluded. */
   isLowered = false;
   onAbort: (() => void) | null = null;
-  /** The timeout counts from the call instead of the first sending. */
+  /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
-  /** The list of requests that are not sent yet; `null` once it was sent. */
+  /** The queue in which the request waits to be sent, or `null` once it is in flight. */
   heldIn: RequestList<ClientRequest> | null = null;
   previous: this | null = null;
   next: this | null = null;
@@ -121,7 +123,7 @@ export abstract class Request implements Linked<Request> {
     this.mayAskSecondNode = operation === 'get' || operation === 'scan';
   }
 
-  /** The name of the request in errors. */
+  /** The API method to name in error messages. */
   get caller(): string {
     return this.settings.caller ?? this.operation;
   }
@@ -132,9 +134,9 @@ export abstract class Request implements Linked<Request> {
   }
 
   /**
-   * @param avoided Nodes to choose only if there is no other.
+   * Selects the coordinator. Returns `null` if too few nodes are up.
    *
-   * @returns `null` if too few nodes are up
+   * @param avoided Nodes to select only if there are no others.
    */
   abstract chooseNode(
     nodes: NodeChoice,
@@ -142,54 +144,63 @@ export abstract class Request implements Linked<Request> {
     nowMs: number,
   ): ActorAddress | null;
 
-  /** Sets the quorums of the message by the nodes that are excused now. */
+  /** Adjusts the message's quorums to the nodes that are currently excluded from quorums. */
   fitQuorums(_: NodeChoice): void {}
 
   /**
-   * Checks a good answer to a strict request that {@link isLowered}. An owner may have come back since
-   * and caught up, and then fewer nodes have answered than make a quorum.
+   * Rechecks the successful reply to a strict request that was sent with lowered quorums. If an
+   * excluded node has caught up since then, the responses may no longer form a quorum.
    *
-   * @returns the answer, or a failure in its place
+   * @returns the reply, or a failure in its place
    */
   recount(_: NodeChoice, reply: Reply): Reply {
     return reply;
   }
 
-  /** A coordinator has made the write, and cannot bring it to enough nodes. */
+  /**
+   * Called when a coordinator has assigned the write a dot, but cannot replicate it to a quorum.
+   */
   onMade(_: MadeWrite): void {}
 
-  /** A second node is asked, because the first one is silent. */
+  /** Called when the request is hedged, because its first coordinator is unresponsive. */
   onRepeated(): void {}
 
-  /** Ends with the answer of {@link coordinator}. */
+  /** Completes the request with the reply from {@link coordinator}. */
   abstract settle(reply: Reply): void;
 
-  /** True if a request that ends now changes nothing, so that its error is definite. */
+  /** True if the request has had no effect so far, so an error at this point is definite. */
   get isUndone(): boolean {
     if (!isWriting(this.operation)) return true;
     return !this.isDoubtful && (this.heldIn !== null || this.refusal !== null);
   }
 }
 
-/** Settings of every request. The bucket has filled in the defaults. */
+/** The settings of a request, with all defaults applied. */
 export interface RequestSettings extends RequestTiming {
   readonly replication: Replication;
   /**
-   * A read must see at least these writes, because its session has seen them. Empty without a
-   * session.
+   * The writes that a read must include because its session has seen them. The vector is empty
+   * without a session.
    */
   readonly required: VersionVector;
-  /** Coordinates a read if it is up. With R = 1 its own copy is the answer. @default any owner */
+  /**
+   * The node that coordinates a read if it is up. With R = 1, it serves the read from its own
+   * replica. @default any replica node
+   */
   readonly reader?: ActorAddress;
   /**
-   * The id of the node that gets the request, whatever it owns. No other is tried. @default any
+   * The ID of the node that must receive the request, even if it is not a replica node. No other
+   * node is tried. @default any node
    */
   readonly coordinatorId?: string | undefined;
-  /** A read's quorum is not lowered for excused owners: it is after their copies too. @default false */
+  /**
+   * True if the read must also reach the replicas that are excluded from quorums, so its quorum is
+   * not lowered. @default false
+   */
   readonly countsExcused?: boolean;
 }
 
-/** Is told how a request ends: exactly one of two such functions is called, once. */
+/** A request calls exactly one of these two callbacks, exactly once. */
 type OnDone<Result> = (result: Result) => void;
 type OnFailed = (error: RingletError) => void;
 
@@ -204,25 +215,29 @@ export type ClientRequest =
 
 export interface GetResult {
   /**
-   * An encoded version set; `null` if the key does not exist. May be a view of a received frame.
+   * The encoded version set, or `null` if the key does not exist. It may be a view into a received
+   * frame.
    */
   readonly record: Uint8Array | null;
   /**
-   * The node that takes the next write of the key (Dynamo §5): the replica that answered first, or whose
-   * shared copy was read.
+   * The node that should coordinate the next write of the key (Dynamo §5). It is the replica node
+   * that responded first, or whose cache was read.
    */
   readonly preferred: ActorAddress;
-  /** False if so many of the nodes that answered have lost records that some may be missing here. */
+  /** False if so many of the responding nodes have lost data that the result may be incomplete. */
   readonly isWhole: boolean;
-  /** R replicas hold exactly this, so no later read sees less unless it asks fewer. */
+  /**
+   * True if R replicas hold exactly this record, so no later read with the same quorum can return
+   * an older one.
+   */
   readonly isAgreed: boolean;
 }
 
-/** The common parts of gets and scans. */
+/** The base class of gets and scans. */
 abstract class ReadRequest extends Request {
   readonly replicationFactor: number;
   readQuorum: number;
-  /** Only for gets. */
+  /** The number of responses that must come from replica nodes. Only gets use it. */
   primaryQuorum: number;
   private readonly countsExcused: boolean;
   private readonly place: PartitionId;
@@ -267,7 +282,10 @@ abstract class ReadRequest extends Request {
     this.isLowered ||= r < this.replication.r;
   }
 
-  /** The read is made again, as one that has met another ring. */
+  /**
+   * Turns a reply without a full quorum into a `moved` reply, which makes the client retry the
+   * read.
+   */
   override recount(nodes: NodeChoice, reply: Reply): Reply {
     const { kind } = reply;
     if (kind !== MessageKind.ClientGetReply && kind !== MessageKind.ClientScanReply) return reply;
@@ -354,37 +372,39 @@ export class ScanRequest extends ReadRequest implements ClientScan {
 
 // ------------------------------------------------------------------------------------- writes
 
-/** The value of a put, and the context that it replaces. */
+/** The value of a put, and the context that identifies the versions it replaces. */
 export interface ClientWrite {
   /**
-   * `null` is a tombstone. Nobody may change the bytes any more: the request may be sent later, or
-   * again.
+   * The value, or `null` for a tombstone. The caller must not modify the bytes afterward, because
+   * the request may be sent later or resent.
    */
   readonly value: Uint8Array | null;
-  /** Stored before the value, as a part of it. @default nothing */
+  /** A prefix that is stored as part of the value. @default no bytes */
   readonly head?: Uint8Array;
   readonly context: VersionVector;
-  /** See {@link NodeChoice.coordinator}. */
+  /** The preferred coordinator. See {@link NodeChoice.coordinator}. */
   readonly preferred: ActorAddress | 'first' | null;
   readonly lastWriterWins: boolean;
-  /** Whole milliseconds since 1970. @default NO_EXPIRY */
+  /** The expiry time, as an integer Unix time in milliseconds. @default NO_EXPIRY */
   readonly expiresMs?: number;
   /**
-   * Also replaces siblings that the coordinator has and the context does not cover.
+   * True if the write also replaces siblings on the coordinator that its context does not cover.
    * @default false
    */
   readonly isReplacing?: boolean;
   /**
-   * The write may be applied twice, even after later writes. So it is sent to a second node if its
-   * coordinator is silent. @default false
+   * True if the write is idempotent even after later writes. It is then sent to a second node if
+   * its coordinator is unresponsive. @default false
    */
   readonly isRepeatable?: boolean;
 }
 
 export interface ClientPutResult {
-  /** The context after the write; `null` if siblings remain that the writer has not seen. */
+  /**
+   * The context after the write, or `null` if the key has siblings that the writer has not seen.
+   */
   readonly context: VersionVector | null;
-  /** The name of the write; `null` if the context has it. */
+  /** The dot that identifies the write, or `null` if the context already includes it. */
   readonly dot: VersionVectorEntry | null;
   readonly coordinator: ActorAddress;
 }
@@ -394,7 +414,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly partition: PartitionId;
   declare readonly key: RecordKey;
   declare head: Uint8Array;
-  /** `null` for a tombstone, and once there is {@link made}. */
+  /** The value. It is `null` for a tombstone, and after {@link made} has replaced it. */
   declare value: Uint8Array | null;
   declare readonly context: VersionVector;
   declare readonly replicationFactor: number;
@@ -450,8 +470,8 @@ export class PutRequest extends Request implements ClientPut {
   ): ActorAddress | null {
     const { partition, refusal, coordinator } = this;
     const replication = nodes.quorumsOf(partition, this.replication);
-    // A preferred node that has refused may be cut off and full of waiting requests. It would refuse
-    // again each time, so any owner will do.
+    // A preferred node that rejected the write may be isolated and full of stalled requests. It
+    // would reject every retry, so any replica node is accepted instead.
     const hasRefused = refusal !== null && this.preferred === coordinator;
     const preferred = hasRefused ? null : this.preferred;
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
@@ -471,7 +491,7 @@ export class PutRequest extends Request implements ClientPut {
     return reply.received < needed ? { ...reply, status: 'quorum-unmet', needed } : reply;
   }
 
-  /** A coordinator has made the write. From now on others only bring it to the nodes. */
+  /** Keeps the version that a coordinator created, so that later coordinators only replicate it. */
   override onMade(made: MadeWrite): void {
     this.made = made;
     this.head = NO_BYTES;
@@ -491,7 +511,8 @@ export class PutRequest extends Request implements ClientPut {
     assert(reply.kind === MessageKind.ClientPutReply, 'a put is answered by its reply');
     const { status, context, dot } = reply;
     if (status !== 'stored') {
-      // A node stops when its disk fills, so the next one may find too few that are up.
+      // A node stops when its disk fills up, so `unavailable` from the next node has the same
+      // cause.
       const cause = this.hasMetFullDisk && status === 'unavailable' ? 'disk-full' : status;
       this.reject(putError(this, this.isDoubtful ? 'timeout' : cause, reply));
     } else {
@@ -501,16 +522,16 @@ export class PutRequest extends Request implements ClientPut {
   }
 }
 
-// ------------------------------------------------------------------------------- for operators
+// ------------------------------------------------------------------ repairs and ring changes
 
-/** Asks an owner to compare keys with the other owners. */
+/** A request for a replica node to run anti-entropy with the other replicas of a partition. */
 export interface ClientRepair {
   readonly partition: PartitionId;
-  /** The number of owners. The first that is up gets the request. */
+  /** The number of replica nodes. The first of them that is up receives the request. */
   readonly replicationFactor: number;
-  /** Only keys that begin with this; empty for all. */
+  /** Limits the repair to keys with this prefix. An empty prefix matches all keys. */
   readonly prefix: string;
-  /** Read all records, and not only those of ranges whose hash trees differ. */
+  /** True to compare all records, instead of only the ranges whose Merkle trees differ. */
   readonly isThorough: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
@@ -556,8 +577,8 @@ export class ChangeRingRequest extends Request implements ChangeRing {
   private readonly onDone: OnDone<Uint8Array>;
 
   /**
-   * @param readHeard Returns the last membership state that a node has sent.
-   * @param onDone Gets the membership state, encoded.
+   * @param readHeard Returns the membership state that the client last received from a node.
+   * @param onDone Receives the encoded membership state.
    */
   constructor(
     changes: readonly ProposedChange[],

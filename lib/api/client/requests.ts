@@ -1,23 +1,23 @@
 /**
- * The life of a client's requests, from the call to the result.
+ * The lifecycle of a client's requests: backpressure, timeouts, hedging and retries.
  *
- * A request is sent at once if the nodes have room for it ({@link SendWindow}). Otherwise the
- * client holds it back and sends it later. Its timeout normally counts from the first sending. If too
- * few nodes are up, but the host is starting some again, the request waits for them.
+ * A request is sent immediately if the {@link SendWindow} has room. Otherwise, the client queues it
+ * and sends it later. Its timeout normally starts at the first send. If too few nodes are up but
+ * the host is restarting some, the request waits for them.
  *
  * Invariants:
- * 1. Every request ends exactly once. A sent one ends at the latest with the first sweep after its
- *    deadline. One that is held back ends when no node has answered any request for
+ * 1. Every request finishes exactly once. A request in flight finishes no later than the first
+ *    sweep after its deadline. A queued request fails when no node has responded to any request for
  *    {@link HELD_TIMEOUTS_MAX} times its timeout.
- * 2. A request ends at once when its last coordinator that may still answer fails or stops.
- * 3. If a coordinator is silent, a read is also sent to a second node, once. A write is not, unless
- *    it may be applied twice. If a coordinator says that others do not answer it, the client asks
- *    another one. A write then keeps the dot that it has, and so is applied once.
- * 4. A node that refuses a request has not applied it, so the client sends it again. If the node no
- *    longer owns the key, the client tries until the deadline. If the node is overloaded, the
- *    client tries as long as that node answers other requests, and at most
- *    {@link REFUSED_TIMEOUTS_MAX} times the timeout. If the node cannot reach enough others, it may be
- *    the one that is cut off: the client tries a few more, as it does if the node's disk is full.
+ * 2. A request fails immediately when the last coordinator that could still respond fails or stops.
+ * 3. If a coordinator is unresponsive, a read is hedged: it is sent to a second node, once. A write
+ *    is hedged only if it is idempotent. If a coordinator reports that it is isolated, the client
+ *    tries another. The write then keeps its dot, so it is applied only once.
+ * 4. A node that rejects a request has not applied it, so the client resends it. If the node is no
+ *    longer a replica node, the client retries until the deadline. If the node is overloaded, the
+ *    client retries while that node responds to other requests, for at most
+ *    {@link REFUSED_TIMEOUTS_MAX} times the timeout. If the node cannot reach a quorum or its disk
+ *    is full, the client tries a few other nodes.
  */
 
 import { type ActorAddress, NODE_COUNT_MAX, type RequestId } from '../../core/base/address.ts';
@@ -56,29 +56,29 @@ export type ClientLimits = Pick<
 >;
 
 /**
- * A request is redirected this many times without a pause. Then it waits for its next sweep, while
- * the nodes agree on the ring.
+ * The number of redirects that a request follows immediately. Further ones wait for the next sweep,
+ * which gives the nodes time to agree on the ring.
  */
 const REDIRECT_COUNT_MAX = 16;
 
-/** A request fails once this many nodes have said that they cannot reach enough others. */
+/** A request fails once this many nodes have reported that they cannot reach a quorum. */
 const CUT_OFF_COUNT_MAX = 3;
 
 /**
- * A held request fails if nodes have answered nothing for this many times its timeout. With 1, a
- * single slow request that fills the window would end all that wait behind it.
+ * A queued request fails if no node has responded to anything for this many times its timeout. With
+ * a factor of 1, one slow request that fills the window would fail all requests behind it.
  */
 const HELD_TIMEOUTS_MAX = 3;
 
 /**
- * Ends requests that no node ever accepts, such as a write for a node that is down while the others
- * have no room for hints.
+ * A request that overloaded nodes keep rejecting fails after this many times its timeout. An
+ * example is a write for a node that is down while the others have no room for hints.
  */
 const REFUSED_TIMEOUTS_MAX = 10;
 
 /**
- * The coordinator gets this share of the timeout, or all but {@link REPLY_MS_MAX} if that is more.
- * The rest is for its answer to arrive.
+ * The coordinator gets this fraction of the remaining timeout, or all but {@link REPLY_MS_MAX} if
+ * that is more. The rest is reserved for the delivery of its reply.
  */
 const COORDINATOR_SHARE = 0.9;
 const REPLY_MS_MAX = 50;
@@ -90,7 +90,7 @@ interface ClientRequestsOptions {
   readonly link: ClientLink;
   readonly nodes: NodeChoice;
   readonly limits: ClientLimits;
-  /** Id of the first request. The others count up from it. */
+  /** The ID of the first request. Later IDs count up from it. */
   readonly firstId: number;
   readonly onEnded: EndListener;
 }
@@ -98,24 +98,24 @@ interface ClientRequestsOptions {
 export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
-  /** All requests that have not ended. Each is also in one of the lists. */
+  /** All pending requests by ID. Each of them is also in exactly one of the lists below. */
   readonly table = new RequestTable<ClientRequest>(TABLE_PLACE_COUNT_MIN);
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
   private readonly sent = new RequestList<ClientRequest>();
   private readonly held = new RequestList<ClientRequest>();
-  /** Requests for which too few nodes are up, while others start again. */
+  /** The requests that have no quorum of live nodes, and wait for nodes to restart. */
   private readonly awaiting = new RequestList<ClientRequest>();
   private heldBytes = 0;
-  /** No held request reaches its deadline before this time. */
+  /** A lower bound for the deadlines of all queued requests. */
   private heldDueMs = Number.POSITIVE_INFINITY;
-  /** When any node last answered a request in time. */
+  /** The time of the last response from any node that was not a timeout. */
   private answeredMs = 0;
-  /** The same for each node. */
+  /** For each node, the time of its last response that was not a timeout. */
   private readonly answeredMsOf = new Float64Array(NODE_COUNT_MAX);
   private isClosed = false;
   tracer: ClientTracer | null = null;
-  /** Where nodes send their answers. */
+  /** The client's address, to which nodes send their replies. */
   address: ActorAddress;
 
   constructor(options: ClientRequestsOptions) {
@@ -126,35 +126,33 @@ export class ClientRequests {
     this.address = options.address;
   }
 
-  /** Requests that a node may be working on. */
+  /** The number of requests in flight. */
   get sentCount(): number {
     return this.sent.count;
   }
 
   /**
-   * Sends a request, or keeps it until the nodes have room.
+   * Sends a request, or queues it until the send window has room.
    *
-   * @returns its id, or {@link NOT_SENT} if it was refused and has ended
+   * @returns the request's ID, or {@link NOT_SENT} if the client rejected it
    */
   open(request: ClientRequest): RequestId {
     const refusal = this.refusalOf(request);
     if (refusal !== null) return this.refuse(request, refusal);
 
-    // Choose one of the key's owners.
     const nowMs = this.options.link.nowMs();
     const coordinator = this.choose(request, NO_NODES, nowMs);
     if (coordinator === null && !this.mayAwaitNodes(request)) {
       return this.refuse(request, this.unavailable(request));
     }
 
-    // The answer will name this id.
     request.requestId = this.table.takeId(this.nextId);
     this.table.add(request);
     request.openedMs = nowMs;
     this.options.link.keepSweeping();
     this.tracer?.onAsked(request.requestId, request.operation);
 
-    // Send it if the nodes have room and no earlier request waits. Otherwise it waits too.
+    // The request is sent only if the window has room and no earlier request is queued.
     const { bytes, isThrottled, settings } = request;
     const mayBegin = !isThrottled || (this.held.count === 0 && this.window.hasRoom(bytes));
     const isSent = coordinator !== null && mayBegin && this.sendFirst(request, coordinator, nowMs);
@@ -169,7 +167,10 @@ export class ClientRequests {
     return request.requestId;
   }
 
-  /** The node that a request is for; `null` if too few are up, or the named one is not. */
+  /**
+   * Selects a request's coordinator. Returns `null` if too few nodes are up, or if the requested
+   * coordinator is down.
+   */
   private choose(
     request: ClientRequest,
     avoided: readonly ActorAddress[],
@@ -190,7 +191,7 @@ export class ClientRequests {
     return NOT_SENT;
   }
 
-  /** The reason why no request, or not this one, is taken; `null` if there is none. */
+  /** Returns the error with which the client rejects a new request, or `null` to accept it. */
   private refusalOf(request: ClientRequest): RingletError | null {
     const { signal } = request.settings;
     if (this.isClosed) return closedError(request.caller);
@@ -202,7 +203,7 @@ export class ClientRequests {
     return null;
   }
 
-  /** True if no node takes the request, but one that starts again may. */
+  /** Returns true if a request without a quorum of live nodes may wait for nodes to restart. */
   private mayAwaitNodes({ isThrottled, settings }: ClientRequest): boolean {
     const { limits, nodes } = this.options;
     const mayWait = isThrottled && limits.clientHeldCountMax > 0;
@@ -224,7 +225,7 @@ export class ClientRequests {
 
   // ------------------------------------------------------------------------------- sending
 
-  /** @returns `false` if too much waits for the node */
+  /** Sends a request for the first time. Returns `false` if the send buffer is full. */
   private sendFirst(request: ClientRequest, coordinator: ActorAddress, nowMs: number): boolean {
     request.firstSentMs = request.countsWaiting ? request.openedMs : nowMs;
     const deadlineMs = request.firstSentMs + request.settings.timeoutMs;
@@ -235,7 +236,10 @@ export class ClientRequests {
     return true;
   }
 
-  /** @returns `false` if too much waits for the node, or there is no time left */
+  /**
+   * Sends a request to a node. Returns `false` if the send buffer is full or the deadline has
+   * passed.
+   */
   private send(
     request: ClientRequest,
     coordinator: ActorAddress,
@@ -262,12 +266,12 @@ export class ClientRequests {
     return true;
   }
 
-  /** @returns `false` if too many are held back already */
+  /** Queues a request in the client. Returns `false` if the queue is full. */
   private hold(request: ClientRequest, list: RequestList<ClientRequest>): boolean {
     const { clientHeldCountMax, clientHeldBytesMax } = this.options.limits;
     const { held } = this;
-    // The program may make requests for long before the event loop goes on. The nodes get those that
-    // they have room for now.
+    // The application may issue requests for a long time before it yields to the event loop. Flush
+    // now, so that the nodes can start on those that fit in the window.
     if (held.count === 0) this.options.link.flush();
     const count = held.count + this.awaiting.count;
     if (!request.isThrottled || count >= clientHeldCountMax) return false;
@@ -284,7 +288,7 @@ export class ClientRequests {
     this.heldDueMs = Math.min(this.heldDueMs, this.heldDeadlineOf(request));
   }
 
-  /** Ends {@link hold}. @returns `false` if the request was not held back */
+  /** Removes a request from its queue. Returns `false` if it was not queued. */
   private release(request: ClientRequest): boolean {
     if (request.heldIn === null) return false;
     request.heldIn.remove(request);
@@ -293,20 +297,20 @@ export class ClientRequests {
     return true;
   }
 
-  /** Moves a request that is held back to the end of another list. */
+  /** Moves a queued request to the end of another queue. */
   private moveTo(list: RequestList<ClientRequest>, request: ClientRequest): void {
     request.heldIn!.remove(request);
     this.keepIn(list, request);
   }
 
-  /** Looks for a node again for the requests that found none. Call this when one has started or stopped. */
+  /** Retries the requests that are waiting for nodes. Call this whenever a node starts or stops. */
   onNodesChanged(): void {
     if (this.awaiting.count === 0) return;
     for (const request of this.awaiting.all()) this.moveTo(this.held, request);
     this.sendHeld();
   }
 
-  /** Sends requests that were held back, as far as the nodes have room. */
+  /** Sends queued requests until the send window is full. */
   private sendHeld(): void {
     for (let { first } = this.held; first !== null; first = this.held.first) {
       if (this.isClosed || !this.window.hasRoom(first.bytes)) return;
@@ -323,7 +327,8 @@ export class ClientRequests {
   }
 
   /**
-   * Held requests wait as long as nodes answer others, unless their timeout counts from the call.
+   * Returns the deadline of a queued request. Each response from a node extends it, unless the
+   * request's timeout started at the call.
    */
   private heldDeadlineOf({ countsWaiting, openedMs, settings }: ClientRequest): number {
     const { timeoutMs } = settings;
@@ -331,36 +336,36 @@ export class ClientRequests {
     return Math.max(openedMs, this.answeredMs) + HELD_TIMEOUTS_MAX * timeoutMs;
   }
 
-  // ------------------------------------------------------------------------------- answers
+  // ------------------------------------------------------------------------------- responses
 
   receive(source: ActorAddress, answer: Reply): void {
-    // Any answer tells that the node is there, and how busy it is.
+    // Every reply shows that the node is responsive, and most also report its load.
     const { nodes, link } = this.options;
     nodes.silence.onHeard(source);
     if ('load' in answer) nodes.load.onReply(source, answer.load);
 
-    // The request has ended if the answer is late or was duplicated.
+    // A late or duplicate reply belongs to a request that has already finished.
     const request = this.table.get(answer.requestId);
     if (request === null) return;
     const mayBeShort = request.isLowered && request.settings.replication?.strict === true;
     const reply = mayBeShort && !isFailure(answer) ? request.recount(nodes, answer) : answer;
-    // The node that the caller named may have sent the request on.
+    // The coordinator that the caller requested may have forwarded the request to another node.
     if (request.settings.coordinatorId !== undefined) request.coordinator = source;
     const hasFailed = isFailure(reply);
     if (hasFailed && request.coordinator !== source) {
-      // A later coordinator is still working on it.
+      // An earlier coordinator failed, but a later one is still working on the request.
       request.earlier = request.earlier.filter((node) => node !== source);
       return;
     }
 
-    // A node that refuses has done nothing, so the request can be sent again.
+    // A node that rejects a request has not applied it, so the request can be resent.
     const nowMs = link.nowMs();
     if (hasFailed) {
       if (request.isThrottled && this.handleRefusal(request, source, reply, nowMs)) return;
       if (leaveToEarlier(request)) return;
     }
 
-    // The time that the answer took tells how many requests the nodes can take.
+    // The latency of each response adjusts the size of the send window.
     if (reply.status !== 'timeout') {
       this.answeredMs = nowMs;
       this.answeredMsOf[source] = nowMs;
@@ -371,15 +376,15 @@ export class ClientRequests {
       if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
     }
 
-    // An earlier coordinator may answer first.
+    // The first response may come from an earlier coordinator.
     request.coordinator = source;
     if (this.end(request, nowMs, hasFailed, reply)) request.settle(reply);
     if (this.held.count > 0) this.sendHeld();
   }
 
   /**
-   * Too few nodes answer the coordinator of a request. It goes on, and another one is asked too: the
-   * first good answer counts.
+   * Handles a coordinator's report that too few nodes respond to it. That coordinator keeps trying,
+   * the client also sends the request to another node, and the first successful reply wins.
    */
   onStalled(source: ActorAddress, { requestId, made }: RequestStalled): void {
     const { nodes, link } = this.options;
@@ -393,11 +398,7 @@ export class ClientRequests {
     if (this.askAnother(request, nowMs)) request.earlier = [...request.earlier, source];
   }
 
-  /**
-   * Arranges another attempt if a node refused a request.
-   *
-   * @returns `false` if the reply ends the request
-   */
+  /** Schedules a retry if a node rejected a request. Returns `false` if the reply is final. */
   private handleRefusal(
     request: ClientRequest,
     source: ActorAddress,
@@ -413,7 +414,7 @@ export class ClientRequests {
       this.options.nodes.silence.onCutOff(source, nowMs);
       return this.askAnother(request, nowMs);
     }
-    // Where no request may wait in the client, one that a node has no room for ends too.
+    // If the client's queue is disabled, a request that an overloaded node rejects is not retried.
     if (!hasMoved && this.options.limits.clientHeldCountMax === 0) return false;
     request.refusal = reply;
     if (!hasMoved) this.onOverloaded(request, source);
@@ -422,11 +423,12 @@ export class ClientRequests {
   }
 
   /**
-   * True if another node should get a write that a full one has refused: it may have room, or have the
-   * write already.
+   * Returns true if a write that was rejected because of a full disk should go to another node,
+   * which may have space or may already have the write.
    *
-   * A refusal without a load comes from a node that has just found its disk full, and stops. So will the
-   * others on that disk, and nobody knows the fate of a write that is sent to a node as it stops.
+   * A rejection with a load of 0 comes from a node that has just found its disk full and is
+   * stopping. The other nodes on that disk will stop too, and a write sent to a stopping node would
+   * have an unknown outcome, so those nodes are avoided.
    */
   private mayRerouteOnFullDisk(
     request: ClientRequest,
@@ -442,7 +444,10 @@ export class ClientRequests {
     return true;
   }
 
-  /** @returns `false` if there is no other node to ask, or enough of them were asked */
+  /**
+   * Sends the request to another coordinator. Returns `false` if there is none, or if too many have
+   * been tried.
+   */
   private askAnother(request: ClientRequest, nowMs: number): boolean {
     if (request.settings.coordinatorId !== undefined) return false;
     request.cutOff = [...request.cutOff, request.coordinator];
@@ -461,7 +466,7 @@ export class ClientRequests {
     request.deadlineMs = Math.min(deadlineMs, firstSentMs + REFUSED_TIMEOUTS_MAX * timeoutMs);
   }
 
-  /** Sends a refused request again. Avoids a node that no longer owns the key. */
+  /** Resends a rejected request, avoiding a node that is no longer a replica node of the key. */
   private resend(request: ClientRequest, nowMs: number): void {
     const { coordinator, refusal, settings, deadlineMs } = request;
     const hasMoved = refusal?.status === 'moved';
@@ -472,18 +477,18 @@ export class ClientRequests {
     this.send(request, node, nowMs, keepsTime ? deadlineMs : nowMs + settings.timeoutMs);
   }
 
-  // ------------------------------------------------------------------------------- time
+  // ------------------------------------------------------------------------------- timeouts
 
   /**
-   * Ends overdue requests, sends refused ones again, and sends reads to a second node if their
-   * coordinator is silent. The host calls this about every {@link REPLY_MS_MAX} ms while there are
-   * requests.
+   * Fails overdue requests, resends rejected ones, and hedges those whose coordinator is
+   * unresponsive. The host calls this about every {@link REPLY_MS_MAX} ms while requests are
+   * pending.
    */
   sweep(): void {
     const nowMs = this.options.link.nowMs();
     let againCount = 0;
     for (const request of this.sent.all()) {
-      // An application may have aborted this one when it was told of the end of another.
+      // The application may have aborted this request from the callback of an earlier one.
       if (this.table.get(request.requestId) === null) continue;
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
       else if (request.refusal === null) this.askSecondNode(request, nowMs);
@@ -539,7 +544,7 @@ export class ClientRequests {
     }
   }
 
-  /** Ends the requests that only the stopped member was working on. */
+  /** Fails the requests whose only remaining coordinator was the member that stopped. */
   onMemberDown(member: ActorAddress): void {
     for (const request of this.sent.all()) {
       const { caller, coordinator, operation, refusal } = request;
@@ -558,8 +563,8 @@ export class ClientRequests {
   }
 
   /**
-   * The host has gone, and another one will run the nodes. Reads that were sent begin anew there. Call this before
-   * the nodes are reported as down.
+   * Requeues the reads in flight during a failover, so that they are resent to the new host. Call
+   * this before the nodes are reported as down.
    */
   keepReads(): void {
     for (const request of this.sent.all()) {
@@ -583,12 +588,12 @@ export class ClientRequests {
     }
   }
 
-  // ------------------------------------------------------------------------------- ends
+  // ------------------------------------------------------------------------------- completion
 
   /**
-   * Removes a request that ends, and tells those who follow it.
+   * Removes a finished request and notifies the observers.
    *
-   * @returns `false` if it has ended already. Otherwise its caller must be told.
+   * @returns `false` if the request had already finished. Otherwise, its callback must be called.
    */
   private end(
     request: ClientRequest,
@@ -615,7 +620,7 @@ export class ClientRequests {
   }
 }
 
-/** True if the reply ends a read, a scan or a write with an error. */
+/** Returns true if the reply reports that a get, scan or put failed. */
 function isFailure(reply: Reply): boolean {
   if (reply.kind === MessageKind.ClientScanReply) return reply.status !== 'read';
   if (reply.kind === MessageKind.ClientGetReply) {
@@ -625,9 +630,9 @@ function isFailure(reply: Reply): boolean {
 }
 
 /**
- * The last coordinator has failed or stopped, so the one before it takes its place.
+ * Falls back to the previous coordinator after the latest one has failed or stopped.
  *
- * @returns `false` if no other may still answer
+ * @returns `false` if no earlier coordinator can still respond
  */
 function leaveToEarlier(request: ClientRequest): boolean {
   const node = request.earlier.at(-1);
@@ -637,7 +642,7 @@ function leaveToEarlier(request: ClientRequest): boolean {
   return true;
 }
 
-/** A message to the node that the caller of a request has named. */
+/** Wraps a message for the coordinator that the caller requested, which may forward it. */
 function routedTo(client: ActorAddress, message: Message): Message {
   const isRoutable = isTraceable(message) || message.kind === MessageKind.TracedRequest;
   return isRoutable ? routedRequest({ client, request: message }) : message;

@@ -1,8 +1,7 @@
 /**
- * Repeats operations that failed for a passing reason, with growing random pauses.
+ * Retries operations that failed with a transient error, with exponential backoff and jitter.
  *
- * Invariant: an error is definite only if no attempt can have been applied, also not an earlier
- * one.
+ * Invariant: the final error is definite only if none of the attempts can have been applied.
  */
 
 import { backoffMs, type JitteredBackoff } from '../../core/base/backoff.ts';
@@ -17,14 +16,14 @@ export interface RetryEnvironment {
 }
 
 export interface RetrySettings {
-  /** Attempts after the first. */
+  /** The maximum number of attempts after the first. */
   readonly retries: number;
   /**
-   * The operation may be applied twice. So it is also repeated after failures that are not
-   * definite.
+   * True if the operation may safely be applied twice, so it is also retried after an indefinite
+   * error.
    */
   readonly idempotent: boolean;
-  /** Timeout of one request. Each attempt makes two, a read and a write. */
+  /** The timeout of one request. Each attempt makes two requests, a read and a write. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
 }
@@ -35,10 +34,10 @@ const REQUESTS_PER_ATTEMPT = 2;
 const BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1000, jitter: 1 };
 
 /**
- * Repeats `attempt` until it succeeds or fails for good, or until no time or no attempt is left.
+ * Calls `attempt` until it succeeds, fails permanently, or runs out of time or retries.
  *
- * @param attempt Gets the timeout for each of its requests.
- * @throws the first error that was not definite, or else the last error
+ * @param attempt Receives the timeout for each of its requests.
+ * @throws the first indefinite error, or the last error if all were definite
  */
 export async function retry<Result>(
   { time, random }: RetryEnvironment,
@@ -48,7 +47,7 @@ export async function retry<Result>(
   const endMs = time.nowMs + REQUESTS_PER_ATTEMPT * timeoutMs;
   let uncertain: unknown = null;
   for (let retryCount = 0; ; retryCount++) {
-    // A late timer may have left no time, and a timeout must be more than 0.
+    // A late timer may have used up all remaining time, but a timeout must be positive.
     const leftMs = Math.max(1, endMs - time.nowMs);
     try {
       return await attempt(Math.min(timeoutMs, leftMs / REQUESTS_PER_ATTEMPT));
@@ -64,7 +63,9 @@ export async function retry<Result>(
   }
 }
 
-/** Ends early if the signal is aborted. The next request then fails with that. */
+/**
+ * Sleeps until the time is up or the signal is aborted. The next request then reports the abort.
+ */
 async function wait(time: HostTime, durationMs: number, signal: AbortSignal | null): Promise<void> {
   if (signal === null) return time.sleep(durationMs);
   return new Promise((resolve) => {

@@ -1,52 +1,53 @@
 /**
- * Limits how many requests a client has sent and not yet got answers to, like the congestion window
- * of TCP. Late answers and refusals shrink the window in proportion; timely answers grow it by
- * steps. So clients that share the nodes end up with equal windows.
+ * The client's backpressure: a limit on the requests in flight that works like TCP's congestion
+ * window. Slow responses and rejections shrink the window multiplicatively, and fast responses grow
+ * it additively, so clients that share the nodes converge on equal windows.
  *
- * Invariant: one request always fits, so every waiting request is sent at some time.
+ * Invariant: the window always has room for one request, so every queued request is eventually
+ * sent.
  */
 
-/** The window at the start of a burst, while nobody knows how fast the nodes are. */
+/** The window at the start of a burst, as a fraction of its maximum size. */
 const FIRST_SHARE = 1 / 4;
 
 /**
- * Growth for each windowful of timely answers, once an answer was late. Before that the window
- * doubles.
+ * After the first slow response, the window grows by this fraction for each full window of fast
+ * responses. Until then it doubles (slow start).
  */
 const STEP = 1 / 16;
 
-/** Refusals can shrink the window to this share. */
+/** The smallest fraction to which rejections can shrink the window. */
 const REFUSED_SHARE_MIN = 1 / 1024;
 
 /**
- * Late answers can shrink the window to this share. They may come from a slow disk, which fewer
- * requests do not speed up.
+ * The smallest fraction to which slow responses can shrink the window. Their cause may be a slow
+ * disk, which fewer requests would not speed up.
  */
 const LATE_SHARE_MIN = 1 / 16;
 
 /**
- * An answer is late after this share of the timeout. Nodes drop requests that have waited for half
- * of it.
+ * A response is slow if it takes more than this fraction of the timeout. Nodes drop requests that
+ * have waited for half of their timeout.
  */
 const LATE_SHARE = 0.25;
 
 export class SendWindow {
   private readonly countMax: number;
   private readonly bytesMax: number;
-  /** The present window, as a share of both limits. */
+  /** The current window, as a fraction of the limits on both count and bytes. */
   private share = FIRST_SHARE;
-  /** No answer of this burst was late or a refusal. */
+  /** True during slow start, which lasts until the first slow response or rejection of a burst. */
   private isRising = true;
   private count = 0;
   private bytes = 0;
 
-  /** @param bytesMax The most bytes of values in unanswered requests. */
+  /** @param bytesMax The maximum total size of the values in flight. */
   constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax;
     this.bytesMax = bytesMax;
   }
 
-  /** How many requests fit into the present window. */
+  /** The number of requests that fit in the current window. */
   get size(): number {
     return Math.max(1, Math.floor(this.countMax * this.share));
   }
@@ -70,29 +71,30 @@ export class SendWindow {
     this.bytes -= bytes;
   }
 
-  /** Call this for each answer, and for each request that timed out. */
+  /** Adjusts the window. Call this for each response, and for each request that timed out. */
   onAnswer(bytes: number, latencyMs: number, timeoutMs: number): void {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
-    // The next burst begins with the first share, so the last answer of this one raises it no further.
+    // The next burst starts with the initial window, so the last response of this one need not grow
+    // it further.
     else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
       const step = this.isRising ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);
     }
   }
 
-  /** An overloaded node refused a request. */
+  /** Shrinks the window after an overloaded node has rejected a request. */
   onRefused(bytes: number): void {
     this.shrink(bytes, REFUSED_SHARE_MIN);
   }
 
-  /** Shrinks the window by about half if all its requests are late. */
+  /** Shrinks the window so that a full window of slow responses roughly halves it. */
   private shrink(bytes: number, shareMin: number): void {
     this.isRising = false;
     const share = this.share * (1 - this.partOf(bytes) / 2);
     this.share = Math.max(Math.min(this.share, shareMin), share);
   }
 
-  /** The share of the present window that a request takes. */
+  /** Returns the fraction of the current window that one request occupies. */
   private partOf(bytes: number): number {
     return Math.min(1, Math.max(1 / this.size, bytes / (this.bytesMax * this.share)));
   }

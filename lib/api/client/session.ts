@@ -1,20 +1,20 @@
 /**
- * Sessions. A session remembers what one user has read and written, so that later reads never show
- * less, whichever coordinator answers.
+ * Session guarantees for buckets. A session remembers what one user has read and written, so that
+ * later reads never return older data, whichever coordinator serves them.
  *
- * For each key, a session guarantees read your writes, monotonic reads, monotonic writes, and
- * writes follow reads. A request that cannot keep these guarantees fails with a typed error. Writes
- * that failed without being definite do not count: nobody knows their dots. One case goes unnoticed:
- * if all copies of a write were lost for good, and other deleted keys of its partition were removed,
- * the key reads as deleted.
+ * For each key, a session guarantees read-your-writes, monotonic reads, monotonic writes and
+ * writes-follow-reads. A request that cannot meet these guarantees fails with a typed error. Writes
+ * that failed with an indefinite error are not covered, because their dots are unknown. One
+ * violation goes undetected: if all replicas of a write are permanently lost and tombstones of its
+ * partition have been garbage collected, the key reads as deleted.
  *
  * Invariants, for each key:
- * 1. `required` only grows. The one exception is a deleted key whose history all members have
- *    removed.
- * 2. `seen` covers what the application was shown or has replaced. It is the context of the next
- *    write. `required` also covers the session's own writes. Their dots must not become part of a
+ * 1. `required` only grows, unless the key was deleted and all members have garbage collected its
+ *    history.
+ * 2. `seen` covers the versions that the application has read or replaced, and is the context of
+ *    the next write. `required` also covers the session's own writes. Their dots must not enter a
  *    context, because they would cover versions that the session never saw.
- * 3. A session remembers at most `limits.sessionKeyCountMax` keys, and forgets none by itself.
+ * 3. A session tracks at most `limits.sessionKeyCountMax` keys, and never evicts one.
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { decodeBase64Url, encodeBase64Url } from '../../core/base/base64url.ts';
@@ -43,11 +43,11 @@ interface SessionOptions {
 
 /** A session's internal record of the versions of one key that it has read or written. */
 export class SessionKey {
-  /** Answers must include these writes. */
+  /** The writes that every read of the key in this session must include. */
   required: VersionVector;
   /** The context of the next write, if the application passes none. */
   seen: VersionVector;
-  /** Requests for the key that have not ended. */
+  /** The number of pending requests for the key. */
   requestCount = 0;
 
   constructor(required: VersionVector, seen: VersionVector) {
@@ -66,16 +66,22 @@ export class SessionKey {
     return !descends(this.seen, this.required);
   }
 
-  /** A read that had to include `required` has returned `vector`. */
+  /**
+   * Records that a read returned `vector`. `required` is what the session required when that read
+   * started.
+   */
   onRead(vector: VersionVector, required: VersionVector): void {
-    // A read returns less only if all members have removed the history. If `required` has grown
-    // since the read began, the new writes must stay.
+    // A read returns less than was required only if the key's history was garbage collected. If
+    // `required` has grown since the read started, the newer writes must still be required.
     const isGone = !descends(vector, required) && required === this.required;
     this.seen = isGone ? vector : joinVectors(this.seen, vector);
     this.required = isGone ? vector : joinVectors(this.required, vector);
   }
 
-  /** A write was stored. */
+  /**
+   * Records a successful write with the context `written`, which returned the context `after` or a
+   * dot.
+   */
   onWritten(written: VersionVector, after: VersionVector | null, dot: VersionVectorEntry | null) {
     const known = after ?? joinVectors(written, dot === null ? NOTHING : [dot]);
     this.required = joinVectors(this.required, known);
@@ -87,12 +93,12 @@ const VERSION = 1;
 const CHECKSUM_SIZE = 4;
 const CHECKSUM_SEED = 0x73657373;
 /**
- * The most bytes that a token has for an entry of a version vector, and for a key besides its name
- * and vectors.
+ * Upper bounds for the size in a token of one version vector entry, and of a key's overhead besides
+ * its name and vectors.
  */
 const VECTOR_ENTRY_BYTES_MAX = 16;
 const KEY_EXTRA_BYTES_MAX = 128;
-/** An upper bound for the characters that base64url takes for a byte. */
+/** An upper bound for the number of base64url characters per byte. */
 const BASE64_FACTOR = 1.5;
 
 /**
@@ -257,11 +263,11 @@ export class Session {
 }
 
 /**
- * The context of a write in a session: the one that the application passes, and what the session
- * has seen.
+ * Returns the context of a write in a session, which combines the application's context with the
+ * versions that the session has seen.
  *
- * @throws {RingletError} RINGLET_CONFLICT if the session has written beside versions that it has
- * not read, RINGLET_CONTEXT_TOO_LARGE
+ * @throws {RingletError} RINGLET_CONFLICT if the session's last write has siblings that it has not
+ * read, RINGLET_CONTEXT_TOO_LARGE
  */
 export function sessionContext(known: SessionKey, given: VersionVector): VersionVector {
   const context = joinVectors(given, known.seen);
@@ -275,7 +281,10 @@ export function sessionContext(known: SessionKey, given: VersionVector): Version
   return checked(context);
 }
 
-/** Concurrent requests can together add more entries than a record or a message has room for. */
+/**
+ * Rejects a version vector that concurrent requests have grown beyond what a record or message can
+ * hold.
+ */
 function checked(vector: VersionVector): VersionVector {
   if (vector.length <= VECTOR_COUNT_MAX) return vector;
   const problem = `The session has seen more than ${VECTOR_COUNT_MAX} writers of one key, which is more than a context can hold`;
@@ -288,7 +297,7 @@ function scopeOf({ ring }: Pick<SessionOptions, 'ring'>): KeyHash {
   return hashKey('session', ring.hashSeed);
 }
 
-/** The longest token that a session within its limits can have. */
+/** Returns the maximum length of the token of a session with these limits. */
 function tokenLengthMax({ limits }: SessionOptions): number {
   const vectorBytes = VECTOR_COUNT_MAX * VECTOR_ENTRY_BYTES_MAX;
   const keyBytes = limits.keyBytesMax + 2 * vectorBytes + KEY_EXTRA_BYTES_MAX;

@@ -1,10 +1,10 @@
 /**
- * Makes the writes of one client to the same key take effect in the order in which they were made. One
- * is under way at a time; the others wait.
+ * Serializes one client's writes to the same key, so that they are applied in the order of their
+ * calls. Only one write per key is in flight, and the others are queued.
  *
- * Invariant: a write waits as long as nodes answer those before it. If they get no answers, it fails
- * after its timeout. One timeout for all that are made at once would end the last ones, although
- * nothing is wrong.
+ * Invariant: a queued write keeps waiting while the writes ahead of it get responses, and fails
+ * after its timeout if they do not. If all timeouts started at the call, the last writes of a burst
+ * would fail on a healthy cluster.
  */
 
 import type { RecordKey } from '../../core/base/address.ts';
@@ -13,16 +13,16 @@ import type { Timing } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 
-/** The settings of a write that may have to wait. */
+/** The settings of a write that may be queued behind others. */
 export interface QueuedWrite {
-  /** Names the write in errors. */
+  /** The API method to name in error messages. */
   readonly operation: string;
-  /** Counts from the beginning of the write, or from the call if `countsWaiting`. */
+  /** The timeout, which starts when the write leaves the queue unless `countsWaiting` is set. */
   readonly timeoutMs: number;
-  /** @default false */
+  /** True if the timeout starts at the call. @default false */
   readonly countsWaiting?: boolean;
   readonly signal: AbortSignal | null;
-  /** Size of the value, which stays in memory until the write ends. */
+  /** The size of the value, which stays in memory until the write finishes. */
   readonly bytes: number;
 }
 
@@ -38,11 +38,11 @@ export class WriteQueue {
   }
 
   /**
-   * Makes a write when all earlier ones of its key have ended.
+   * Runs a write after all earlier writes to its key have finished.
    *
-   * @param write Gets the milliseconds that it has left.
-   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_ABORTED, RINGLET_TIMEOUT, all definite; and
-   * what `write` throws
+   * @param write Receives its remaining timeout in milliseconds.
+   * @throws {RingletError} RINGLET_OVERLOADED, RINGLET_ABORTED or RINGLET_TIMEOUT, which are all
+   * definite, and any error of `write`
    */
   run<Result>(
     key: RecordKey,
