@@ -86,7 +86,7 @@ const LISTEN_MS_MAX = 1000;
 const NAME_MS_MAX = 10_000;
 
 /** A process leaves each one that is to take over before it so much time to do so. */
-const HEIR_MS = 250;
+const SUCCESSOR_DELAY_MS = 250;
 
 /** A process that may not run the nodes waits for one that does, as long as for a request. */
 const HOST_MS_MAX = 5000;
@@ -489,7 +489,7 @@ class SharedDirectory implements ItemSource {
       items,
       openEvents: [],
       ended: client.closed,
-      yieldMs: () => client.replacementMs + client.heirsBefore * HEIR_MS,
+      yieldMs: () => client.replacementMs + client.successorRank * SUCCESSOR_DELAY_MS,
       close: async () => {
         endpoint.close();
         client.close();

@@ -65,7 +65,7 @@ export class ProcessClient implements CurrentHost {
   private waiting: ClientNotice[] = [];
   private takeNotice: ((notice: ClientNotice) => void) | null = null;
   /** How many other processes are to take over before this one. */
-  heirsBefore = 0;
+  successorRank = 0;
   /** How long all of them wait for a new process first. */
   replacementMs = 0;
   onNotification: (news: HostNotification) => void = () => {};
@@ -122,7 +122,7 @@ export class ProcessClient implements CurrentHost {
     });
     wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (news: HostNotification) => {
       if (news.type === 'view') Object.assign(this, news.view);
-      if (news.type === 'heirs') this.heirsBefore = news.count;
+      if (news.type === 'heirs') this.successorRank = news.count;
       if (news.type === 'leaving') this.replacementMs = news.replacementMs ?? 0;
       if (news.type === 'backup') this.onBackupProgress(news.progress);
       if (news.type === 'view' || news.type === 'heirs') {

@@ -30,7 +30,6 @@ import {
   checkForwardedCall,
   nonNegative,
 } from './call-validator.ts';
-import { Heirs } from './heirs.ts';
 import {
   FIRST_LINK_CHANNEL,
   HOST_CHANNEL,
@@ -40,6 +39,7 @@ import {
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
+import { Successors } from './successors.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
 /** The request to join is small, and a process has no other before it has joined. */
@@ -64,7 +64,7 @@ export class ProcessServer {
   private readonly wires = new Set<Wire>();
   /** Where those that have joined hear of the nodes. */
   private readonly news = new Map<Wire, MessageLink>();
-  private readonly heirs = new Heirs<Wire>();
+  private readonly successors = new Successors<Wire>();
   private isLeaving = false;
   private started = Promise.withResolvers<ThreadHost>();
   private endNews = () => {};
@@ -127,11 +127,11 @@ export class ProcessServer {
     return this.news.size;
   }
 
-  private rankHeirs(): void {
+  private rankSuccessors(): void {
     // Those that go now keep their places. Otherwise each one would be the first when it goes.
     if (this.isLeaving) return;
-    for (const [count, heir] of this.heirs.ranked().entries()) {
-      this.news.get(heir)!.postMessage({ type: 'heirs', count } satisfies HostNotification);
+    for (const [count, successor] of this.successors.ranked().entries()) {
+      this.news.get(successor)!.postMessage({ type: 'heirs', count } satisfies HostNotification);
     }
   }
 
@@ -164,8 +164,8 @@ export class ProcessServer {
         wire.frameBytesMax = FRAME_BYTES_MAX;
         wire.mayPack = readsPacked === true;
         this.news.set(wire, news);
-        if (mayHost) this.heirs.add(wire, openedMs);
-        this.rankHeirs();
+        if (mayHost) this.successors.add(wire, openedMs);
+        this.rankSuccessors();
         news.postMessage({ type: 'view', view: viewOf(started) } satisfies HostNotification);
         started.serveClient(new Relay(wire, items));
         return { takesBatches: true, readsPacked: true };
@@ -192,7 +192,7 @@ export class ProcessServer {
       calls.close();
       this.wires.delete(wire);
       this.news.delete(wire);
-      if (this.heirs.delete(wire)) this.rankHeirs();
+      if (this.successors.delete(wire)) this.rankSuccessors();
     });
   }
 
@@ -207,7 +207,7 @@ export class ProcessServer {
     const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
     this.broadcast({
       type: 'leaving',
-      replacementMs: isWorker ? this.heirs.replacementMs(own) : 0,
+      replacementMs: isWorker ? this.successors.replacementMs(own) : 0,
     });
     const endMs = nowMs + DRAIN_MS_MAX;
     while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);

@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Cluster } from '../../../lib/index.ts';
 import { findSocket } from '../../../workers/directory/socket-path.ts';
-import { Heirs } from '../../../workers/shared/heirs.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
+import { Successors } from '../../../workers/shared/successors.ts';
 import { askUntil, Seen, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
 import test from '../../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
@@ -33,16 +33,16 @@ test('heirs are ranked by their age, and keep their places while the nodes are c
     (await ProcessClient.join(fs.realpathSync(dataDir), WAIT_MS_MAX, { ageMs }))!;
   // After a move the processes come in any order.
   const [young, old, gone] = [await join(3_600_000), await join(7_200_000), await join(0)];
-  await askUntil(() => old.heirsBefore === 2);
+  await askUntil(() => old.successorRank === 2);
   gone.close();
-  await askUntil(() => old.heirsBefore === 1 && young.heirsBefore === 0);
+  await askUntil(() => old.successorRank === 1 && young.successorRank === 0);
   young.onNotification = ({ type }) => type === 'leaving' && young.close();
   await cluster.close();
   await old.closed;
-  t.like(old, { heirsBefore: 1, replacementMs: 0 });
+  t.like(old, { successorRank: 1, replacementMs: 0 });
 });
 
-test('an heir begins to wait for the younger ones when the nodes have been closed', async (t) => {
+test('an successor begins to wait for the younger ones when the nodes have been closed', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const oldest = await SharedProcess.start(t, { dataDir });
@@ -56,7 +56,7 @@ test('an heir begins to wait for the younger ones when the nodes have been close
   await t.notThrowsAsync(oldest.call((own) => own.map('m').get('k', { timeoutMs: 60_000 })));
 });
 
-test('an heir waits for younger ones no longer than its requests can', async (t) => {
+test('an successor waits for younger ones no longer than its requests can', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await Cluster.open({ ...sharedOptions, dataDir });
   const older = await SharedProcess.start(t, { dataDir });
@@ -80,15 +80,15 @@ test('an heir waits for younger ones no longer than its requests can', async (t)
 });
 
 test('heirs wait for the replacement of a worker only if it is needed and can come in time', (t) => {
-  const heirs = new Heirs<string>();
+  const successors = new Successors<string>();
   const host = { nowMs: 600_000, openedMs: 300, requestTimeoutMs: 5000 };
-  heirs.add('as old', 400);
-  heirs.add('of the last restart', 100_000);
-  t.is(heirs.replacementMs(host), 1600);
-  t.is(heirs.replacementMs({ ...host, openedMs: 2000 }), 2500);
-  t.is(heirs.replacementMs({ ...host, openedMs: 3000 }), 0);
-  heirs.add('new', 590_000);
-  t.is(heirs.replacementMs(host), 0);
+  successors.add('as old', 400);
+  successors.add('of the last restart', 100_000);
+  t.is(successors.replacementMs(host), 1600);
+  t.is(successors.replacementMs({ ...host, openedMs: 2000 }), 2500);
+  t.is(successors.replacementMs({ ...host, openedMs: 3000 }), 0);
+  successors.add('new', 590_000);
+  t.is(successors.replacementMs(host), 0);
 });
 
 test('a script that has taken over ends with its work, however much others ask of it', async (t) => {

@@ -17,25 +17,27 @@ interface LeavingHost {
   readonly requestTimeoutMs: number;
 }
 
-export class Heirs<Heir> {
+export class Successors<Successor> {
   /** When each of them opened the folder. The order of their connections changes with each move. */
-  private readonly openedMs = new Map<Heir, number>();
+  private readonly openedMs = new Map<Successor, number>();
 
-  add(heir: Heir, openedMs: number): void {
-    this.openedMs.set(heir, openedMs);
+  add(successor: Successor, openedMs: number): void {
+    this.openedMs.set(successor, openedMs);
   }
 
-  delete(heir: Heir): boolean {
-    return this.openedMs.delete(heir);
+  delete(successor: Successor): boolean {
+    return this.openedMs.delete(successor);
   }
 
   /** The youngest comes first. */
-  ranked(): Heir[] {
-    return [...this.openedMs].sort(([, one], [, other]) => other - one).map(([heir]) => heir);
+  ranked(): Successor[] {
+    return [...this.openedMs]
+      .sort(([, one], [, other]) => other - one)
+      .map(([successor]) => successor);
   }
 
   /**
-   * How long the heirs leave the folder to the replacement of a worker, which may start only after that has ended.
+   * How long the successors leave the folder to the replacement of a worker, which may start only after that has ended.
    * Requests wait meanwhile, so it is half of their time at most.
    *
    * @returns 0 if a new process is there already, or if none can come in time
