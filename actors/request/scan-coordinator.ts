@@ -39,6 +39,7 @@ import { refusalOfRequest } from '../../lib/core/protocol/refusals.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
+import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
 import {
   ask,
   countReply,
@@ -56,7 +57,6 @@ import {
   refusalReason,
   unaskedOwners,
 } from './request-services.ts';
-import { lacksWholeDisk } from './whole-disk.ts';
 
 interface ScanRequest {
   /** The id of the questions to the owners. It changes when the scan starts again. */
@@ -215,7 +215,8 @@ export class ScanCoordinator {
     ) {
       // A scan of a single copy promises nothing.
       const { disks } = this.shared.ring;
-      const isShort = tally.needed > 1 && lacksWholeDisk(disks, scan.owners, tally, scan.behind);
+      const isShort =
+        tally.needed > 1 && mayMissSoleReplicas(disks, scan.owners, tally, scan.behind);
       this.finish(context, scan, isShort ? 'quorum-unmet' : 'read');
     }
   }

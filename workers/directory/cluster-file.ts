@@ -13,7 +13,7 @@ import {
   encodeMembershipState,
 } from '../../lib/core/ring/membership-codec.ts';
 import { createMembers, createRing, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
-import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
+import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { StoreNote } from '../../lib/core/store/opening.ts';
 import { randomBytes } from '../system/random.ts';
 import { createPrivateFile, publishFile } from '../system/sync-files.ts';
@@ -81,7 +81,7 @@ interface ClusterHistory {
   readonly folders: readonly DirectoryInfo[];
   /** The one of {@link folders} that has this file. */
   readonly folderId: string | null;
-  readonly cover: CoverState;
+  readonly cover: RedundancyState;
 }
 
 const NO_HISTORY: ClusterHistory = {

@@ -18,7 +18,7 @@ import { diskOf, RingDisks } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import type { CoverState } from '../../lib/core/runtime/disk-cover.ts';
+import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
 import { tellsOfFileLimit } from '../store/store-errors.ts';
@@ -35,7 +35,7 @@ interface FirstStart {
   readonly addresses: readonly ActorAddress[];
   readonly ring: Ring;
   readonly replication: Pick<Replication, 'n' | 'w'>;
-  readonly cover: CoverState;
+  readonly cover: RedundancyState;
   /**
    * Starts a node.
    *
@@ -154,7 +154,7 @@ export function canHaveAllWrites(
   ring: Ring,
   { n, w }: Pick<Replication, 'n' | 'w'>,
   nodes: readonly ActorAddress[],
-  { alone }: CoverState,
+  { alone }: RedundancyState,
 ): boolean {
   const owning = ring.members.filter(({ weight }) => weight > 0);
   const hasDisks = RingDisks.of(owning) !== null;

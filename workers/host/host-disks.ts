@@ -13,7 +13,7 @@ import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
+import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { DiskReport, FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
 import { FIRST_DISK } from '../directory/directory-layout.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
@@ -166,7 +166,7 @@ export class HostDisks {
     const { redundancy, directory } = this.options;
     const { directories } = directory;
     this.updateRedundancy();
-    const disk = redundancy.excusable;
+    const disk = redundancy.excludableDisk;
     for (const [address, node, own] of this.members()) {
       if (!node.isExcluded || own === disk) continue;
       node.isExcluded = false;
@@ -177,13 +177,13 @@ export class HostDisks {
     await directories.saved(disk);
     const others = this.members().filter(([, , own]) => own !== disk);
     const isSaved = others.every(([, { id }]) => directories.hasRevision(id, revision));
-    if (isSaved && this.hasDisks && redundancy.excusable === disk) this.exclude(disk);
+    if (isSaved && this.hasDisks && redundancy.excludableDisk === disk) this.exclude(disk);
   }
 
   private updateRedundancy(): void {
     const { redundancy, directory } = this.options;
     const { directories } = directory;
-    redundancy.look(this.conditions(), Math.floor(hostTime.wallMs));
+    redundancy.update(this.conditions(), Math.floor(hostTime.wallMs));
     if (redundancy.state !== directories.cluster.cover)
       directories.changeIfPossible({ cover: redundancy.state });
     this.emitRedundancyChange();

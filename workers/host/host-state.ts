@@ -2,12 +2,11 @@
  * The state of a host: whether it is opening, open or closed, and what it knows about each of its
  * nodes, also of those that are down.
  */
-
 import type { HostMemory } from '../../lib/api/client/host-memory.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import type { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
+import type { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { FolderReport, HostEvent } from '../../lib/core/runtime/host.ts';
 import { directoryOfNode } from '../directory/cluster-search.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
@@ -21,7 +20,7 @@ export interface HostParts {
   readonly phase: HostPhase;
   readonly nodes: HostedNodes;
   readonly threads: ThreadFleet;
-  readonly redundancy: DiskCover;
+  readonly redundancy: DiskRedundancy;
   readonly onEvent: (event: HostEvent) => void;
 }
 
@@ -68,7 +67,7 @@ export interface HostedNode {
   startingLife: number;
   /** As the node has reported it last in its present life; `null` before its first start. */
   lastState: NodeState | null;
-  /** It is down, and clients leave it out of their quorums: see `lib/core/runtime/disk-cover.ts`. */
+  /** It is down, and clients leave it out of their quorums: see `lib/core/runtime/disk-redundancy.ts`. */
   isExcluded: boolean;
   /** Why the last attempt to start it failed; `null` if it did not. */
   startProblem: string | null;

@@ -31,7 +31,7 @@ import type { LinkCounters } from '../../lib/core/network/link.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import { createMembers, type RingMember } from '../../lib/core/ring/ring.ts';
-import { DiskCover } from '../../lib/core/runtime/disk-cover.ts';
+import { DiskRedundancy } from '../../lib/core/runtime/disk-redundancy.ts';
 import type {
   ClusterHost,
   DiskReport,
@@ -165,7 +165,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       ring: () => this.ring.latest.ring,
       down: () => this.supervisor.downNodes,
     });
-    const redundancy = new DiskCover(cluster.cover);
+    const redundancy = new DiskRedundancy(cluster.cover);
     const shared = { config, directory, phase, nodes, threads, redundancy, onEvent };
     this.supervisor = new NodeSupervisor({
       ...shared,

@@ -16,7 +16,7 @@ import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
-import type { NodeCondition } from '../../lib/core/runtime/disk-cover.ts';
+import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { StoreStats } from '../../lib/core/store/contract.ts';
 import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/core/store/opening.ts';

@@ -41,6 +41,7 @@ import { refusalOfRequest } from '../../../lib/core/protocol/refusals.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
+import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
 import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
@@ -52,7 +53,6 @@ import {
   repeatDelayMs,
   slotOf,
 } from '../request-services.ts';
-import { lacksWholeDisk } from '../whole-disk.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {
   addAnswer,
@@ -323,11 +323,11 @@ export class GetCoordinator {
     return isMet && !isSeen ? this.searchForSession(context, request, status) : status;
   }
 
-  /** See {@link lacksWholeDisk}. Only strict reads of a quorum promise to find every write. */
+  /** See {@link mayMissSoleReplicas}. Only strict reads of a quorum promise to find every write. */
   private mayMissWrites({ message, owners, core }: CoordinatedGet): boolean {
     const { disks } = this.shared.ring;
     if (disks === null || !message.isStrict || message.fanout === 'copy') return false;
-    return lacksWholeDisk(disks, owners, core.tally, core.behind);
+    return mayMissSoleReplicas(disks, owners, core.tally, core.behind);
   }
 
   /** Asks all owners, because nodes that answered have lost records. @returns `false` if none is left */

@@ -20,7 +20,7 @@
  * 3. A refusal that claims to be definite was decided before anything was stored or sent.
  * 4. If a copy is neither at its owner nor at a fallback in the end, anti-entropy has to bring it.
  * 5. An answered write goes on for a short time only, and takes no room from new requests.
- * 6. In a ring on several disks a write also waits for a second disk: see `disk-rule.ts`.
+ * 6. In a ring on several disks a write also waits for a second disk: see `second-disk.ts`.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { NOTHING } from '../../../lib/core/clock/version-vector.ts';
@@ -53,7 +53,6 @@ import {
   slotOf,
 } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
-import { FullNodes, secondDiskOf } from './disk-rule.ts';
 import { takeMadeWrite } from './made-write.ts';
 import {
   addAcknowledgement,
@@ -66,6 +65,7 @@ import {
   putStatus,
 } from './put-core.ts';
 import { type CopyBatches, PutTargets } from './put-targets.ts';
+import { FullNodes, secondDiskOf } from './second-disk.ts';
 
 /**
  * An owner may be silent for this many times the 95th percentile of recent answers, within the two

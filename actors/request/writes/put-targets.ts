@@ -16,8 +16,8 @@ import { ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import { nextFallback, nodeAt, type RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
-import { preferEmptyDisks } from './disk-rule.ts';
 import { hasStandInUnderWay, isSafe, ownerOf } from './put-core.ts';
+import { preferEmptyDisks } from './second-disk.ts';
 
 /** A record as it goes to other nodes. */
 interface SentRecord {

@@ -36,7 +36,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   log(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
-  const isExcused = cover.excusable === lost;
+  const isExcused = cover.excludableDisk === lost;
   sometimes('disks: one of two is gone for good', isExcused);
   for (const located of keys) {
     const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;

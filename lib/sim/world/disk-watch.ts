@@ -1,6 +1,6 @@
 /**
  * The part of a world's host that looks after the disks of a ring (`lib/core/ring/disks.ts`). It shows the
- * nodes to a {@link DiskCover}, and excuses the nodes of a disk when that allows it.
+ * nodes to a {@link DiskRedundancy}, and excuses the nodes of a disk when that allows it.
  *
  * The cover's state counts as saved at once, so it outlasts the process and the power.
  */
@@ -9,7 +9,7 @@ import type { NodeStatus } from '../../api/client/node-choice.ts';
 import type { ActorAddress } from '../../core/base/address.ts';
 import { diskOf } from '../../core/ring/disks.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { DiskCover, type NodeCondition } from '../../core/runtime/disk-cover.ts';
+import { DiskRedundancy, type NodeCondition } from '../../core/runtime/disk-redundancy.ts';
 
 interface DiskWatchOptions {
   readonly clock: { readonly nowMs: number };
@@ -32,7 +32,7 @@ const EXCUSE_MS = 2;
  */
 export class DiskWatch {
   /** Computes which disks can fail without data loss. */
-  readonly cover = new DiskCover({ alone: [] });
+  readonly cover = new DiskRedundancy({ alone: [] });
   /** The nodes that clients were told not to wait for. */
   readonly excused = new Set<ActorAddress>();
   private readonly options: DiskWatchOptions;
@@ -68,20 +68,21 @@ export class DiskWatch {
       const disk = diskOf(member);
       return disk === null ? [] : [{ address, disk, stats: statsOf(address) }];
     });
-    this.cover.look(this.nodes, clock.nowMs);
-    const { excusable } = this.cover;
+    this.cover.update(this.nodes, clock.nowMs);
+    const { excludableDisk } = this.cover;
     for (const node of [...this.excused]) {
-      if (statsOf(node) === null && excusable !== null && this.diskOf(node) === excusable) continue;
+      if (statsOf(node) === null && excludableDisk !== null && this.diskOf(node) === excludableDisk)
+        continue;
       this.excused.delete(node);
       onStatus(node, 'down');
     }
-    if (excusable !== null) schedule(clock.nowMs + EXCUSE_MS, () => this.excuse());
+    if (excludableDisk !== null) schedule(clock.nowMs + EXCUSE_MS, () => this.excuse());
   }
 
   private excuse(): void {
     const { statsOf, stop, onStatus } = this.options;
     for (const { address, disk } of this.nodes) {
-      if (disk !== this.cover.excusable || this.excused.has(address)) continue;
+      if (disk !== this.cover.excludableDisk || this.excused.has(address)) continue;
       const stats = statsOf(address);
       // A node that stops causes another look, which excuses it.
       if (stats?.isReadOnly === true) stop(address);

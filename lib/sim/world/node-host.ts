@@ -24,7 +24,7 @@ import { foundMembership, type MembershipRecord } from '../../core/ring/membersh
 import type { Ring } from '../../core/ring/ring.ts';
 import { RingCache } from '../../core/ring/ring-cache.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
-import type { NodeCondition } from '../../core/runtime/disk-cover.ts';
+import type { NodeCondition } from '../../core/runtime/disk-redundancy.ts';
 import { NodeCell } from '../../core/runtime/node-cell.ts';
 import { lossOf, type OpenReport } from '../../core/store/opening.ts';
 import { isDiskError } from '../disk/disk-failures.ts';

@@ -4,7 +4,7 @@ import type { Change } from '../loader.ts';
 import type { Mutant } from '../mutant.ts';
 
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
-const diskCover = 'lib/core/runtime/disk-cover.ts';
+const diskCover = 'lib/core/runtime/disk-redundancy.ts';
 
 /** Nodes a and c share a disk. Whole disks fail, and little else. */
 const twoDisks: Partial<Plan> = {
@@ -27,7 +27,7 @@ const twoDisks: Partial<Plan> = {
 };
 
 const readsWithoutWholeDisk: Change = {
-  file: 'actors/request/whole-disk.ts',
+  file: 'actors/request/excluded-disk-reads.ts',
   replace: 'if (disks?.count !== 2 || isWholeQuorum(tally, behind.length)) return false;',
   by: 'if (disks?.count !== 0) return false;',
 };
@@ -54,7 +54,7 @@ export const diskMutants: readonly Mutant[] = [
     changes: [
       {
         file: diskCover,
-        replace: 'return this.present.alone.some((other) => other.disk !== disk);',
+        replace: 'return this.current.alone.some((other) => other.disk !== disk);',
         by: 'return false;',
       },
     ],
@@ -68,8 +68,8 @@ export const diskMutants: readonly Mutant[] = [
     changes: [
       {
         file: diskCover,
-        replace: 'const covered = disks.filter((disk) => this.canLose(disk));',
-        by: 'const covered = disks.filter((disk) => !this.nodes.some((node) => node.disk === disk && takesWrites(node)));',
+        replace: 'const redundant = disks.filter((disk) => this.canLose(disk));',
+        by: 'const redundant = disks.filter((disk) => !this.nodes.some((node) => node.disk === disk && acceptsWrites(node)));',
       },
       // The other disk is mostly behind then, and reads of it alone would fail.
       readsWithoutWholeDisk,

@@ -3,7 +3,7 @@
  * without one of them. It has no clock and no files, so that the host of threads and the simulator's
  * decide alike.
  *
- * A write is on two disks as long as nodes of two take it (`actors/request/writes/disk-rule.ts`). With
+ * A write is on two disks as long as nodes of two take it (`actors/request/writes/second-disk.ts`). With
  * only two disks, one has most owners of a key, and no majority is left without it. So the host
  * *excuses* its nodes, and clients leave them out of their quorums.
  *
@@ -16,7 +16,7 @@
 import type { ActorAddress } from '../base/address.ts';
 
 /** Saved in `cluster.json`. Plain JSON. */
-export interface CoverState {
+export interface RedundancyState {
   /**
    * Disks that may alone hold acknowledged writes, each with the wall time since when. Empty: all is on
    * two disks.
@@ -42,23 +42,23 @@ export interface NodeCondition {
  * Nodes must have been whole for this long before their counters show all that is missing. A write
  * notes a copy as owed only when it ends, which may be this long after its answer.
  */
-export const WHOLE_MS_MIN = 3000;
+export const HEALTHY_MS_MIN = 3000;
 
-export class DiskCover {
-  private present: CoverState;
+export class DiskRedundancy {
+  private current: RedundancyState;
   private nodes: readonly NodeCondition[] = [];
   /** Since when all nodes take writes, lack nothing and hear each other; `null` if they do not. */
-  private wholeSinceMs: number | null = null;
+  private healthySinceMs: number | null = null;
   /** Nodes that were behind when they were last seen up, each with the wall time since when. */
   private readonly behind = new Map<ActorAddress, number>();
 
-  constructor(saved: CoverState) {
-    this.present = saved;
+  constructor(saved: RedundancyState) {
+    this.current = saved;
   }
 
   /** The same object as long as nothing has changed. */
-  get state(): CoverState {
-    return this.present;
+  get state(): RedundancyState {
+    return this.current;
   }
 
   /**
@@ -68,26 +68,27 @@ export class DiskCover {
    *
    * @param nodes The members of the ring in force.
    */
-  look(nodes: readonly NodeCondition[], wallMs: number): void {
+  update(nodes: readonly NodeCondition[], wallMs: number): void {
     const before = this.nodes;
     this.nodes = nodes;
-    this.noteBehind(wallMs);
+    this.trackBehind(wallMs);
     const added = disksOf(nodes)
-      .filter((disk) => this.canLose(disk) && isLeftAlone(disk, nodes, before))
+      .filter((disk) => this.canLose(disk) && mayHoldSoleReplicas(disk, nodes, before))
       .map((disk) => ({ disk, sinceMs: wallMs }));
-    if (added.length > 0) this.present = { alone: [...this.present.alone, ...added] };
+    if (added.length > 0) this.current = { alone: [...this.current.alone, ...added] };
 
-    if (disksOf(nodes).length < 2 || !nodes.every((node) => isWhole(node, nodes))) {
-      this.wholeSinceMs = null;
+    if (disksOf(nodes).length < 2 || !nodes.every((node) => isHealthy(node, nodes))) {
+      this.healthySinceMs = null;
       return;
     }
     // The wall clock may have been set back.
-    this.wholeSinceMs = Math.min(this.wholeSinceMs ?? wallMs, wallMs);
-    const isEven = wallMs - this.wholeSinceMs >= WHOLE_MS_MIN && nodes.every(owesNothing);
-    if (isEven && this.present.alone.length > 0) this.present = { alone: [] };
+    this.healthySinceMs = Math.min(this.healthySinceMs ?? wallMs, wallMs);
+    const isRedundant =
+      wallMs - this.healthySinceMs >= HEALTHY_MS_MIN && nodes.every(hasNoPendingRepair);
+    if (isRedundant && this.current.alone.length > 0) this.current = { alone: [] };
   }
 
-  private noteBehind(wallMs: number): void {
+  private trackBehind(wallMs: number): void {
     const earlier = new Map(this.behind);
     this.behind.clear();
     for (const node of this.nodes) {
@@ -116,37 +117,37 @@ export class DiskCover {
    * The host first saves {@link state} durably on the other disk, stops this disk's read-only nodes, and
    * only then tells clients `excused`. When this changes, it tells them `down` again.
    */
-  get excusable(): string | null {
+  get excludableDisk(): string | null {
     const disks = disksOf(this.nodes);
-    const covered = disks.filter((disk) => this.canLose(disk));
-    if (disks.length !== 2 || covered.length !== 1) return null;
-    const own = this.nodes.filter(({ disk }) => disk === covered[0]);
-    const writing = own.filter(takesWrites);
-    return writing.length < own.length && writing.every(isBehind) ? covered[0]! : null;
+    const redundant = disks.filter((disk) => this.canLose(disk));
+    if (disks.length !== 2 || redundant.length !== 1) return null;
+    const own = this.nodes.filter(({ disk }) => disk === redundant[0]);
+    const writing = own.filter(acceptsWrites);
+    return writing.length < own.length && writing.every(isBehind) ? redundant[0]! : null;
   }
 
   /** A node of this disk that starts now must start as behind. */
   mustCatchUp(disk: string): boolean {
-    return this.present.alone.some((other) => other.disk !== disk);
+    return this.current.alone.some((other) => other.disk !== disk);
   }
 
   /** True if nothing acknowledged is lost with all nodes of this disk. */
   canLose(disk: string): boolean {
-    return this.present.alone.every((other) => other.disk !== disk);
+    return this.current.alone.every((other) => other.disk !== disk);
   }
 }
 
 /** True if no other disk is sure to have what this one has acknowledged. */
-function isLeftAlone(
+function mayHoldSoleReplicas(
   disk: string,
   nodes: readonly NodeCondition[],
   before: readonly NodeCondition[],
 ): boolean {
   const own = nodes.filter((node) => node.disk === disk);
-  const isWriting = own.some(takesWrites);
-  const wasWriting = before.some((node) => node.disk === disk && takesWrites(node));
+  const isWriting = own.some(acceptsWrites);
+  const wasWriting = before.some((node) => node.disk === disk && acceptsWrites(node));
   const mayLack = (node: NodeCondition): boolean => {
-    if (isWriting) return !isWhole(node, own);
+    if (isWriting) return !isHealthy(node, own);
     // The host hears at once of a node that stops, but of one that refuses writes only by this look.
     return isBehind(node) || (wasWriting && node.stats?.isReadOnly === true);
   };
@@ -156,12 +157,14 @@ function isLeftAlone(
 }
 
 /** True if a node has lost nothing, and takes the copies that these nodes have for it. */
-function isWhole(node: NodeCondition, senders: readonly NodeCondition[]): boolean {
-  const isGivenUp = senders.some(({ stats }) => stats?.downPeers.includes(node.address) === true);
-  return takesWrites(node) && !isBehind(node) && !isGivenUp;
+function isHealthy(node: NodeCondition, senders: readonly NodeCondition[]): boolean {
+  const isSeenAsDown = senders.some(
+    ({ stats }) => stats?.downPeers.includes(node.address) === true,
+  );
+  return acceptsWrites(node) && !isBehind(node) && !isSeenAsDown;
 }
 
-function takesWrites({ stats }: NodeCondition): boolean {
+function acceptsWrites({ stats }: NodeCondition): boolean {
   return stats !== null && !stats.isReadOnly;
 }
 
@@ -169,7 +172,7 @@ function isBehind({ stats }: NodeCondition): boolean {
   return stats !== null && stats.behindCount > 0;
 }
 
-function owesNothing({ stats }: NodeCondition): boolean {
+function hasNoPendingRepair({ stats }: NodeCondition): boolean {
   return stats !== null && stats.owedCount === 0 && stats.hintCount === 0;
 }
 

@@ -3,7 +3,7 @@
  * another disk than the coordinator's has synced it, as long as one can take it. A greater W would not
  * do: it would stop all writes while a disk is away.
  *
- * Invariant: a write ends on one disk only if the host can know that (`lib/core/runtime/disk-cover.ts`).
+ * Invariant: a write ends on one disk only if the host can know that (`lib/core/runtime/disk-redundancy.ts`).
  * Each owner on another disk is then away, or has been full for as long. An owner that is merely silent
  * or overloaded is waited for.
  */

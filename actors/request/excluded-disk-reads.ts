@@ -1,6 +1,6 @@
 /**
  * Reads in a ring on two disks, while the nodes of one catch up. The host may have excused them
- * (`lib/core/runtime/disk-cover.ts`), and then writes were acknowledged by the other disk alone. Unlike a
+ * (`lib/core/runtime/disk-redundancy.ts`), and then writes were acknowledged by the other disk alone. Unlike a
  * loss, this breaks no promise only if a read fails when it cannot reach that disk.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -13,7 +13,7 @@ import { isWholeQuorum, ReplyState, type Tally } from './quorum.ts';
  *
  * @param behind The slots of the nodes that have said that they are behind.
  */
-export function lacksWholeDisk(
+export function mayMissSoleReplicas(
   disks: RingDisks | null,
   owners: readonly ActorAddress[],
   tally: Tally,

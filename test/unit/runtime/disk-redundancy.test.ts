@@ -2,10 +2,10 @@
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import {
-  DiskCover,
+  DiskRedundancy,
+  HEALTHY_MS_MIN,
   type NodeCondition,
-  WHOLE_MS_MIN,
-} from '../../../lib/core/runtime/disk-cover.ts';
+} from '../../../lib/core/runtime/disk-redundancy.ts';
 
 type Change = Partial<NonNullable<NodeCondition['stats']>> | null;
 
@@ -21,15 +21,15 @@ function nodesOf(changes: readonly Change[], disks = 'xyx'): NodeCondition[] {
 }
 
 /** A cover that has seen whole nodes, and then these, a second apart. */
-function coverAfter(...looks: readonly (readonly Change[])[]): DiskCover {
-  const cover = new DiskCover({ alone: [] });
+function coverAfter(...looks: readonly (readonly Change[])[]): DiskRedundancy {
+  const cover = new DiskRedundancy({ alone: [] });
   for (const [index, changes] of [[{}, {}, {}], ...looks].entries()) {
-    cover.look(nodesOf(changes), 1000 * index);
+    cover.update(nodesOf(changes), 1000 * index);
   }
   return cover;
 }
 
-function aloneOf({ state }: DiskCover): string {
+function aloneOf({ state }: DiskRedundancy): string {
   return state.alone.map(({ disk }) => disk).join('');
 }
 
@@ -44,24 +44,24 @@ test('a disk is alone once a node of the other is down, read-only, behind or tak
 
 test('a disk whose nodes die one after the other is excused after the last', (t) => {
   const first = [null, { owedCount: 3 }, { owedCount: 3, downPeers: [nodeAddress(0)] }];
-  t.is(coverAfter(first).excusable, null);
+  t.is(coverAfter(first).excludableDisk, null);
   const cover = coverAfter(first, [null, {}, null]);
-  t.is(cover.excusable, 'x');
+  t.is(cover.excludableDisk, 'x');
   t.deepEqual([cover.canLose('x'), cover.canLose('y')], [true, false]);
-  const reopened = new DiskCover(cover.state);
+  const reopened = new DiskRedundancy(cover.state);
   t.deepEqual([reopened.mustCatchUp('x'), reopened.mustCatchUp('y')], [true, false]);
 });
 
 test('a disk that may alone have writes is not excused', (t) => {
-  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excusable, null);
-  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excusable, null);
-  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excusable, null);
+  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excludableDisk, null);
+  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excludableDisk, null);
+  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excludableDisk, null);
 });
 
 test('of three disks, a node catches up until it is seen up and whole', (t) => {
-  const cover = new DiskCover({ alone: [] });
+  const cover = new DiskRedundancy({ alone: [] });
   const after = (change: Change, wallMs: number, disks = 'xyz') => {
-    cover.look(nodesOf([{}, change, {}], disks), wallMs);
+    cover.update(nodesOf([{}, change, {}], disks), wallMs);
     return cover.catchingUp;
   };
   const since2 = { address: nodeAddress(1), sinceMs: 2 };
@@ -72,31 +72,31 @@ test('of three disks, a node catches up until it is seen up and whole', (t) => {
 
 test('nodes that stop together leave no disk alone', (t) => {
   t.is(aloneOf(coverAfter([null, null, null])), '');
-  t.is(coverAfter([null, null, null], [null, {}, null]).excusable, 'x');
+  t.is(coverAfter([null, null, null], [null, {}, null]).excludableDisk, 'x');
 });
 
 test('a node stays excused while the others of its disk wait for it to catch up', (t) => {
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excusable, 'x');
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excusable, null);
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excludableDisk, 'x');
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excludableDisk, null);
 });
 
 test('a disk is alone until the other has all it missed', (t) => {
   const cover = coverAfter([{}, null, {}]);
   const { state } = cover;
-  cover.look(nodesOf([{}, BEHIND, {}]), 10_000);
-  cover.look(nodesOf([{}, {}, {}]), 20_000);
-  cover.look(nodesOf([{ owedCount: 1 }, {}, {}]), 20_000 + WHOLE_MS_MIN);
-  cover.look(nodesOf([{}, {}, { hintCount: 1 }]), 21_000 + WHOLE_MS_MIN);
+  cover.update(nodesOf([{}, BEHIND, {}]), 10_000);
+  cover.update(nodesOf([{}, {}, {}]), 20_000);
+  cover.update(nodesOf([{ owedCount: 1 }, {}, {}]), 20_000 + HEALTHY_MS_MIN);
+  cover.update(nodesOf([{}, {}, { hintCount: 1 }]), 21_000 + HEALTHY_MS_MIN);
   t.is(cover.state, state);
-  cover.look(nodesOf([{}, {}, {}]), 22_000 + WHOLE_MS_MIN);
+  cover.update(nodesOf([{}, {}, {}]), 22_000 + HEALTHY_MS_MIN);
   t.is(aloneOf(cover), '');
 });
 
 test('of three disks none is alone while two are whole, and none is excused', (t) => {
-  const cover = new DiskCover({ alone: [] });
-  cover.look(nodesOf([{}, {}, null], 'xyz'), 0);
+  const cover = new DiskRedundancy({ alone: [] });
+  cover.update(nodesOf([{}, {}, null], 'xyz'), 0);
   t.is(aloneOf(cover), '');
-  cover.look(nodesOf([{}, null, null], 'xyz'), 1000);
+  cover.update(nodesOf([{}, null, null], 'xyz'), 1000);
   t.is(aloneOf(cover), 'x');
-  t.is(cover.excusable, null);
+  t.is(cover.excludableDisk, null);
 });
