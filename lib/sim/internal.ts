@@ -1,13 +1,14 @@
 /**
- * An inner entry, which the package does not export: what `ringlet sim`, the story page and the experiments of the paper
- * need of the simulator and of the protocol, and no application does. Nothing here is promised to stay.
+ * An internal entry point that the package does not export. It exposes the simulator and protocol
+ * internals that `ringlet sim`, the web UI's timeline page and the paper's experiments need. It has
+ * no stability guarantee.
  *
- * Applications that simulate clusters have `lib/simulator.ts`.
+ * Applications use `lib/simulator.ts` instead.
  */
 
-// Functions that describe messages and records in words.
+// These protocol and ring internals are used to describe messages and records.
 export { decodeHint } from '../../actors/replica/hint-table.ts';
-// The parts of a cluster that the experiments measure alone.
+// The paper's experiments use these components to measure them in isolation.
 export type { ClientWrite, RequestSettings } from '../api/client/client.ts';
 export {
   decodeVersionSet,
@@ -43,9 +44,9 @@ export { stewardOf } from '../core/ring/steward.ts';
 export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
 export { CORRUPT, type StoredRecord } from '../core/store/contract.ts';
 export type { Write, WriteOutcome } from './checkers/oracle.ts';
-// Simulated hosts, and what can be watched in them.
+// These types and functions give access to a simulated world and its events.
 export type { CommittedPut } from './disk/disk-file.ts';
-// Seeds, their plans and their runs.
+// These functions turn seeds into plans and run them.
 export {
   type PlanChanges,
   parseChanges,

@@ -1,6 +1,6 @@
 /**
- * The faults of `simulate`: the user decides what the cluster is like, and the seed decides what
- * goes wrong in it.
+ * Random fault injection for `simulate`. The user configures the cluster, and the seed determines
+ * which faults the nemesis injects into it.
  */
 import type { PartitionId } from '../core/base/address.ts';
 import { Prng } from '../core/base/prng.ts';
@@ -13,19 +13,19 @@ import type { FaultSource } from './recorded-world.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
 interface RandomFaultsOptions {
-  /** Decides which faults there are, and how many. */
+  /** The plan that sets the kinds and the rate of faults. */
   readonly plan: Plan;
-  /** The settings of links without faults. */
+  /** The link settings that apply in the absence of faults. */
   readonly links: Partial<LinkSettings>;
-  /** Called when faults have taken more copies of a partition than its promises can survive. */
+  /** Called when faults have destroyed more replicas of a partition than its quorums tolerate. */
   readonly onModelExceeded: (partition: PartitionId) => void;
-  /** Called when a node opened another node's store, or refused its own. */
+  /** Called if a node opens another node's store or wrongly rejects its own. */
   readonly onWrongOpen: (message: string) => void;
-  /** Called when the world has been made. */
+  /** Called once the world and its fault model have been created. */
   readonly onWorld: (world: World, model: FaultModel) => void;
 }
 
-/** Virtual milliseconds between two looks whether a change of the ring was confirmed. */
+/** The interval for retrying unconfirmed membership changes, in milliseconds of virtual time. */
 const RING_POLL_MS = 40;
 
 export class RandomFaults implements FaultSource {
@@ -43,7 +43,7 @@ export class RandomFaults implements FaultSource {
     };
   }
 
-  /** By kind, how often a fault really happened. */
+  /** The number of faults of each kind that were actually injected. */
   get counts(): ReadonlyMap<FaultKind, number> {
     return this.nemesis?.counts ?? new Map();
   }
@@ -74,8 +74,8 @@ export class RandomFaults implements FaultSource {
   }
 
   /**
-   * Asks for the last changes of the ring until a member confirms them. Otherwise a node that is gone for
-   * good could stay a member, and the others would wait for it.
+   * Retries pending membership changes until a member confirms them. Otherwise, a destroyed node
+   * could remain a member, and the others would keep waiting for it.
    */
   private finishRing(): void {
     const { world, nemesis } = this;
@@ -86,8 +86,8 @@ export class RandomFaults implements FaultSource {
 }
 
 /**
- * A user's buckets are not known in advance, and any of them may use fallbacks. So all nodes may
- * hold copies.
+ * Describes the replication of every partition for the fault model. The user's buckets are not
+ * known in advance and may use sloppy quorums, so any node may hold a replica.
  */
 function partitionReplicasOf({ ring, nodes }: World, { w, dw = w }: Plan) {
   const replicas = new Map<PartitionId, PartitionReplicas>();

@@ -1,13 +1,12 @@
 /**
- * A client of a simulated cluster, whose requests are promises and are recorded for forks. The
- * record has bytes and numbers, and no function of the application, so a replay runs none of the
- * application's code.
+ * A promise-based client of a simulated cluster that records its requests, so that forks can replay
+ * them. The recording contains only bytes and numbers, so a replay never runs application code.
  *
  * Invariants:
- * 1. A caller belongs to the world in which it has made its request. When the request is replayed in
- *    a fork it runs there too, and its end is told to nobody.
- * 2. Callers go on between two steps of the world. What they do in the middle of one, a fork could not
- *    do at the same place.
+ * 1. A caller receives a result only from the world in which it made the request. A fork replays
+ *    the request and discards the result.
+ * 2. Callers resume only between two steps of the world, because a fork could not replay an action
+ *    in the middle of a step.
  */
 
 import type {
@@ -24,7 +23,7 @@ import type { Ring } from '../core/ring/ring.ts';
 import type { ActionTarget, RecordedWorld } from './recorded-world.ts';
 import type { RequestChecker, TrackedRequest } from './request-checker.ts';
 
-/** Begins a request at a client. */
+/** Starts a request on the given client. */
 type Start<Result> = (
   client: Client,
   signal: AbortSignal | null,
@@ -32,21 +31,23 @@ type Start<Result> = (
   onFailed: (error: RingletError) => void,
 ) => void;
 
-/** Begins a request in one of the worlds. */
+/** Starts a request in the given world, which is either the original or a fork. */
 type StartAt = (target: ActionTarget, signal: AbortSignal | null, onEnd: () => void) => void;
 
 interface RecordedClientOptions {
   readonly recorded: RecordedWorld;
-  /** The number of the world's client, from 0. */
+  /** The zero-based index of the world's client that sends the requests. */
   readonly index: number;
-  /** The option of the bucket that makes the requests. */
+  /** True if the bucket that makes the requests uses last-writer-wins. */
   readonly lastWriterWins: boolean;
-  /** Called when a request has ended, so that its caller can go on. */
+  /** Called when a request completes, so that the simulation pauses and lets the caller resume. */
   readonly onEnded: () => void;
   readonly requestChecker: RequestChecker | null;
 }
 
-/** A client whose requests are recorded. Its members work as those of a {@link Client}. */
+/**
+ * A client that records its requests for replay. Its methods behave like those of {@link Client}.
+ */
 export class RecordedClient {
   private readonly recorded: RecordedWorld;
   private readonly index: number;
@@ -84,7 +85,7 @@ export class RecordedClient {
   readonly put: Client['put'] = (...args) =>
     new Promise((resolve, reject) => void this.startPut(...args, resolve, reject));
 
-  /** As {@link Client.startPut}, but the id of the request is not known. */
+  /** Works like {@link Client.startPut}, but does not return the request ID. */
   readonly startPut: Client['startPut'] = (partition, key, write, settings, onDone, onFailed) => {
     const { requestChecker } = this.options;
     const tracked = requestChecker?.beginPut(this.index, partition, key, write, settings);
@@ -143,8 +144,8 @@ export class RecordedClient {
   }
 
   /**
-   * An abort must be replayed at the same instant too. So it is recorded as an action, and each
-   * world has a signal of its own.
+   * Starts a request that can be aborted. A fork must replay the abort at the same instant, so the
+   * abort is recorded as an action, and each world gets its own signal.
    */
   private startWithSignal(signal: AbortSignal, startAt: StartAt): void {
     const { recorded } = this;

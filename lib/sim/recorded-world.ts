@@ -1,10 +1,10 @@
 /**
- * A world with a record of everything that was done to it from outside, and when. That is how a
- * simulated cluster is forked: a new world with the same options has the same done to it at the
- * same instants, and so comes to the same state.
+ * Record and replay for a world. Every external action is logged with the step and time at which it
+ * occurred. To fork a simulated cluster, a new world with the same options replays these actions at
+ * the same instants, and so reaches the same state.
  *
- * Invariant: as long as the world is changed only through {@link RecordedWorld.act}, a replay has
- * the same fingerprint.
+ * Invariant: if the world is changed only through {@link RecordedWorld.act}, a replay has the same
+ * fingerprint.
  */
 import { assert } from '../core/base/assert.ts';
 import { Prng } from '../core/base/prng.ts';
@@ -12,43 +12,48 @@ import { RingletError } from '../core/errors.ts';
 import type { DiskImage } from './disk/disk.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
-/** Faults that come by themselves. Each world, and so each fork, has a source of its own. */
+/** A source of automatically injected faults. Each world, including each fork, has its own. */
 export interface FaultSource {
-  /** Must be given to the world. */
+  /** The observer that must be registered with the world. */
   readonly observer: WorldObserver;
-  /** Called once, when the world has been made. */
+  /** Connects the source to its world. It is called once, after the world is created. */
   attach(world: World): void;
   start(): void;
-  /** Ends all its faults. */
+  /** Stops injecting faults and heals those that are active. */
   heal(): void;
 }
 
 /**
- * A world, and what earlier actions have left for later ones, such as an image of a disk that is
- * put back later.
+ * A world, plus the state that recorded actions share, such as a disk snapshot that a later action
+ * restores.
  */
 export interface ActionTarget {
   readonly world: World;
-  /** Decides what is random in an action, such as which record is damaged. */
+  /** The source of random choices in actions, such as which record to corrupt. */
   readonly random: Prng;
-  /** Images of disks. The keys are the same objects in all worlds. */
+  /**
+   * The disk snapshots of this world. A world and its forks use the same handle objects as keys.
+   */
   readonly images: Map<object, DiskImage>;
-  /** Controllers that abort requests. The keys are the same objects in all worlds. */
+  /**
+   * The abort controllers of this world's requests. A world and its forks use the same handle
+   * objects as keys.
+   */
   readonly aborts: Map<object, AbortController>;
   readonly faults: FaultSource | null;
 }
 
 /**
- * A change to a world. It is called again for each fork, so it must take everything that belongs to
- * the world from its target.
+ * An external change to a world. It is replayed in each fork, so it must access all world state
+ * through its target.
  */
 type Action<Result> = (target: ActionTarget) => Result;
 
-/** Where in a run an action came: after a step, and at a time. */
+/** The step and virtual time at which an action occurred. */
 interface Instant {
   readonly step: number;
   readonly timeMs: number;
-  /** The world had nothing left to do at that time. */
+  /** True if the world had no more work due at that virtual time. */
   readonly isComplete: boolean;
 }
 
@@ -57,7 +62,10 @@ interface LoggedAction {
   readonly action: Action<unknown>;
 }
 
-/** More actions take too much memory: then the world cannot be forked. */
+/**
+ * The maximum number of recorded actions, which bounds memory use. A world that exceeds it cannot
+ * be forked.
+ */
 const ENTRY_COUNT_MAX = 1_000_000;
 
 /**
@@ -74,7 +82,7 @@ export class RecordedWorld {
 
   /**
    * @param onActed Called after each action.
-   * @param isEndless Actions are not recorded, and the world cannot be forked.
+   * @param isEndless If true, actions are not recorded, and the world cannot be forked.
    */
   constructor(world: World, faults: FaultSource | null, onActed: () => void, isEndless = false) {
     this.entryCountMax = isEndless ? 0 : ENTRY_COUNT_MAX;

@@ -1,6 +1,6 @@
 /**
- * Makes all replicas agree at once, for checks that judge what a cluster comes to. Nodes get there
- * by themselves, but slowly (Dynamo §4.6, §4.7).
+ * Forces all replicas to converge through read repair, before a check of the final state. Hinted
+ * handoff and anti-entropy would achieve the same, but slowly (Dynamo §4.6, §4.7).
  */
 import { inParallel } from '../core/base/parallel.ts';
 import { RingletError } from '../core/errors.ts';
@@ -15,16 +15,15 @@ import {
 import type { World } from './world/world.ts';
 
 const READ_MS_MAX = 10_000;
-/** Reads at the same time. */
+/** The maximum number of concurrent repair reads. */
 const READ_COUNT_MAX = 256;
-/** Pause between two rounds: nodes deliver their hints meanwhile. */
+/** The delay between two rounds of reads, during which nodes deliver their hints. */
 const PAUSE_MS = 500;
 const ROUND_COUNT_MAX = 200;
 
 /**
- * Reads each key whose copies differ at all its replicas, so that read repair makes them equal,
- * until none differs and no hint is left that can be delivered.
- *
+ * Reads every diverged key from all of its replicas, which triggers read repair. It repeats this
+ * until all replicas are identical and no deliverable hint remains.
  * @throws {RingletError} RINGLET_TIMEOUT if replicas still differ after {@link ROUND_COUNT_MAX}
  * rounds
  */
@@ -37,8 +36,7 @@ export async function repairReplicas(
   const read = async ({ key, partition, n }: StoredKey): Promise<void> => {
     const replication = { n, r: 1, w: 1, pr: 0, pw: 0, strict: true };
     const settings = { replication, timeoutMs: READ_MS_MAX, signal: null, required: [] };
-    // A read may fail, because too few replicas are sound or up. Then the key still differs in the
-    // next round.
+    // A read can fail if too few replicas are up and intact. The next round then retries the key.
     await client.get(partition, key, 'all', settings).catch((error: unknown) => {
       cause = error;
     });

@@ -1,13 +1,13 @@
 /**
- * Lets the oracle judge a user's workload. It notes every request as it passes the client: what a
- * read saw, and what a write claims to have seen.
+ * Connects a user's workload to the oracle. It intercepts every request at the client, and records
+ * what each read returned and which context each write passed.
  *
- * The oracle wants to know what a writer had really read, and a workload does not tell. So each
- * answer is remembered by the vector of its context. When a write comes with that vector, its
- * writer had read that answer.
+ * The oracle needs to know what a writer actually read, which a user's workload does not report.
+ * The checker therefore remembers each response under the version vector of its context. A later
+ * write with that vector is assumed to have read that response.
  *
- * Invariant: promises that rest on surviving copies are checked only where the fault model covers
- * them: for keys with the cluster's N and at least its W.
+ * Invariant: guarantees that depend on surviving replicas are checked only where the fault model
+ * applies, which is for keys with the cluster's N and at least its W.
  */
 
 import type {
@@ -28,7 +28,9 @@ import { Oracle, type Write } from './checkers/oracle.ts';
 import type { FaultModel } from './faults/fault-model.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
-/** A promise that was broken. */
+/**
+ * A violation that the oracle found in a user's workload, with the step and time of its detection.
+ */
 interface RequestViolation {
   readonly checker: string;
   readonly message: string;
@@ -37,40 +39,46 @@ interface RequestViolation {
   readonly story: readonly string[];
 }
 
-/** Callbacks for the end of a request. */
+/** The callbacks that report a request's outcome to the oracle. */
 export interface TrackedRequest<Result> {
   onDone(result: Result): void;
   onFailed(error: RingletError): void;
 }
 
 interface TrackedWrite extends TrackedRequest<ClientPutResult> {
-  /** Call this when the request has been sent. Nodes know it by this id. */
+  /**
+   * Records the client and request ID under which nodes will see the write. Call it once the
+   * request is sent.
+   */
   onSent(client: ActorAddress, requestId: RequestId): void;
 }
 
 interface TrackedKey {
   readonly key: RecordKey;
   readonly partition: PartitionId;
-  /** N of its requests. */
+  /** The replication factor of the key's requests. */
   readonly n: number;
-  /** The smallest write quorum so far. */
+  /** The smallest write quorum that any write to the key has used. */
   w: number;
-  /** All writes so far were strict, so none could use fallbacks. */
+  /** True if all writes to the key have used strict quorums, so none relied on fallback nodes. */
   isStrict: boolean;
-  /** By context vector, the writes that were read with it. The oldest are dropped first. */
+  /**
+   * The writes that were returned with each context, by version vector. The oldest entries are
+   * evicted first.
+   */
   readonly contexts: Map<string, readonly Write[]>;
 }
 
 /**
- * Contexts that are remembered of each key. A write with an older one cannot be judged, so its key
- * is waived.
+ * The number of contexts that are remembered per key. A write with an evicted context cannot be
+ * checked, so the key's durability checks are waived.
  */
 const CONTEXT_COUNT_MAX = 10_000;
 
 export class RequestChecker {
   /** The violations that the oracle found, in order. */
   readonly violations: RequestViolation[] = [];
-  /** Must be given to the world. */
+  /** The observer that must be registered with the world. */
   readonly observer: WorldObserver;
   private readonly oracle: Oracle;
   private readonly dots: DotBinder;
@@ -96,7 +104,10 @@ export class RequestChecker {
     };
   }
 
-  /** Must be called before the first request. @param model Knows which copies are hurt */
+  /**
+   * Connects the checker to a world. Call it before the first request.
+   * @param model The fault model, which tracks the degraded replicas.
+   */
   attach(world: World, model: FaultModel): void {
     this.world = world;
     this.model = model;
@@ -105,7 +116,8 @@ export class RequestChecker {
   }
 
   /**
-   * Call this when faults have taken more copies of a partition than its promises can survive.
+   * Waives the durability checks for a partition that has lost more replicas than its quorums
+   * tolerate.
    */
   onModelExceeded(partition: PartitionId): void {
     for (const tracked of this.keys.values()) {
@@ -114,7 +126,7 @@ export class RequestChecker {
     }
   }
 
-  /** A read begins. */
+  /** Records the start of a read, and returns the callbacks for its outcome. */
   beginGet(
     session: number,
     partition: PartitionId,
@@ -127,7 +139,7 @@ export class RequestChecker {
     const read = this.oracle.beginRead(key, isRegular, this.nowMs, session);
     return {
       onDone: ({ record }) => {
-        // A read is promised nothing if a copy was hurt while it was under way.
+        // A read loses its quorum guarantee if a replica was degraded while it was in flight.
         const isStill = isRegular && this.isRegular(tracked, replication);
         const checked = isStill ? read : this.oracle.beginRead(key, false, read.beganMs, session);
         const set = record === null ? null : decodeVersionSet(record);
@@ -138,7 +150,7 @@ export class RequestChecker {
     };
   }
 
-  /** A write begins. */
+  /** Records the start of a write, and returns the callbacks for its outcome. */
   beginPut(
     session: number,
     partition: PartitionId,
@@ -204,7 +216,8 @@ export class RequestChecker {
   }
 
   /**
-   * Judges what all copies hold together. Call this when all is healed and nothing is under way.
+   * Checks the merged replicas of every key. Call it after all faults are healed and no request is
+   * in flight.
    */
   checkAtRest(): void {
     const { world } = this;

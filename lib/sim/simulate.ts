@@ -1,11 +1,10 @@
 /**
- * Runs a user's workload and check over many seeds. Each seed gives a cluster of its own, in which
- * faults happen while the workload runs. Then all faults end, replicas are made to agree, and the
- * check decides whether the final state is right.
+ * Implements `simulate`, which runs a user's workload and check over many seeds. Each seed gets a
+ * new cluster, into which faults are injected while the workload runs. The faults are then healed,
+ * the replicas are repaired, and the check verifies the final state.
  *
- * Invariant: the run of a seed depends only on the options, if the workload and the check keep to
- * two rules. They wait for nothing but the cluster, and take random numbers only from the scope
- * that they are given.
+ * Invariant: the run of a seed depends only on the options, provided that the workload and the
+ * check wait only for the cluster and take random numbers only from their scope.
  */
 
 import type { Bucket } from '../api/bucket/bucket.ts';
@@ -157,14 +156,17 @@ export interface SimulateReport {
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>;
 }
 
-/** The settings of links without faults. They are a little slow, so that requests overlap. */
+/** The default link settings. They add a little latency, so that requests overlap. */
 const defaultLinks: Partial<LinkSettings> = Object.freeze({
   latencyMs: 0.5,
   jitterMs: 1,
   jitterDistribution: 'exponential',
 });
 
-/** Lines of a stack that are shown: enough to see where in the workload or the check it was. */
+/**
+ * The number of stack trace lines to print, which is enough to locate an error in the workload or
+ * check.
+ */
 const STACK_LINE_COUNT = 4;
 
 const SEED_COUNT_MAX = 1_000_000_000;
@@ -230,8 +232,8 @@ export async function simulate<Result = void>(
 }
 
 /**
- * Runs a seed that failed once more, without trace and observer, to see whether it fails in the
- * same way.
+ * Reruns a failed seed without the trace and the observer, to determine whether the failure is
+ * reproducible.
  */
 async function confirm<Result>(
   options: SimulateOptions<Result>,
@@ -264,7 +266,9 @@ export function describeFailure(failure: SimulateFailure): string {
   return lines.join('\n');
 }
 
-/** The message of an error, and where it was thrown if that is known. */
+/**
+ * Returns the message of an error, with the top of its stack trace unless it is a `RingletError`.
+ */
 function linesOf(error: unknown): string[] {
   if (!(error instanceof Error) || isRingletError(error)) return [messageOf(error)];
   return (error.stack ?? messageOf(error)).split('\n').slice(0, STACK_LINE_COUNT);
@@ -279,7 +283,7 @@ interface Finding {
   readonly story?: readonly string[];
 }
 
-/** The run of one seed. */
+/** Runs the user's workload and check for one seed. */
 class SeedRun<Result> {
   readonly cluster: SimulatedCluster;
   private readonly options: SimulateOptions<Result>;
@@ -288,7 +292,9 @@ class SeedRun<Result> {
   private readonly sessions: readonly SimulatedSession[];
   private readonly requestChecker: RequestChecker | null;
   private faults: RandomFaults | null = null;
-  /** A node opened another node's store, or refused its own. */
+  /**
+   * Describes the first time that a node opened another node's store or wrongly rejected its own.
+   */
   private wrongOpen: string | null = null;
 
   constructor(options: SimulateOptions<Result>, seed: number) {
@@ -313,14 +319,14 @@ class SeedRun<Result> {
     }));
   }
 
-  /** By kind, how often a fault happened. */
+  /** The number of faults of each kind that were injected. */
   get faultCounts(): ReadonlyMap<FaultKind, number> {
     return this.faults?.counts ?? new Map();
   }
 
   /**
-   * The first call is for the run itself. Later ones are for forks that the workload makes, and do
-   * not count.
+   * Creates the fault source for a world. The first call is for the run itself. Later calls are for
+   * the workload's forks, whose faults are neither counted nor checked.
    */
   private createFaults(plan: Plan): RandomFaults {
     const { links = defaultLinks } = this.options;
@@ -375,8 +381,8 @@ class SeedRun<Result> {
   }
 
   /**
-   * A bug in Ringlet goes first, because errors of the workload or the check may only follow from
-   * it.
+   * Chooses the failure to report. A bug in Ringlet takes precedence, because it may have caused
+   * the error in the workload or check.
    */
   private findingOf(finding: Finding | null): Finding | null {
     const { requestChecker, wrongOpen } = this;
@@ -392,7 +398,7 @@ class SeedRun<Result> {
   }
 }
 
-/** The plan of a seed. The workload's own cluster options take the place of drawn ones. */
+/** Generates the plan of a seed, in which the user's cluster options override the random ones. */
 function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
   const { nodes, replication, durability, syncMs, faults, faultsPerSecond } = options;
   const config = resolveConfig(
@@ -414,7 +420,7 @@ function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
   });
 }
 
-/** The options of the cluster: all but those of `simulate` itself. */
+/** Returns the options for the simulated cluster, which exclude those that only `simulate` uses. */
 function clusterOptionsOf<Result>(
   options: SimulateOptions<Result>,
   plan: Plan,

@@ -1,10 +1,10 @@
 /**
- * The simulated cluster that applications test with: a {@link World} with buckets, promises and
- * names of nodes. The caller decides when time passes and what fails. A run depends only on the
- * seed and on the caller, and can be forked at any instant.
+ * The simulated cluster that applications test against. It wraps a {@link World} with buckets,
+ * maps, promises and node IDs. The caller controls virtual time and injects faults. A run depends
+ * only on the seed and the calls, and can be forked at any point.
  *
- * How promises and virtual time go together is in `lib/sim/virtual-time.ts`, and how a cluster is
- * forked in `lib/sim/recorded-world.ts`.
+ * `lib/sim/virtual-time.ts` explains how promises interact with virtual time, and
+ * `lib/sim/recorded-world.ts` explains forking.
  */
 
 import { Bucket } from '../api/bucket/bucket.ts';
@@ -154,19 +154,19 @@ export class SimulatedCluster extends MapAccess {
   private readonly names: NodeNames;
   private readonly tracing: SimulatedTracing;
   /**
-   * The state that maps share. All clients use one item keeper, as the clients of one process do. A
-   * fork gets its own, which knows nothing of the requests that were in flight.
+   * The state that all maps share. All clients use one sequencer, like the clients of one process.
+   * A fork gets a new sequencer, which is unaware of the requests that were in flight.
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly time: VirtualTime;
   private readonly onFewerCopies = fewerCopiesListener(this.events, (node) =>
     this.names.idOf(node),
   );
-  /** For random choices of buckets. */
+  /** The source of random numbers for buckets and maps. */
   private readonly random: Prng;
-  /** Writes that wait for earlier ones to the same key, by client. */
+  /** For each client, the queue in which writes wait for earlier writes to the same key. */
   private readonly queues: WriteQueue[] = [];
-  /** Events that listeners have not been told yet. */
+  /** The callbacks that deliver events to listeners when the simulation next yields. */
   private readonly pendingEvents: (() => void)[] = [];
 
   /**
@@ -230,14 +230,15 @@ export class SimulatedCluster extends MapAccess {
     if (origin !== null) origin.replayInto(this.recorded);
     else if (links !== undefined) this.applyNetwork({ type: 'set-default', settings: links });
     isPresent = true;
-    // A fork must not draw the same numbers as its origin, which may have stored them.
+    // The stream depends on the step, so a fork does not repeat random numbers that its origin may
+    // have stored.
     this.random = new Prng(seed).split(`callers from step ${this.step}`);
     const shared = this.environmentOf(this.createClient(0, false, null));
     const items = openItems(shared);
     this.mapEnvironment = { ...shared, items, random: this.random.split('maps') };
   }
 
-  /** The parts of the cluster that buckets and maps use. */
+  /** Returns the parts of the cluster that both buckets and maps depend on. */
   private environmentOf(client: RecordedClient) {
     const { limits, replication, requestTimeoutMs } = this.config;
     return {
@@ -595,7 +596,10 @@ export class SimulatedCluster extends MapAccess {
 
   // ------------------------------------------------------------------------------- events
 
-  /** Something was done or has happened: lets listeners know, and gives callers time to react. */
+  /**
+   * Delivers pending events to listeners and gives callers time to react. It runs after each action
+   * and whenever the world pauses.
+   */
   private onActed(): void {
     this.time.restartRounds();
     for (const notify of this.pendingEvents.splice(0)) queueMicrotask(notify);

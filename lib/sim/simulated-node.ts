@@ -1,7 +1,7 @@
 /**
- * One node of a simulated cluster: all faults that it can have, and what a test may want to
- * inspect. Methods that {@link ClusterNode} has too have the same names. Here they take effect at
- * once, so there is nothing to await; it does no harm either.
+ * The public handle for one node of a simulated cluster, with methods for fault injection and
+ * inspection. Methods that also exist on {@link ClusterNode} have the same names. Here they take
+ * effect immediately, so awaiting them is optional.
  */
 import type { NodeCounters } from '../../actors/node.ts';
 import type { ActorAddress } from '../core/base/address.ts';
@@ -104,7 +104,7 @@ export class SimulatedNode {
     };
   }
 
-  // ------------------------------------------------------------------------------- life and death
+  // ------------------------------------------------------------------------------- lifecycle
 
   /**
    * Crashes the node as if its process had died. Committed data survives, and all other state is
@@ -151,7 +151,7 @@ export class SimulatedNode {
     this.act((world) => world.resume(this.address));
   }
 
-  // ------------------------------------------------------------------------------- its clock
+  // ------------------------------------------------------------------------------- clock faults
 
   /**
    * Sets the node's wall clock ahead by `skewMs` milliseconds, or back if it is negative. Clock
@@ -167,7 +167,7 @@ export class SimulatedNode {
     this.act((world) => world.setClock(this.address, clock));
   }
 
-  // ------------------------------------------------------------------------------- its disk
+  // ------------------------------------------------------------------------------- disk faults
 
   /**
    * Adds an average of `syncMs` milliseconds to each fsync of the node. Pass 0 to remove the delay.
@@ -283,7 +283,7 @@ export class SimulatedNode {
   }
 }
 
-/** 30 years. */
+/** The upper limit for a clock skew or an fsync delay, which is about 30 years. */
 const CLOCK_MS_MAX = 1e12;
 
 function fault(problem: string, advice: string): RingletError {

@@ -1,7 +1,7 @@
 /**
- * `cluster.trace` of a simulated cluster. Messages of a traced request carry an id. So tracing
- * changes the run, and is recorded like everything else that is done to the world: forks trace the
- * same requests.
+ * Implements `cluster.trace` for a simulated cluster. The messages of a traced request carry a
+ * trace ID, so tracing changes the run. It is therefore recorded like any other action, and forks
+ * trace the same requests.
  */
 import type { ClientTracer } from '../api/client/client.ts';
 import type { Trace } from '../api/cluster/trace.ts';
@@ -20,7 +20,10 @@ interface SimulatedTracingOptions extends Pick<TracingOptions, 'host' | 'time' |
   readonly recorded: RecordedWorld;
 }
 
-/** For forks: adds the ids that the origin added, and records nothing. */
+/**
+ * The tracer for replays in forks. It adds the same trace IDs as the original, but records no
+ * spans.
+ */
 const silentTracer: ClientTracer = {
   onAsked: () => {},
   onSend: (_target, message) =>
@@ -33,8 +36,8 @@ const silentTracer: ClientTracer = {
 export class SimulatedTracing {
   private readonly tracing: Tracing;
   /**
-   * The trace under way. There is one at a time, because nothing here tells the callers of two
-   * traces apart.
+   * The recorder of the active trace. Only one trace can be active, because the simulator has no
+   * async context to distinguish the callers of two traces.
    */
   private recorder: TraceRecorder | undefined;
   private isTracing = false;
@@ -59,7 +62,7 @@ export class SimulatedTracing {
     this.tracing = new Tracing({ ...options, client: { trace }, scope });
   }
 
-  /** See `SimulatedCluster.trace`. */
+  /** Runs `work` and records a trace of its requests. See `SimulatedCluster.trace`. */
   async trace<T>(work: () => T | Promise<T>, options: TraceOptions): Promise<Trace<T>> {
     if (this.isTracing) {
       const problem = 'trace(): a simulated cluster can record only one trace at a time';

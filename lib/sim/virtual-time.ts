@@ -1,62 +1,60 @@
 /**
- * Lets virtual time pass while callers use promises.
+ * Advances virtual time for callers that use promises.
  *
- * A caller that awaits a request goes on in a microtask, which the world knows nothing of. So
- * whenever a request ends the world stops, and callers get {@link CALLER_ROUNDS} rounds of
- * microtasks at that same instant of virtual time:
+ * A caller that awaits a request resumes in a microtask, which the world cannot see. The world
+ * therefore pauses whenever a request completes, and callers get {@link CALLER_ROUNDS} rounds of
+ * microtasks at the same virtual instant:
  *
- * 1. `await bucket.get('a')` ends at 3.2 ms. The world stops.
- * 2. The caller goes on, computes, and calls `bucket.put('b', …)`.
- * 3. The world runs on, and the put begins at 3.2 ms.
+ * 1. `await bucket.get('a')` completes at 3.2 ms, and the world pauses.
+ * 2. The caller resumes, computes a value, and calls `bucket.put('b', …)`.
+ * 3. The world continues, and the put starts at 3.2 ms.
  *
- * Invariant: between two steps of the world callers have had their say about all that the first one
- * ended. So a run depends on what callers do, and not on how fast the machine is.
+ * Invariant: before each step of the world, callers have reacted to everything that the previous
+ * step completed. A run therefore depends on what callers do, but not on the speed of the machine.
  */
 import { checkNumber } from '../core/base/check.ts';
 import { RingletError } from '../core/errors.ts';
 import type { World } from './world/world.ts';
 
 /**
- * Rounds of microtasks that callers get after a request has ended: the longest chain of promises
- * from there to their next request. A longer chain goes on a little later in virtual time, the same
- * in each run.
+ * The rounds of microtasks that callers get after a request completes. If a promise chain is
+ * longer, its next request starts slightly later in virtual time, but still deterministically.
  */
 const CALLER_ROUNDS = 64;
 
 /**
- * Rounds after which {@link VirtualTime.settle} gives up on a promise that nothing in the cluster
- * will wake.
+ * The rounds of microtasks after which {@link VirtualTime.settle} gives up on a promise when the
+ * cluster is idle or the time limit is reached.
  */
 const LAST_ROUNDS = 10_000;
 
-/** 30 years. */
+/** The maximum duration of virtual time that a call accepts, which is about 30 years. */
 export const TIME_MS_MAX = 1e12;
 
 const SETTLE_MS = 600_000;
 
 /**
- * Clusters in which time is to pass, each once for every caller that waits. The cluster that was
- * opened last goes first: a workload may wait for time to pass in a fork, and its own cluster must
- * not run on meanwhile.
+ * The clusters that are advancing time, with one entry for each waiting caller. The most recently
+ * opened cluster runs first, because a cluster must stay paused while its workload advances a fork.
  */
 const advancing: VirtualTime[] = [];
 
-/** Resolves when a caller in one of them has waited long enough. */
+/** Resolves the next time that any cluster finishes advancing time for a caller. */
 let stopped = Promise.withResolvers<void>();
 let openedCount = 0;
 
 export class VirtualTime {
   private readonly world: World;
   private readonly onPassed: () => void;
-  /** Greater than that of all clusters opened before. */
+  /** The order in which this cluster was opened. Later clusters have higher numbers. */
   private readonly openingNumber = ++openedCount;
-  /** A request has ended since callers last had their say. */
+  /** True if a request or sleep has completed since callers last ran. */
   private hasCompletion = false;
-  /** Rounds that callers have had since something was done or ended. */
+  /** The rounds of microtasks that callers have had since the last action or completion. */
   private roundCount = 0;
 
   /**
-   * @param onPassed Called when the world has stopped, before callers go on. Must call
+   * @param onPassed Called each time the world pauses, before callers resume. It must call
    * {@link restartRounds}.
    */
   constructor(world: World, onPassed: () => void) {
@@ -64,39 +62,42 @@ export class VirtualTime {
     this.onPassed = onPassed;
   }
 
-  /** Something has ended that a caller awaits. */
+  /**
+   * Records that a request or sleep has completed, so that the world pauses and lets its caller
+   * resume.
+   */
   recordCompletion(): void {
     this.hasCompletion = true;
   }
 
-  /** Callers get all their rounds again, because something has happened to which they may react. */
+  /** Gives callers a full set of microtask rounds again, so that they can react to a new event. */
   restartRounds(): void {
     this.roundCount = 0;
   }
 
-  /** See `SimulatedCluster.run`. */
+  /** Advances virtual time by `durationMs`. See `SimulatedCluster.run`. */
   async run(durationMs: number): Promise<void> {
     const endMs = this.world.nowMs + checkNumber('durationMs', durationMs, 0, TIME_MS_MAX);
     const isOver = () => this.world.nowMs >= endMs && !this.isBusy;
     await this.advance(endMs, isOver, () => this.hasCompletion);
   }
 
-  /** See `SimulatedCluster.settle`. */
+  /** Advances virtual time until the promise settles. See `SimulatedCluster.settle`. */
   async settle<T>(promise: Promise<T>, limitMs = SETTLE_MS): Promise<T> {
     const { world } = this;
     const state = { hasEnded: false };
     const ended = promise.finally(() => {
       state.hasEnded = true;
     });
-    // A rejection reaches the caller that awaits the result. If time runs out nobody does, and it
-    // must not end the process.
+    // The caller normally receives a rejection through the result. After a timeout nothing awaits
+    // the promise, and an unhandled rejection would crash the process.
     ended.catch(() => {});
     const endMs = world.nowMs + checkNumber('limitMs', limitMs, 0, TIME_MS_MAX);
     const isLate = () => world.nowMs >= endMs && !this.isBusy;
     const isOver = () => state.hasEnded || isLate() || world.isAtRest;
     do {
       await this.advance(endMs, isOver, () => this.hasCompletion || world.isAtRest);
-      // A caller with much to compute may begin its next request only now.
+      // A caller with a long promise chain may need more rounds before it starts its next request.
       for (let round = 0; round < LAST_ROUNDS && !state.hasEnded; round++) {
         if (!(world.isAtRest || isLate())) break;
         await null;
@@ -113,7 +114,7 @@ export class VirtualTime {
     throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
   }
 
-  /** See `SimulatedCluster.runUntilQuiet`. */
+  /** Advances virtual time until the cluster is idle. See `SimulatedCluster.runUntilQuiet`. */
   async runUntilQuiet(limitMs = SETTLE_MS): Promise<void> {
     const { world } = this;
     const endMs = world.nowMs + checkNumber('limitMs', limitMs, 0, TIME_MS_MAX);
@@ -125,14 +126,16 @@ export class VirtualTime {
     throw new RingletError('RINGLET_TIMEOUT', problem, { advice });
   }
 
-  /** Something is left to do at the present time. */
+  /** True if the world still has work that is due at the current virtual time. */
   private get isBusy(): boolean {
     return this.world.nextEventMs <= this.world.nowMs;
   }
 
   /**
-   * @param isOver Asked when callers have had their say: ends the wait.
-   * @param isPause Asked after each step: stops the world so that callers can go on.
+   * Alternates between running callers' microtasks and running the world, up to `endMs`.
+   * @param isOver Called after callers have run. It returns true to finish.
+   * @param isPause Called after each step. It returns true to pause the world so that callers can
+   * run.
    */
   private async advance(
     endMs: number,

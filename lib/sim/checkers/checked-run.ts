@@ -1,43 +1,51 @@
-/** A run as its parts see it, and the means by which they let its time pass. */
+/**
+ * The state that the workloads and checkers of a run share, and a helper that advances virtual time
+ * until a condition holds.
+ */
 import type { FaultModel } from '../faults/fault-model.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { Plan } from '../plan/plan.ts';
 import type { World } from '../world/world.ts';
 import type { Oracle } from './oracle.ts';
 
-/** The objects that all parts of a run share. */
+/** The objects that all workloads and checkers of a simulation run share. */
 export interface SharedRun {
   readonly world: World;
   readonly plan: Plan;
   readonly keys: readonly LocatedKey[];
   readonly oracle: Oracle;
   readonly model: FaultModel;
-  /** Reports a broken invariant. The first report ends the run. */
+  /** Reports an invariant violation. The first violation ends the run. */
   readonly report: (checker: string, message: string) => void;
-  /** Counts how often a rare state was reached: see `lib/sim/swarm/sometimes.ts`. */
+  /**
+   * Counts a rare state for test coverage if `condition` is true. See `lib/sim/swarm/sometimes.ts`.
+   */
   readonly sometimes: (id: string, condition: boolean) => void;
-  /** True once something was reported, or the caller wants the run to stop. */
+  /** Returns true once a violation has been reported or the caller has asked to stop the run. */
   readonly isOver: () => boolean;
 }
 
-/** A run as the invariants see it. */
+/** The shared state of a run, plus the nemesis operations that the invariant checkers need. */
 export interface CheckedRun extends SharedRun {
   /**
-   * Restarts nodes that stopped after all faults had ended, as one does whose sync began before and
-   * failed after. @returns `false` if every node was running
+   * Restarts nodes that stopped after all faults were healed. This happens if an fsync starts
+   * before the healing and fails after it.
+   * @returns `false` if every node was already running
    */
   readonly restartStopped: () => boolean;
-  /** Does an administrator's part in ring changes. @returns `true` once no change is under way */
+  /**
+   * Drives pending membership changes forward, as an administrator would.
+   * @returns `true` once no change is in progress
+   */
   readonly advanceRing: () => boolean;
 }
 
-/** Virtual milliseconds between two tests of a condition that a run waits for. */
+/** The interval at which {@link waitFor} polls its condition, in milliseconds of virtual time. */
 const POLL_MS = 50;
 
 /**
- * Lets time pass until a condition holds.
- *
- * @returns `false` if it does not hold within `durationMs`
+ * Advances virtual time until `condition` holds.
+ * @returns `false` if `durationMs` elapses or the run ends first
  */
 export function waitFor(
   { world, isOver }: SharedRun,

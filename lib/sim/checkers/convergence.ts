@@ -1,9 +1,13 @@
 /**
- * I4: all owners of a key come to hold the same bytes, no other node holds any, and no hints are
- * left. Nodes must get there by hinted handoff, anti-entropy and scrubs alone (Dynamo §4.6, §4.7):
- * nobody reads meanwhile, because read repair would hide a failure of theirs.
+ * The convergence checker (I4). After all faults are healed, the replica nodes of a key must come
+ * to store identical bytes, no other node may store the key, and no hints may remain.
  *
- * I17, where a plan asks for it: deleted keys are collected as long as all nodes are up.
+ * The nodes must converge through hinted handoff, anti-entropy and scrubbing alone (Dynamo §4.6,
+ * §4.7). No client reads during this time, because read repair would hide a bug in those
+ * mechanisms.
+ *
+ * If the plan sets `awaitsCollection`, this file also checks that tombstones are garbage collected
+ * while all nodes are up (I17).
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { decodeVersionSet, isDeleted, mergeRecords } from '../../core/clock/version-set.ts';
@@ -15,19 +19,22 @@ import type { World } from '../world/world.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 
 /**
- * Copies become equal within this time, plus the time that this many comparisons of a node and two
- * scrubs take.
+ * Replicas must converge within this time, plus {@link COMPARISON_COUNT_MAX} anti-entropy periods
+ * and two scrub periods.
  */
 const CONVERGE_MS_MAX = 120_000;
 const COMPARISON_COUNT_MAX = 64;
 
-/** Deleted keys are collected within this time and this many attempts. */
+/**
+ * Tombstones must be garbage collected within this time, plus {@link COLLECTION_COUNT_MAX} GC
+ * periods.
+ */
 const COLLECT_MS_MAX = 60_000;
 const COLLECTION_COUNT_MAX = 64;
 
 export class Convergence {
   private readonly run: CheckedRun;
-  /** The greatest N of all buckets. */
+  /** The highest replication factor of any bucket. */
   private readonly factorMax: number;
 
   constructor(run: CheckedRun) {
@@ -35,7 +42,10 @@ export class Convergence {
     this.factorMax = Math.max(...run.keys.map(({ bucket }) => bucket.replication.n));
   }
 
-  /** Counts the runs in which background work has something to do when the faults end. */
+  /**
+   * Records for test coverage whether diverged replicas, hints or tombstones remained when the
+   * faults were healed.
+   */
   countDivergence(): void {
     const { keys, sometimes } = this.run;
     sometimes('invariants: replicas differed at rest', !keys.every(this.isEqualEverywhere));
@@ -44,7 +54,7 @@ export class Convergence {
     sometimes('invariants: a deleted key was left at rest', hasDeleted);
   }
 
-  /** I4. */
+  /** Waits until all replicas have converged and all hints are delivered. Reports I4 on timeout. */
   awaitConvergence(): void {
     const { run } = this;
     const { world, keys, plan, isOver, report } = run;
@@ -64,7 +74,7 @@ export class Convergence {
     report('I4 convergence', text);
   }
 
-  /** I17 of deletes. */
+  /** Waits until all tombstones are garbage collected. Reports I17 on timeout. */
   awaitTombstoneGc(): void {
     const { run } = this;
     const { keys, plan, isOver, report } = run;
@@ -78,7 +88,7 @@ export class Convergence {
     );
   }
 
-  /** Some node has a record of the key with nothing but tombstones. */
+  /** Returns true if any node stores a record of the key that contains only tombstones. */
   private hasTombstone({ key, partition }: LocatedKey): boolean {
     return this.run.world.recordsOf(partition, key).some(({ record }) => isTombstone(record));
   }
@@ -93,8 +103,8 @@ export class Convergence {
     const { world } = this.run;
     const owners = world.preferenceLists.of(partition, bucket.replication.n);
     const records = world.recordsOf(partition, key);
-    // A damaged record does not tell the N of its bucket. So a node keeps it that would be an owner
-    // by any N.
+    // A corrupt record has no readable replication factor, so a node keeps it if the node would be
+    // a replica node under any factor in use.
     const keepers = world.preferenceLists.of(partition, this.factorMax);
     const isStray = records.some(({ node, record }) => {
       return record !== null && !(record === CORRUPT ? keepers : owners).includes(node);
@@ -105,7 +115,7 @@ export class Convergence {
   };
 }
 
-/** All readable copies of a key at some nodes, merged into one; `null` if there is none. */
+/** Merges the readable replicas of a key on the given nodes. Returns `null` if there are none. */
 export function mergeReplicas(
   world: World,
   partition: PartitionId,
@@ -120,7 +130,7 @@ export function mergeReplicas(
   return intact.length === 0 ? null : decodeVersionSet(intact.reduce(mergeRecords));
 }
 
-/** True for a record that holds nothing but tombstones. */
+/** Returns true if the record contains only tombstones. */
 export function isTombstone(record: StoredRecord): boolean {
   return record instanceof Uint8Array && isDeleted(decodeVersionSet(record));
 }

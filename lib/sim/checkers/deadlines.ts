@@ -1,26 +1,29 @@
 /**
- * I13: every request ends, and nothing stays under way. Each request's own deadline is checked by
- * `lib/sim/swarm/workload.ts`.
+ * Checks that every request eventually completes and that none remains in flight after recovery
+ * (I13). The deadlines of individual requests are checked in `lib/sim/swarm/workload.ts`.
  */
 import { describeAddress } from '../../core/protocol/describe.ts';
 import type { World } from '../world/world.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 
-/** No request takes longer than this once all faults have ended. */
+/** The time within which all requests must complete once the faults are healed. */
 const REQUEST_MS_MAX = 120_000;
 
 /**
- * A coordinator goes on after it has answered its client: it waits for late replies, repairs
- * replicas and hands copies to fallbacks. All of that is over after this time.
+ * The maximum time that a coordinator keeps working after it has responded to the client. It waits
+ * for late replies, performs read repair and sends hints to fallback nodes.
  */
 const COORDINATOR_CLEANUP_MS = 3_500;
 
-/** Lets time pass until nothing is under way, and no longer than coordinators go on. */
+/** Advances virtual time until the world is idle, for at most {@link COORDINATOR_CLEANUP_MS}. */
 export function awaitCoordinatorCleanup(run: CheckedRun): void {
   waitFor(run, COORDINATOR_CLEANUP_MS, () => run.world.isAtRest);
 }
 
-/** Clients with a request under way, each as often as it has one, and nodes that coordinate any. */
+/**
+ * Returns the number of client requests in flight, plus the number of nodes that are coordinating a
+ * request.
+ */
 export function pendingCount(world: World): number {
   let count = 0;
   for (const client of world.clients) count += client.pendingCount;
@@ -31,8 +34,8 @@ export function pendingCount(world: World): number {
 }
 
 /**
- * Lets all requests end. Background work goes on: in a large cluster some node is always comparing,
- * so a world that has nothing at all to do would never come.
+ * Waits until all requests have completed, and reports I13 on timeout. It does not wait for the
+ * world to become idle, because some node of a large cluster is always running anti-entropy.
  */
 export function awaitRequests(run: CheckedRun): void {
   const { world, isOver, report } = run;
@@ -44,7 +47,7 @@ export function awaitRequests(run: CheckedRun): void {
   report('I13 deadline', `requests at ${pendingCount(world)} nodes or clients never completed`);
 }
 
-/** At rest no client waits for an answer and no node coordinates a request. */
+/** Checks that no client is waiting for a response and no node is coordinating a request. */
 export function checkNothingPending({ world, report }: CheckedRun): void {
   for (const client of world.clients) {
     if (client.pendingCount > 0)

@@ -1,6 +1,7 @@
 /**
- * I24: while the host says that a disk can be lost, the nodes of the other disks have every acknowledged
- * write. That is promised for keys with an owner on each disk.
+ * The disk redundancy checker (I24). While the host considers a disk safe to lose, the nodes on the
+ * other disks must hold every acknowledged write. This guarantee covers keys that have a replica
+ * node on every disk.
  */
 import { decodeVersionSet } from '../../core/clock/version-set.ts';
 import { describeKey } from '../../core/protocol/describe.ts';

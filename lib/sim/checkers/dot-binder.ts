@@ -1,14 +1,14 @@
 /**
- * Tells the oracle which dot each write got. A dot names one write for ever: even if power takes
- * the commit, another node may have a copy.
+ * Tells the oracle which dot the coordinator assigned to each write. A dot identifies one write
+ * permanently: even if a power loss discards the commit, another node may already have a replica.
  *
- * The client that writes does not learn the dot in all cases, so it is found where the coordinator
- * commits. In a turn, each client write that is not refused becomes one put with one new dot of
- * that node. The put is among the node's records, or among its hints if the node stands in for an
- * owner. The bytes of a value tell whose write it is. Tombstones are all equal: they belong to the
- * turn's deletes in the order in which these came.
+ * The writing client does not always learn the dot, so the binder observes the coordinator's commit
+ * instead. Within a turn, each accepted client write becomes one put with one new dot of that node.
+ * The put goes to the node's records, or to its hints if it acts as a fallback node. Values are
+ * unique, so their bytes identify the write. Tombstones are indistinguishable, so they are matched
+ * to the turn's deletes in arrival order.
  *
- * Invariant: the oracle knows the dot of a write before any message carries it.
+ * Invariant: the oracle knows the dot of a write before any message carries that dot.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import {
@@ -31,7 +31,7 @@ import type { CommittedPut } from '../disk/disk-file.ts';
 import type { World } from '../world/world.ts';
 import type { Oracle, Write } from './oracle.ts';
 
-/** Statuses of answers to writes that were not stored. */
+/** The reply statuses which mean that the coordinator did not store the write. */
 const rejectedStatuses: ReadonlySet<PutStatus> = new Set([
   'unavailable',
   'unknown-dot',
@@ -42,14 +42,14 @@ const rejectedStatuses: ReadonlySet<PutStatus> = new Set([
 
 export class DotBinder {
   private readonly oracle: Oracle;
-  /** By client, then by request. */
+  /** The oracle's write for each request, by client address and then by request ID. */
   private readonly requests = new Map<ActorAddress, Map<RequestId, Write>>();
 
   constructor(oracle: Oracle) {
     this.oracle = oracle;
   }
 
-  /** Call this when a client has sent a write. */
+  /** Associates a request that a client has just sent with the oracle's write. */
   recordRequest(client: ActorAddress, requestId: RequestId, write: Write): void {
     let requests = this.requests.get(client);
     if (requests === undefined) {
@@ -59,7 +59,10 @@ export class DotBinder {
     requests.set(requestId, write);
   }
 
-  /** Call this when a node has committed a turn and has not yet sent anything. */
+  /**
+   * Binds the dots of the writes in a commit. Call it after the node commits and before it sends
+   * any message.
+   */
   onCommitted(world: World, node: ActorAddress, puts: readonly CommittedPut[]): void {
     for (const put of puts) if (put.record === null) this.recordRemoval(put);
     const cell = world.cell(node);
@@ -89,7 +92,7 @@ export class DotBinder {
     this.oracle.recordRemoval(key, decodeVersionSet(previous));
   }
 
-  /** The client writes that the present turn took and did not refuse, in order. */
+  /** Returns the client writes that the node accepted in the current turn, in arrival order. */
   private writesOf(cell: NodeCell): Write[] {
     const writes: Write[] = [];
     const { takenMessages, takenSources } = cell;
@@ -107,13 +110,16 @@ export class DotBinder {
   }
 }
 
-/** The writes that a node held of the key before this put. */
+/** Returns the writes that the node stored for the key before this put. */
 function writesBefore(put: CommittedPut, write: Write): Write[] {
   const { previous } = put;
   return writesIn(previous instanceof Uint8Array ? heldBy(put, previous) : null, write);
 }
 
-/** The node's other copy of the key: a hint beside its own record, or the reverse. */
+/**
+ * Returns the node's other record of the key: its hint if the put wrote the replica, and vice
+ * versa.
+ */
 function otherRecord(world: World, node: ActorAddress, put: CommittedPut): Uint8Array | null {
   const store = world.store(node);
   const { space, partition, key } = put;
@@ -128,7 +134,10 @@ function writesIn(record: Uint8Array | null, { history }: Write): Write[] {
   return writes.filter((write) => write !== undefined);
 }
 
-/** The record in a put. A hint holds it together with its targets. */
+/**
+ * Extracts the record from the stored bytes. A hint wraps the record together with its target
+ * nodes.
+ */
 function heldBy({ space }: CommittedPut, stored: Uint8Array): Uint8Array {
   return space === 'hints' ? decodeHint(stored).record : stored;
 }
@@ -145,8 +154,8 @@ function isRejected(cell: NodeCell, client: ActorAddress, { requestId }: ClientP
 }
 
 /**
- * The write that a put added to a record, and its sibling. `null` if the put merged a copy and
- * added no write.
+ * Returns the client write that a put added to a record, with its sibling. Returns `null` if the
+ * put only merged another node's replica.
  */
 function findWrite(
   waiting: readonly Write[],
@@ -156,8 +165,8 @@ function findWrite(
   const { history } = waiting[0]!;
   const own = siblings.filter(({ actor }) => nodeOfActor(actor) === node);
   const free = own.filter((sibling) => history.writeOf(sibling) === undefined);
-  // If a known dot has another value than its write, the dot was given out twice. The oracle will
-  // report that.
+  // A known dot with a different value means that the node assigned the dot twice. Binding it again
+  // makes the oracle report the reuse.
   const reused = own.filter(
     (sibling) => history.writeOf(sibling)?.hasWritten(sibling.value) === false,
   );

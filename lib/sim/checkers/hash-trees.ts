@@ -1,6 +1,7 @@
 /**
- * I11: every hash tree is that of the records (Dynamo §4.7). Nodes change their trees with each
- * write; a tree that has drifted from the records would hide differences between replicas for ever.
+ * Checks that every Merkle tree matches the stored records (I11, Dynamo §4.7). Nodes update their
+ * trees incrementally on each write. A tree that drifted from the records would permanently hide
+ * differences between replicas from anti-entropy.
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { replicationFactorOf } from '../../core/clock/version-set.ts';
@@ -12,7 +13,9 @@ import type { CheckedRun } from './checked-run.ts';
 
 const emptyTree = new HashTree();
 
-/** Builds the trees of all running nodes anew and compares. */
+/**
+ * Rebuilds the Merkle trees of all running nodes from their records, and reports any that differ.
+ */
 export function checkHashTrees({ world, report }: CheckedRun): void {
   for (const node of world.nodes) {
     if (!world.isUp(node)) continue;
@@ -28,7 +31,7 @@ function differentTrees(world: World, node: ActorAddress): string[] {
   const { damaged: corrupt, byPartition } = treesOfRecords(world, node);
   const different: string[] = [];
   for (const partition of new Set([...trees.heldPartitions(), ...byPartition.keys()])) {
-    // The tree still has a damaged record until the node comes across the damage.
+    // A tree keeps the old hash of a corrupt record until the node detects the corruption.
     if (!trees.isComplete(partition) || corrupt.has(partition)) continue;
     const expected = byPartition.get(partition) ?? new Map<number, HashTree>();
     const factors = new Set([...trees.factorsOf(partition), ...expected.keys()]);
@@ -43,8 +46,8 @@ function differentTrees(world: World, node: ActorAddress): string[] {
 }
 
 /**
- * The trees that a node's records give, by partition and then by N, and the partitions with a
- * damaged record.
+ * Builds Merkle trees from a node's records, by partition and then by replication factor. Also
+ * returns the partitions that contain a corrupt record.
  */
 function treesOfRecords(world: World, node: ActorAddress) {
   const corrupt = new Set<PartitionId>();

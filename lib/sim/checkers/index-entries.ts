@@ -1,6 +1,7 @@
 /**
- * I23: an item of a map that has indexes is found by them. While nobody changes an item, it has the entries that
- * its value wants. Entries that are left over do no harm: who finds one looks at its item.
+ * Checks that the secondary indexes of a map contain every item (I23). While no write to an item is
+ * in flight, each complete index must have the entry for the item's value. Stale entries are
+ * harmless, because queries verify each entry against its item.
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
@@ -17,7 +18,10 @@ const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].ma
   return { name, fields: ['value'], codec: 'bytes' };
 });
 
-/** Few, so that items leave entries and return to them. */
+/**
+ * The number of distinct indexed values. It is small so that items often return to an earlier
+ * entry.
+ */
 const VALUE_COUNT = 2;
 
 export const sessionIndexer: Indexer = (value, indexes) => {
@@ -25,7 +29,10 @@ export const sessionIndexer: Indexer = (value, indexes) => {
   return indexes.map(() => [entry]);
 };
 
-/** Declares two indexes of a map, unless they are there, the second one while the first one is being filled. */
+/**
+ * Defines and backfills two indexes on a map, unless they exist. The second index is defined while
+ * the first is being backfilled.
+ */
 export function* defineIndexes(
   sequencer: Sequencer,
   map: string,
@@ -49,7 +56,10 @@ export function* defineIndexes(
   }
 }
 
-/** @returns what is wrong, `null` if nothing is */
+/**
+ * Looks up the item's entry in every complete index.
+ * @returns a description of the first missing entry, or `null` if none is missing
+ */
 export function missingEntry(
   sequencer: Sequencer,
   ring: Ring,

@@ -1,36 +1,36 @@
 /**
- * Everything that must hold in a run, by number. A run has two kinds of moments to check: while
- * faults come and go, and at rest. "At rest" is: all faults have ended, sessions have stopped, and
- * nodes have had the time to make all copies equal by themselves.
+ * The numbered invariants that the simulator checks, and the schedule on which it checks them.
  *
- * | | what must hold | checked | by |
+ * Some invariants must always hold, even while faults are injected. Others are checked after
+ * recovery, when all faults are healed, the workload has stopped, and the nodes have had time to
+ * converge on their own. The source also calls this state "at rest".
+ *
+ * | | Invariant | When | Checker |
  * | --- | --- | --- | --- |
- * | I1 | no acknowledged write is lost | at rest | `lib/sim/checkers/oracle.ts` |
- * | I2 | nothing comes back that an acknowledged write had seen | at rest | the same |
- * | I3 | a read returns only what was written, byte for byte | always | the same |
- * | I4 | all owners of a key hold the same bytes, nobody else holds any, and no hint is left | at rest | `lib/sim/checkers/convergence.ts` |
- * | I5 | siblings have not seen each other | always | `lib/sim/checkers/oracle.ts` |
- * | I6 | a dot names one write for ever | always | the same |
- * | I7 | a session sees what it wrote, and never less than it saw | always | the same |
- * | I8 | with strict quorums and R + W > N a read sees every write acknowledged before it | always | the same |
- * | I9 | counters lose no addition, and count none twice | in a test | `test/sim/counters.test.ts` |
- * | I10 | a copy that arrives again changes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
- * | I11 | each hash tree is that of the records | at rest | `lib/sim/checkers/hash-trees.ts` |
- * | I12 | reading or comparing equal copies writes nothing | at rest | `lib/sim/checkers/redundant-write-checker.ts` |
- * | I13 | each request ends by its deadline with a typed outcome | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/workload.ts` |
- * | I14 | mailboxes, hints and requests keep to their limits | always | `lib/sim/checkers/limits.ts` |
- * | I15 | each partition has as many distinct owners as it can, and all members of an epoch have one ring | always | `lib/sim/checkers/ring-agreement.ts` |
- * | I16 | the same seed gives the same run | in a sample of seeds | `lib/sim/swarm/run-seed.ts` |
- * | I17 | the living serve what they can | when most nodes have died | `lib/sim/swarm/liveness.ts` |
- * | I18 | what failed for certain was applied nowhere | always | `lib/sim/checkers/oracle.ts` |
- * | I19 | an item of a map is changed in one step, and several as a whole | at the end of a round | `lib/sim/checkers/item-history.ts` |
- * | I20 | what a map says of an item changes by a write alone, also when its process has died | at the end of a round | the same |
- * | I21 | requests end soon if one node is cut off and the others have enough copies | at rest | `lib/sim/swarm/isolated-node.ts` |
- * | I22 | whoever watches items hears of each change once, in order | always | `lib/sim/checkers/watch-checker.ts` |
- * | I23 | an item is found by the indexes of its map | always | `lib/sim/checkers/index-entries.ts` |
- * | I24 | a disk that the host says can be lost has no acknowledged write alone | always | `lib/sim/checkers/disk-redundancy.ts` |
- *
- * This file decides when each is checked.
+ * | I1 | No acknowledged write is lost. | after recovery | `lib/sim/checkers/oracle.ts` |
+ * | I2 | No value that an acknowledged write superseded is resurrected. | after recovery | same as above |
+ * | I3 | A read returns only values that were written, byte for byte. | always | same as above |
+ * | I4 | All replica nodes of a key store identical bytes, no other node stores the key, and no hint remains. | after recovery | `lib/sim/checkers/convergence.ts` |
+ * | I5 | Siblings are concurrent. | always | `lib/sim/checkers/oracle.ts` |
+ * | I6 | A dot is never reused for another write. | always | same as above |
+ * | I7 | Sessions provide read-your-writes and monotonic reads. | always | same as above |
+ * | I8 | With strict quorums and R + W > N, a read sees every write acknowledged before it began. | always | same as above |
+ * | I9 | Counters apply every increment exactly once. | in a test | `test/sim/counters.test.ts` |
+ * | I10 | Replication is idempotent: a redelivered write changes nothing. | after recovery | `lib/sim/checkers/redundant-write-checker.ts` |
+ * | I11 | Every Merkle tree matches the stored records. | after recovery | `lib/sim/checkers/hash-trees.ts` |
+ * | I12 | Reads and anti-entropy write nothing if the replicas are identical. | after recovery | `lib/sim/checkers/redundant-write-checker.ts` |
+ * | I13 | Every request completes by its deadline, with a typed outcome. | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/workload.ts` |
+ * | I14 | Mailboxes, hints and requests stay within their limits. | always | `lib/sim/checkers/limits.ts` |
+ * | I15 | Every partition has as many distinct replica nodes as possible, and all members agree on the ring of an epoch. | always | `lib/sim/checkers/ring-agreement.ts` |
+ * | I16 | The same seed gives the same run. | in a sample of seeds | `lib/sim/swarm/run-seed.ts` |
+ * | I17 | Surviving nodes serve every key for which they can form a quorum. | after most nodes have failed | `lib/sim/swarm/liveness.ts` |
+ * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/sim/checkers/oracle.ts` |
+ * | I19 | Map operations are linearizable, and transactions are atomic. | after each round | `lib/sim/checkers/item-history.ts` |
+ * | I20 | The value that a map returns changes only through a write, even across a process crash. | after each round | same as above |
+ * | I21 | Requests complete promptly if one node is isolated and the others form a quorum. | after recovery | `lib/sim/swarm/isolated-node.ts` |
+ * | I22 | A watch delivers every change exactly once and in order. | always | `lib/sim/checkers/watch-checker.ts` |
+ * | I23 | The indexes of a map contain every item. | always | `lib/sim/checkers/index-entries.ts` |
+ * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `lib/sim/checkers/disk-redundancy.ts` |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';
@@ -48,13 +48,12 @@ import { RedundantWriteChecker } from './redundant-write-checker.ts';
 import { RingAgreement } from './ring-agreement.ts';
 
 /**
- * The oracle judges one in this many of the records that nodes send each other: decoding all would
- * take too long.
+ * The oracle checks one in this many replicated records, because decoding all of them is too slow.
  */
 const SAMPLE_EVERY = 4;
 /**
- * Building all hash trees costs more than the other checks, so only one round of checks in this
- * many does.
+ * Merkle trees are verified in one of this many periodic checks, because rebuilding them is
+ * expensive.
  */
 const TREES_EVERY = 8;
 
@@ -73,10 +72,10 @@ export class Invariants {
     this.redundantWrites = new RedundantWriteChecker(run);
   }
 
-  /** Judges what replicas are told: I3, I5 and I6. */
+  /** Checks a sample of the records that are sent to replica nodes (I3, I5 and I6). */
   onMessage({ source, target, message }: ObservedEnvelope): void {
     if (message.kind !== MessageKind.ReplicaPut) return;
-    // Items of maps have a judge of their own.
+    // The oracle covers only buckets. Map items have their own checker.
     if (message.copies.some(({ key }) => !isBucketKey(key))) return;
     this.redundantWrites.onReplicaPut(source, target, message);
     for (const { key, record } of message.copies) {
@@ -85,17 +84,20 @@ export class Invariants {
     }
   }
 
-  /** A node has committed. */
+  /** Observes the records that a node has just committed. */
   onCommitted(puts: readonly CommittedPut[]): void {
     this.redundantWrites.onCommitted(puts);
   }
 
-  /** Checks the ring that a world begins with. */
+  /** Checks the world's initial ring. */
   checkStart(): void {
     this.ring.checkReplicas();
   }
 
-  /** Checks what must hold whatever goes wrong. Call this every few milliseconds. */
+  /**
+   * Checks the invariants that must hold even during faults. Call it every few virtual
+   * milliseconds.
+   */
   checkRunning(): void {
     checkLimits(this.run);
     this.ring.checkEpochs();
@@ -104,8 +106,8 @@ export class Invariants {
   }
 
   /**
-   * Brings a healed world to rest and checks all that must hold then, up to the first check that
-   * fails.
+   * Waits for a healed world to recover, and checks the invariants that must hold afterward. It
+   * stops at the first violation.
    */
   checkAtRest(): void {
     const { run, ring, convergence, redundantWrites } = this;
@@ -134,7 +136,7 @@ export class Invariants {
     awaitRequests(this.run);
   }
 
-  /** The oracle judges what all copies of a key hold together: I1, I2 and I18. */
+  /** Has the oracle check the merged replicas of a key (I1, I2 and I18). */
   private checkKey({ key, partition, bucket }: LocatedKey): void {
     const { world, oracle } = this.run;
     const owners = world.preferenceLists.of(partition, bucket.replication.n);

@@ -1,28 +1,32 @@
 /**
- * I19: the items of maps change in one step. The judge knows what each change found and wrote, and
- * looks for an order of all of them that explains everything. Tickets make that easy: the order can
- * only be theirs.
+ * The linearizability checker for maps (I19). It records what each operation read and wrote, and
+ * verifies that one total order explains all results. No search is needed, because the sequence
+ * numbers of the writes determine the only possible order. It checks four rules:
  *
- * 1. Between what a change found and what it wrote nobody else wrote. So no change is lost.
- * 2. Who begins after another one has ended finds its result, or something newer.
- * 3. What failed for certain is never found.
- * 4. Who reads several items finds all of a transaction or nothing of it.
+ * 1. No lost updates: no other write falls between what an update read and what it wrote.
+ * 2. Real-time order: an operation that begins after another has completed sees its result or a
+ *    newer one.
+ * 3. No aborted reads: a write that failed with a definite error is never read.
+ * 4. No fractured reads: an operation that reads several items sees all of a transaction or none of
+ *    it.
  *
- * I20: what a reader is told of an item changes by a write alone. A write that the death of its process
- * cut off counts as one only until the next process has said what the item is.
+ * It also checks that reads are stable (I20): the value of an item changes only through a write. A
+ * write that a process crash interrupted may take effect only until the next process first returns
+ * the item.
  *
- * A change of which it is open whether it happened did happen if anybody has found it. What a change
- * has found itself counts only if it was done: it is told what a single node may have, and makes sure
- * of that in the end. A deleted item is collected some time later, and then has no ticket any more.
+ * An in-doubt write counts as applied if any operation has read it. The values that an update read
+ * count only if the update was applied, because its callback may see a value from a single node
+ * that is confirmed only at the end. A deleted item loses its sequence number when its tombstone is
+ * garbage collected.
  */
 
 import type { ItemWrite } from '../../api/map/item.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
 
-/** An item as an operation has found it. */
+/** The version of an item that an operation read. */
 export type FoundValue = Pick<ItemWrite, 'ticket'> & {
-  /** The operation that wrote it; -1 if there is no value. */
+  /** The ID of the operation that wrote the value, or -1 if the item had no value. */
   readonly writer: number;
 };
 
@@ -30,19 +34,24 @@ export class ItemOperation {
   readonly id: number;
   readonly keys: readonly RecordKey[];
   readonly beganMs: number;
-  /** The number of the operation's process, counted from 0. */
+  /**
+   * The index of the process that ran the operation. It starts at 0 and increases with each crash.
+   */
   readonly processIndex: number;
-  /** The values that the operation found; `null` if it did not look at the items. */
+  /** The values that the operation read, in the order of its keys, or `null` if it read nothing. */
   found: readonly FoundValue[] | null = null;
-  /** The keys that it writes, once it has decided. */
+  /** The keys that the operation writes. The array is empty until its callback has run. */
   writes: readonly RecordKey[] = [];
-  /** The keys that it deletes. They are among {@link writes}. */
+  /** The keys that the operation deletes, which are a subset of {@link writes}. */
   deletes: readonly RecordKey[] = [];
-  /** The ticket of the operation's writes, once that is known. */
+  /** The sequence number of the operation's writes, or 0 while it is unknown. */
   ticket = 0;
   endedMs = Number.POSITIVE_INFINITY;
   outcome: 'open' | 'done' | 'failed' = 'open';
-  /** True if the operation certainly happened. The values that it found were there then. */
+  /**
+   * True if the operation is known to have been applied, which also confirms the values that it
+   * read.
+   */
   isCertain = false;
 
   constructor(id: number, keys: readonly RecordKey[], beganMs: number, processIndex: number) {
@@ -52,40 +61,51 @@ export class ItemOperation {
     this.processIndex = processIndex;
   }
 
-  /** The ticket that it found, or 0. */
+  /** Returns the sequence number that this operation read for the key, or 0 if there is none. */
   foundAt(key: RecordKey): number {
     return this.found?.[this.keys.indexOf(key)]?.ticket ?? 0;
   }
 
-  /** The ticket that the key had when it had ended. */
+  /** Returns the sequence number that the key had after this operation. */
   resultAt(key: RecordKey): number {
     return this.writes.includes(key) ? this.ticket : this.foundAt(key);
   }
 
-  /** The change that wrote the key's value at the end of this one; -1 if there was none. */
+  /**
+   * Returns the ID of the operation whose value the key had after this operation, or -1 if it had
+   * no value.
+   */
   writerAt(key: RecordKey): number {
     if (this.deletes.includes(key)) return -1;
     return this.writes.includes(key) ? this.id : this.found![this.keys.indexOf(key)]!.writer;
   }
 
-  /** True if it may have changed the key after another one had begun. */
+  /** Returns true if this operation may have modified the key after the operation `after` began. */
   mayChange(key: RecordKey, after: ItemOperation): boolean {
     if (this === after || this.outcome === 'failed' || !this.writes.includes(key)) return false;
     if (this.processIndex < after.processIndex) return false;
     return this.outcome === 'open' || this.endedMs >= after.beganMs;
   }
 
-  /** True if it has missed what another one did or found. @param all All operations on this key. */
+  /**
+   * Returns true if this operation must be ordered before `other`, because it missed what `other`
+   * wrote or read.
+   * @param all All operations on the key.
+   */
   isBefore(other: ItemOperation, key: RecordKey, all: readonly ItemOperation[]): boolean {
     const known = other.resultAt(key);
     if (this.ticket > 0 && this.writes.includes(key) && this.ticket <= known) return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
     if (this.foundAt(key) > 0) return true;
-    // The item was deleted and collected, perhaps while this operation was under way.
+    // The item may have been deleted and garbage collected, even while this operation was in
+    // flight.
     return !other.leavesNothingAt(key) && !all.some((one) => this.mayFollowDelete(one, key, known));
   }
 
-  /** True if it may have come after a delete that is newer than a ticket. */
+  /**
+   * Returns true if `other` is a delete of the key that may precede this operation and may have a
+   * sequence number greater than `above`.
+   */
   mayFollowDelete(other: ItemOperation, key: RecordKey, above: number): boolean {
     const isDelete = other !== this && other.outcome !== 'failed' && other.deletes.includes(key);
     return (
@@ -93,13 +113,17 @@ export class ItemOperation {
     );
   }
 
-  /** True if the key did not exist when it had ended. */
+  /** Returns true if the key did not exist after this operation. */
   leavesNothingAt(key: RecordKey): boolean {
     if (this.writes.includes(key)) return this.deletes.includes(key);
     return this.found?.[this.keys.indexOf(key)]?.writer === -1;
   }
 
-  /** @param outcome `open`: nobody knows whether it happened. */
+  /**
+   * Records the result of the operation.
+   * @param outcome `open` means that the operation is in doubt: it may or may not have been
+   * applied.
+   */
   end(outcome: ItemOperation['outcome'], nowMs: number, ticket = 0): void {
     this.outcome = outcome;
     this.endedMs = nowMs;
@@ -107,7 +131,7 @@ export class ItemOperation {
   }
 }
 
-/** A problem in a history, with the invariant that it breaks. */
+/** A violation found in the history of a map, with the name of the violated invariant. */
 export interface ItemProblem {
   readonly checker: string;
   readonly problem: string;
@@ -115,11 +139,16 @@ export interface ItemProblem {
 
 export class ItemHistory {
   private operations: ItemOperation[] = [];
-  /** For each key the operation with the newest result. */
+  /**
+   * For each key, the completed operation with the newest result. It carries over between checks.
+   */
   private readonly newest = new Map<RecordKey, ItemOperation>();
   private count = 0;
 
-  /** @param processIndex See {@link ItemOperation.processIndex}. */
+  /**
+   * Records the start of an operation.
+   * @param processIndex See {@link ItemOperation.processIndex}.
+   */
   begin(keys: readonly RecordKey[], nowMs: number, processIndex = 0): ItemOperation {
     const operation = new ItemOperation(this.count++, keys, nowMs, processIndex);
     this.operations.push(operation);
@@ -127,12 +156,11 @@ export class ItemHistory {
   }
 
   /**
-   * Judges all operations since the last call, and forgets them.
-   *
-   * @param isChecked False for keys that have lost copies since.
-   * @param checksStableReads I20 is judged too.
-   * @param earlierTickets For each process the greatest ticket of those before it.
-   * @returns what is wrong, `null` if nothing is
+   * Checks all operations since the last call, and discards those that have completed.
+   * @param isChecked Returns false for keys that are skipped because they have lost replicas.
+   * @param checksStableReads If true, I20 is checked as well as I19.
+   * @param earlierMaxima For each process, the highest sequence number of all earlier processes.
+   * @returns the first violation, or `null` if there is none
    */
   check(
     isChecked: (key: RecordKey) => boolean,
@@ -170,7 +198,10 @@ export class ItemHistory {
     return findFracturedRead(operations, isChecked);
   }
 
-  /** Rule 2. */
+  /**
+   * Describes an operation that missed the result of one that completed before it began (rule 2),
+   * or returns `null`.
+   */
   private findStaleOperation(key: RecordKey, operations: readonly ItemOperation[]): string | null {
     const ended = operations
       .filter(({ outcome }) => outcome === 'done')
@@ -180,7 +211,8 @@ export class ItemHistory {
     const end = (beforeMs: number) => {
       for (; next < ended.length && ended[next]!.endedMs < beforeMs; next++) {
         const one = ended[next]!;
-        // A deleted item that was collected has no ticket any more.
+        // Real-time order takes precedence, because a garbage-collected item has no sequence
+        // number.
         const isLater = newest !== null && one.beganMs > newest.endedMs;
         if (newest === null || isLater || one.resultAt(key) > newest.resultAt(key)) newest = one;
       }
@@ -198,9 +230,9 @@ export class ItemHistory {
 }
 
 /**
- * I20 for a key that has lost no copy.
- *
- * @returns what is wrong, `null` if nothing is
+ * Checks that the value of a key changed only through writes (I20). The key must not have lost a
+ * replica.
+ * @returns a description of the violation, or `null` if there is none
  */
 function findUnstableRead(key: RecordKey, operations: readonly ItemOperation[]): string | null {
   const own = operations.filter(({ keys }) => keys.includes(key));
@@ -228,8 +260,9 @@ function findUnstableRead(key: RecordKey, operations: readonly ItemOperation[]):
 }
 
 /**
- * Learns from those that found a write that it happened, and its ticket. A later process may have
- * written it anew, with a ticket of its own. Then its first one stays unknown.
+ * Infers from the reads which in-doubt writes were applied, and their sequence numbers. If a later
+ * process rewrote a value under its own sequence number, the original number remains unknown.
+ * @returns a description of a violation, or `null` if there is none
  */
 function bindSequenceNumbers(
   operations: readonly ItemOperation[],
@@ -238,7 +271,7 @@ function bindSequenceNumbers(
   const byId = new Map(operations.map((operation) => [operation.id, operation]));
   const certain = operations.filter(({ outcome }) => outcome === 'done');
   for (const operation of certain) operation.isCertain = true;
-  // More of them are added on the way.
+  // The loop also visits the operations that it appends to the array.
   for (const operation of certain) {
     for (const { ticket, writer } of operation.found ?? []) {
       const written = byId.get(writer);
@@ -261,7 +294,10 @@ function bindSequenceNumbers(
   return null;
 }
 
-/** Rule 1. */
+/**
+ * Describes an update that did not read the write that directly preceded it (rule 1), or returns
+ * `null`.
+ */
 function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): string | null {
   const isWriter = ({ ticket, writes }: ItemOperation) => ticket > 0 && writes.includes(key);
   const writers = operations.filter(isWriter);
@@ -289,9 +325,12 @@ function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): s
 }
 
 /**
- * Rule 4: of two items that a transaction has written, nobody finds one as it was before and the other as
- * it was after. So only transactions with a ticket between those of the two items matter to a reader. A run
- * has thousands of both, too many to compare each with each.
+ * Describes a read that saw one item before a transaction and another item after it (rule 4), or
+ * returns `null`.
+ *
+ * A run has thousands of reads and transactions, which is too many to compare pairwise. For each
+ * read, only the transactions whose sequence numbers lie between those of the two items are
+ * examined.
  */
 function findFracturedRead(
   operations: readonly ItemOperation[],
@@ -303,7 +342,8 @@ function findFracturedRead(
     if (found === null || keys.length < 2) continue;
     for (const [index, older] of keys.entries()) {
       const after = found[index]!.ticket;
-      // An item without a ticket may have been deleted by the transaction, or before it.
+      // An item without a sequence number may have been deleted by the transaction or before it, so
+      // it proves nothing.
       if (after === 0) continue;
       for (const [newerIndex, newer] of keys.entries()) {
         const last = found[newerIndex]!.ticket;
@@ -318,7 +358,7 @@ function findFracturedRead(
   return null;
 }
 
-/** For each two keys the transactions that wrote both, by ticket. */
+/** Returns the transactions that wrote both keys of each pair, sorted by sequence number. */
 function transactionsByPair(
   operations: readonly ItemOperation[],
   isChecked: (key: RecordKey) => boolean,
@@ -340,7 +380,10 @@ function transactionsByPair(
   return byPair;
 }
 
-/** The first operation with a greater ticket, `except` left out. @param sorted By ticket. */
+/**
+ * Returns the first operation other than `except` that has a greater sequence number.
+ * @param sorted Operations in ascending order of sequence number.
+ */
 function firstAfter(
   sorted: readonly ItemOperation[],
   ticket: number,

@@ -1,83 +1,90 @@
 /**
- * The history of one key as the oracle knows it: its writes, what each writer had really seen, and
- * which writes supersede others (Dynamo §4.4).
+ * The oracle's causal history of one key: its writes, what each writer had actually read, and which
+ * writes supersede which (Dynamo §4.4).
  *
- * The past of a write is all that its writer had seen, all that those writers had seen, and so on.
- * A write supersedes its past:
+ * The causal past of a write is the transitive closure of the writes that its writer had read. A
+ * write supersedes its past:
  *
- * 1. w1 writes "a". Nobody had written before, so its past is empty.
- * 2. A client reads "a" and writes "b": w2. Its past is w1, so w2 supersedes w1.
- * 3. Another client, which had read nothing, writes "c": w3. Its past is empty, so w2 and w3 are
+ * 1. w1 writes "a". There are no earlier writes, so its past is empty.
+ * 2. A client reads "a" and writes "b" as w2. Its past is w1, so w2 supersedes w1.
+ * 3. Another client writes "c" as w3 without reading. Its past is empty, so w2 and w3 are
  *    concurrent.
  *
- * The past is fixed when a write begins, and all of it began earlier. Replacing writes
- * (`bucket.set`) are an exception: their past also has what their coordinator held, so it is fixed
- * when they are committed.
+ * The past is fixed when a write begins, and contains only writes that began earlier. Replacing
+ * writes (`bucket.set`) are the exception. Their past also includes what the coordinator stored, so
+ * it is fixed when they are committed.
  *
- * A run has many writes, so no past is ever built as a set. Two things make questions about it
- * quick:
+ * A run has many writes, so a past is never materialized as a set. Two techniques keep queries
+ * fast:
  *
- * 1. When a write is acknowledged, its whole past is marked as superseded. A marked write has a
- *    marked past, so each write is marked once.
- * 2. Other questions walk back from the writes asked about. The walk skips writes that cannot have
- *    the wanted ones in their past: those that began before them, and those that were acknowledged
- *    before the wanted ones were superseded. Few are left: the unacknowledged writes since then.
+ * 1. When a write is acknowledged, its entire past is marked as superseded. The past of a marked
+ *    write is already marked, so each write is marked only once.
+ * 2. Other queries traverse the graph backward from the given writes. The traversal prunes writes
+ *    that cannot have a target in their past: those that began before the targets, and those that
+ *    were acknowledged before the targets were superseded. Only the few unacknowledged writes since
+ *    then remain.
  */
 import { assert } from '../../core/base/assert.ts';
 import { hashBytes } from '../../core/base/hash.ts';
 import type { ActorId, VersionVectorEntry } from '../../core/clock/version-vector.ts';
 
 /**
- * How a write ended for its client. `pending`: it has not ended. `fail`: the error is definite, so
- * the write never happens. `info`: the error leaves open whether it happens. (The words are
- * Jepsen's.)
+ * The outcome of a write as its client saw it, in Jepsen's terms. `pending` means still in flight.
+ * `fail` means a definite error, so the write was not applied. `info` means an indefinite error, so
+ * the write may have been applied.
  */
 export type WriteOutcome = 'pending' | 'ok' | 'fail' | 'info';
 
-/** The name that a coordinator gave to a write. */
+/** The unique ID that a coordinator assigned to a write. */
 type Dot = VersionVectorEntry;
 
 /**
- * A number above those of all events and acknowledgements. It is a small integer too, which engines
- * store without an allocation.
+ * A sentinel that is greater than every event number and acknowledgment number. It is still a small
+ * integer, which JavaScript engines store without an allocation.
  */
 export const NEVER = 2 ** 30 - 1;
 
-/** A put or a delete. Only the oracle and its parts change it. */
+/** The oracle's record of one put or delete. Only the oracle and its helper classes modify it. */
 export class Write {
-  // Members that most checks read come first, so that they share a cache line:
+  // The fields that most checks read come first, so that they share a CPU cache line. See
   // `bench/micro/oracle.bench.ts`.
-  /** `null` until its coordinator commits it. */
+  /** The write's dot, or `null` until its coordinator commits it. */
   dot: Dot | null = null;
   outcome: WriteOutcome = 'pending';
   readonly isDelete: boolean;
-  /** Bytes of its value; 0 for a delete. */
+  /** The size of the value in bytes, or 0 for a delete. */
   readonly size: number;
   /**
-   * Stands for the value, which is not kept. Any change within four successive bytes changes the
-   * hash. Larger changes almost always do.
+   * A hash that is kept instead of the value. Any change within four consecutive bytes changes the
+   * hash, and larger changes almost always do.
    */
   private readonly hash: number;
-  /** The number of the write among the acknowledged ones of its key. */
+  /** The position of this write among the acknowledged writes of its key, or `NEVER`. */
   acknowledgedAt = NEVER;
-  /** The number of the first acknowledgement of a write that has this one in its past. */
+  /**
+   * The acknowledgment number of the first acknowledged write that supersedes this one, or `NEVER`.
+   */
   supersededAt = NEVER;
-  /** The last walk that came by, and the last that looked for this write and did not find it. */
+  /**
+   * Marks for graph traversals: the last traversal that visited this write, and the last one that
+   * searched for it without finding it.
+   */
   visitedIn = 0;
   wantedIn = 0;
-  /** The number of the event of its beginning, counted over all keys. */
+  /** The event number at which the write began. Events are numbered across all keys. */
   readonly id: number;
-  /** Greater than the order of every write in its past. */
+  /** A topological rank, which is greater than that of every write in this write's causal past. */
   order: number;
   /**
-   * The writes that its writer had really read, and those that a replacing write replaced besides.
+   * The direct causal predecessors: the writes that the writer had read, plus those that a
+   * replacing write overwrote.
    */
   seen: readonly Write[];
-  /** The write replaces everything that its coordinator holds, as `bucket.set` does. */
+  /** True if the write replaces all siblings that its coordinator stores, as `bucket.set` does. */
   isReplacing = false;
   /**
-   * Tombstones beside which it was committed. The context in its answer covers them although its
-   * client has not read them: there is no value to read.
+   * The tombstones that were this write's siblings when it was committed. The context in the
+   * response covers them although the client never read them, because they have no value.
    */
   siblingTombstones: readonly Write[] = none;
   readonly history: KeyHistory;
@@ -111,12 +118,12 @@ export class Write {
     return this.history.key;
   }
 
-  /** The writes that the context in its answer covers, if the answer has one. */
+  /** The writes covered by the context in this write's response, if the response has a context. */
   get coveredWrites(): readonly Write[] {
     return this.siblingTombstones.length === 0 ? [this] : [this, ...this.siblingTombstones];
   }
 
-  /** True if `value` is what it wrote. */
+  /** Returns true if this write stored exactly `value`, where `null` means a delete. */
   hasWritten(value: Uint8Array | null): boolean {
     if (value === null) return this.isDelete;
     return !this.isDelete && value.length === this.size && hashValue(value) === this.hash;
@@ -127,24 +134,27 @@ function hashValue(value: Uint8Array): number {
   return hashBytes(value, 0) | 0;
 }
 
-/** A get that is under way or has ended. */
+/** The oracle's record of one get, in flight or completed. */
 export interface Read {
-  /** The number of the event of its beginning, counted over all keys. */
+  /** The event number at which the read began. Events are numbered across all keys. */
   readonly id: number;
   readonly history: KeyHistory;
   readonly session: number | null;
-  /** True if its quorum promises that it sees every write that was acknowledged before it began. */
+  /** True if the read's quorum guarantees that it sees every write acknowledged before it began. */
   readonly isRegular: boolean;
-  /** True if it has a session token: then it sees all that its session knows, or fails. */
+  /**
+   * True if the read has a session token, so it must see everything that its session has seen, or
+   * fail.
+   */
   readonly isToken: boolean;
   readonly beganMs: number;
-  /** The number of the latest acknowledgement when it began. */
+  /** The key's latest acknowledgment number when the read began. */
   readonly beganAt: number;
-  /** See {@link KeyHistory.frontier}: as it was when the read began. */
+  /** The key's {@link KeyHistory.frontier} when the read began. */
   readonly frontier: readonly Write[];
-  /** The newest writes that the read's session knew when the read began. */
+  /** The newest writes that the read's session had seen when the read began. */
   readonly floor: readonly Write[];
-  /** The writes that it saw; empty until it has ended. */
+  /** The writes that the read returned. The array is empty until the read completes. */
   seen: readonly Write[];
   outcome: 'pending' | 'ok' | 'fail';
   endedAt: number;
@@ -154,50 +164,58 @@ export interface Read {
 const none: readonly Write[] = [];
 
 /**
- * Writes that a walk has still to visit. Empty between walks. It is shared so that a walk allocates
- * nothing.
+ * The writes that the current graph traversal has yet to visit. All traversals share this array to
+ * avoid allocations, and leave it empty.
  */
 const stack: Write[] = [];
 
 /**
- * Writes of a key that a session is remembered to know, the newest. More would make each read
- * slower.
+ * The maximum number of writes that are remembered per session and key. The newest are kept,
+ * because a longer list would slow down every read.
  */
 const FLOOR_COUNT_MAX = 64;
 
 /**
- * The history of one key: dots, acknowledgements, and what each session knows. The oracle judges
- * it.
+ * The causal history of one key, which the oracle checks results against. It tracks dots,
+ * acknowledgments and what each session has seen.
  */
 export class KeyHistory {
   readonly key: string;
   readonly lastWriterWins: boolean;
   /**
-   * The writes that each regular read from now on must see, or see superseded. Mostly these are the
-   * acknowledged writes that no acknowledged write supersedes. Where the last writer wins it is the
-   * acknowledged write with the greatest dot. The list is replaced and never changed, because reads
-   * keep the one that they began with.
+   * The writes that every future regular read must return, unless it returns writes that supersede
+   * them. Normally, these are the acknowledged writes that no acknowledged write supersedes. With
+   * last-writer-wins, it is the acknowledged write with the greatest dot. The array is immutable,
+   * because each read keeps the one that it began with.
    */
   frontier: readonly Write[] = none;
-  /** Tombstones that were collected. No copy needs to know them or their past any more. */
+  /**
+   * The tombstones that were garbage collected. Replicas no longer need to retain them or their
+   * causal past.
+   */
   private readonly collected: Write[] = [];
   /**
-   * The writes of the last version set that was found sound, in the order of its siblings. The next
-   * set is mostly the same one.
+   * The writes of the last version set that passed the checks, in sibling order. They are cached
+   * because the next set is usually identical.
    */
   lastVerified: readonly Write[] = none;
-  /** Writes that failed for certain and yet have had a dot. */
+  /**
+   * Writes that failed with a definite error but were assigned a dot. They are candidates for I18
+   * violations.
+   */
   readonly failedWithDot = new Set<Write>();
-  /** Why this key is not promised that its copies survive; `null` if it is. */
+  /**
+   * The reason why durability is no longer checked for this key, or `null` if it is still checked.
+   */
   waiver: string | null = null;
   private acknowledgementCount = 0;
   private walkCount = 0;
   private readonly dots = new Map<ActorId, Map<number, Write>>();
-  /** By session, the newest writes that it knows. */
+  /** The newest writes that each session has seen, indexed by session number. */
   private readonly floors: (readonly Write[] | undefined)[] = [];
   /**
-   * Only where the last writer wins: acknowledged writes that were not superseded when they were
-   * acknowledged.
+   * The writes that were not yet superseded when they were acknowledged. Only last-writer-wins keys
+   * use this list.
    */
   private unsuperseded: Write[] = [];
 
@@ -235,19 +253,18 @@ export class KeyHistory {
   }
 
   /**
-   * The part of its frontier that `read` neither saw nor saw superseded. A regular read is promised
-   * that there is none.
+   * Returns the writes of the read's frontier that the read neither returned nor saw superseded.
+   * For a regular read, the result must be empty.
    */
   missedBy(read: Read): readonly Write[] {
     return this.expected(this.uncovered(read.seen, read.frontier));
   }
 
   /**
-   * The writes that the session of `read` knew and that `read` missed.
-   *
-   * @param missed The result of {@link missedBy}. If it is empty, only writes that were neither
-   * acknowledged nor superseded before the read began are searched for: the read saw all others, or
-   * they were collected.
+   * Returns the writes that the read's session had already seen but that the read missed.
+   * @param missed The result of {@link missedBy}. If it is empty, the search is limited to writes
+   * that were neither acknowledged nor superseded before the read began. All other writes were seen
+   * by the read or garbage collected.
    */
   forgottenBy(read: Read, missed: readonly Write[]): readonly Write[] {
     const { floor, beganAt, seen } = read;
@@ -258,9 +275,8 @@ export class KeyHistory {
   }
 
   /**
-   * Notes that the session of `read` has seen what the read saw.
-   *
-   * @param forgotten The result of {@link forgottenBy}
+   * Records that the read's session has now seen the writes that the read returned.
+   * @param forgotten The result of {@link forgottenBy}.
    */
   recordSessionRead({ session, floor, seen }: Read, forgotten: readonly Write[]): void {
     if (session === null) return;
@@ -268,7 +284,7 @@ export class KeyHistory {
     this.setFloor(session, seen, known === floor ? forgotten : this.uncovered(seen, known));
   }
 
-  /** Notes that the session of `write` knows this write, which was acknowledged. */
+  /** Records that the session of an acknowledged write has now seen that write. */
   recordSessionWrite(write: Write): void {
     if (write.session === null) return;
     const known = this.floorOf(write.session);
@@ -279,7 +295,8 @@ export class KeyHistory {
 
   private setFloor(session: number, newest: readonly Write[], older: readonly Write[]): void {
     if (older.length === 0) this.floors[session] = newest;
-    // There is one last writer. It is among the older writes if the newest ones do not cover them.
+    // With last-writer-wins there is only one winner. It is an older write if the newest writes do
+    // not cover that write.
     else if (this.lastWriterWins) this.floors[session] = older;
     else this.floors[session] = [...newest, ...older].slice(0, FLOOR_COUNT_MAX);
   }
@@ -294,7 +311,9 @@ export class KeyHistory {
     return [...this.dots.values()].flatMap((ofActor) => [...ofActor.values()]);
   }
 
-  /** {@link lastVerified} if these are its dots, else `null`. */
+  /**
+   * Returns the cached {@link lastVerified} writes if they have exactly these dots, or else `null`.
+   */
   lastVerifiedWrites(siblings: readonly Dot[]): readonly Write[] | null {
     const { lastVerified } = this;
     if (lastVerified.length !== siblings.length) return null;
@@ -306,7 +325,10 @@ export class KeyHistory {
     return lastVerified;
   }
 
-  /** Gives `dot` to `write`. @param at The number of the event */
+  /**
+   * Assigns `dot` to `write`.
+   * @param at The event number of the commit.
+   */
   bind(write: Write, dot: Dot, at: number, timeMs: number): void {
     let ofActor = this.dots.get(dot.actor);
     if (ofActor === undefined) {
@@ -322,7 +344,7 @@ export class KeyHistory {
 
   // -------------------------------------------------------------------------------- causality
 
-  /** Notes that `write` was acknowledged, and marks what it supersedes. */
+  /** Records that `write` was acknowledged, and marks its causal past as superseded. */
   acknowledge(write: Write): void {
     const order = ++this.acknowledgementCount;
     assert(order < NEVER, 'acknowledgements of a key');
@@ -331,7 +353,7 @@ export class KeyHistory {
     if (this.lastWriterWins) {
       this.advanceLastWriter(write);
     } else if (write.supersededAt === NEVER) {
-      // A write that is superseded already supersedes only writes that are superseded too.
+      // An already superseded write cannot change the frontier, because its past is superseded too.
       const kept = this.frontier.filter(isCurrent);
       this.frontier = kept.length === 0 ? [write] : [...kept, write];
     }
@@ -344,8 +366,8 @@ export class KeyHistory {
   }
 
   /**
-   * Notes that a node has removed a record with nothing but these tombstones. From now on no copy
-   * needs to know them or their past.
+   * Records that a node has garbage collected a record that contained only these tombstones.
+   * Replicas no longer need to retain them or their causal past.
    */
   collect(tombstones: readonly Write[]): void {
     const known = this.outsidePast(this.collected, tombstones);
@@ -357,7 +379,9 @@ export class KeyHistory {
     }
   }
 
-  /** The writes that no collected tombstone has seen. Copies of them must still be there. */
+  /**
+   * Returns the writes that no garbage-collected tombstone covers. Replicas must still hold them.
+   */
   private expected(writes: readonly Write[]): readonly Write[] {
     if (writes.length === 0 || this.collected.length === 0) return writes;
     return this.uncovered(this.collected, writes);
@@ -372,14 +396,15 @@ export class KeyHistory {
     }
   }
 
-  /** The writes that are missing if all copies together hold no more than `writes`. */
+  /** Returns the acknowledged writes that are lost if all replicas together hold only `writes`. */
   missingFrom(writes: readonly Write[]): readonly Write[] {
     return this.expected(this.uncovered(writes, this.frontier));
   }
 
   /**
-   * Those of `targets` that a copy with `writes` does not know. Mostly a copy knows its writes and
-   * their past. Where the last writer wins it knows everything with a smaller dot.
+   * Returns the `targets` that a replica holding `writes` does not cover. Normally, a replica
+   * covers its writes and their causal past. With last-writer-wins, it covers every write with a
+   * smaller dot.
    */
   uncovered(writes: readonly Write[], targets: readonly Write[]): readonly Write[] {
     if (!this.lastWriterWins) return this.outsidePast(writes, targets);
@@ -387,7 +412,7 @@ export class KeyHistory {
     return targets.filter((target) => isNewer(target, newest));
   }
 
-  /** The targets that no write of `writes` is or has seen. */
+  /** Returns the `targets` that are neither in `writes` nor in their causal past. */
   private outsidePast(writes: readonly Write[], targets: readonly Write[]): readonly Write[] {
     if (targets.length === 0) return none;
     if (targets.length === 1 && targets[0] === writes[0]) return none;
@@ -400,7 +425,8 @@ export class KeyHistory {
   }
 
   /**
-   * One of `writes` that another one supersedes, or that is there twice; `null` if there is none.
+   * Returns a write that occurs twice in `writes` or is superseded by another of them, or `null` if
+   * there is none.
    */
   findRedundant(writes: readonly Write[]): Write | null {
     if (writes.length < 2) return null;
@@ -414,8 +440,8 @@ export class KeyHistory {
   }
 
   /**
-   * Searches the past of `writes`, which must be marked as visited, for `targets`. Targets that are
-   * not found stay marked as wanted.
+   * Searches the causal past of `writes` for `targets`. The caller must have marked `writes` as
+   * visited. Targets that are not found remain marked as wanted.
    */
   private search(walk: number, writes: readonly Write[], targets: readonly Write[]): void {
     let orderMin = Number.POSITIVE_INFINITY;
@@ -443,9 +469,9 @@ export class KeyHistory {
   }
 
   /**
-   * The acknowledged writes that are lost if `writes` is all that is left: neither `writes` nor
-   * another acknowledged write supersedes them. Each is returned once, and no longer expected
-   * afterwards.
+   * Returns the acknowledged writes that are lost if only `writes` remain, because neither `writes`
+   * nor another acknowledged write supersedes them. Each lost write is returned once, and is no
+   * longer expected afterward.
    */
   takeLost(writes: readonly Write[]): readonly Write[] {
     const expected = this.lastWriterWins ? this.unsuperseded.filter(isCurrent) : this.frontier;
@@ -472,8 +498,8 @@ function newestOf(writes: readonly Write[]): Write | null {
 }
 
 /**
- * The order by which the last writer wins: by counter, which is a timestamp, then by actor. Writes
- * without a dot come first.
+ * Returns true if `a` wins over `b` under last-writer-wins. Writes are ordered by counter, which is
+ * a timestamp, and then by actor. Writes without a dot are the oldest.
  */
 function isNewer(a: Write, b: Write | null): boolean {
   const dot = b?.dot ?? null;

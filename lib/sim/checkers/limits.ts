@@ -1,4 +1,6 @@
-/** I14: mailboxes, hints, and the requests of nodes and of clients keep to their limits. */
+/**
+ * Checks that mailboxes, hints and in-flight requests stay within their configured limits (I14).
+ */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { describeAddress } from '../../core/protocol/describe.ts';
 import type { CheckedRun } from './checked-run.ts';
@@ -21,7 +23,8 @@ export function checkLimits({ world, report }: CheckedRun): void {
     check('queued control messages', node, control.count, limits.controlCountMax);
     const { queueDepth, hints } = world.node(node);
     check('requests in flight', node, queueDepth, limits.coordinatorCountMax);
-    // A store that was rolled back has hints again that it had removed, besides newer ones.
+    // A rolled-back store can exceed the limit, because hints that it had removed reappear
+    // alongside newer ones.
     const isRolledBack = world.store(node).openReport.status === 'rolled-back';
     if (!isRolledBack) check('hints', node, hints.count, limits.hintCountMax);
   }

@@ -1,47 +1,45 @@
 /**
- * The oracle knows everything that was really written and read in a run, and judges what clients
- * and replicas see (Dynamo §4.4, §4.5).
+ * The test oracle for buckets. It records every write and read of a run, and checks what clients
+ * and replicas observe against that history (Dynamo §4.4, §4.5).
  *
- * It trusts no context. A write may replace only what its writer had really read:
+ * The oracle does not trust contexts. A write may replace only what its writer actually read:
  *
- * 1. w1 and w2 are siblings of a key. A client reads the key and is shown only w1.
- * 2. The client writes w3 with the context of that read. By a bug the context also covers w2.
- * 3. The store drops w1 and w2 for w3. For the oracle only w1 is in the past of w3, so w2 is a lost
- *    write.
+ * 1. w1 and w2 are siblings of a key. A client reads the key and receives only w1.
+ * 2. The client writes w3 with the context of that read. Because of a bug, the context also covers
+ *    w2.
+ * 3. The store replaces w1 and w2 with w3. The oracle has only w1 in the causal past of w3, so it
+ *    reports w2 as a lost write.
  *
- * A write is recognized by its dot, which the oracle learns when the coordinator commits, and by
- * its bytes.
+ * A write is identified by its bytes and by its dot, which the oracle learns when the coordinator
+ * commits. A write *supersedes* all writes in its causal past. A read is *regular* if its quorum
+ * overlaps that of every acknowledged write. The oracle checks these invariants:
  *
- * "Supersedes" means: has in its past, directly or through other writes. A "regular" read is one
- * whose quorum meets every acknowledged write. What is checked:
- *
- * - **I1 lost write**, at rest: every acknowledged write is there, or one that supersedes it.
- *   Collected deletes are the exception: no copy needs to know them or their past any more.
- * - **I2 resurrection**, at rest and in regular reads: nothing is there that an acknowledged write
- *   supersedes. A write of which it is open whether it happened does not count: it may be gone with
- *   its only copy, while what it replaced lives on at other nodes.
- * - **I3 invention**, always: every value was written to this key, with these bytes, and its write
- *   did not fail for certain.
- * - **I5 ordered siblings**, always: siblings are concurrent, and none is there twice. Where the
- *   last writer wins there is at most one.
- * - **I6 dot reuse**, always: a dot names one write for ever, and a write has one dot.
+ * - **I1 lost write**, after recovery: every acknowledged write is stored, or is superseded by a
+ *   stored write. Garbage-collected deletes and their causal past are exempt.
+ * - **I2 resurrection**, after recovery and in regular reads: no value that an acknowledged write
+ *   supersedes is present. In-doubt writes do not count, because one can be lost with its sole
+ *   replica while the value that it replaced survives on other nodes.
+ * - **I3 invention**, always: every value was written to this key with these bytes, by a write that
+ *   did not fail with a definite error.
+ * - **I5 ordered siblings**, always: siblings are concurrent and distinct. With last-writer-wins,
+ *   there is at most one.
+ * - **I6 dot reuse**, always: a dot identifies exactly one write, and a write has only one dot.
  * - **I7 session**: a regular read sees the acknowledged writes of its own session. A read with a
- *   session token sees all acknowledged writes that its session knows. Other reads that miss
- *   something of their session are only counted. So are reads that miss a write which their session
- *   had read before it was acknowledged: no later quorum is promised to meet that.
- * - **I8 stale read**, in regular reads: every write that was acknowledged before the read began is
- *   seen, or one that supersedes it. Collected deletes need not be seen.
- * - **I18 dishonest error**, at rest: a write that failed for certain has no dot. This is checked
- *   late, because a commit may still be undone.
+ *   session token sees all acknowledged writes that its session has seen. Other stale reads are
+ *   only counted. So are reads that miss a write which their session read before it was
+ *   acknowledged, because no later quorum is guaranteed to include that write.
+ * - **I8 stale read**, in regular reads: the read sees every write that was acknowledged before it
+ *   began, or a write that supersedes it. Garbage-collected deletes are exempt.
+ * - **I18 dishonest error**, after recovery: a write that failed with a definite error has no dot.
+ *   This check is deferred because a commit can still be rolled back.
  *
- * Where the last writer wins, acknowledged writes are lost by design, and such losses are counted.
- * I1 and I8 then hold for the acknowledged write with the greatest dot: it is there, or one with a
- * greater dot.
+ * Last-writer-wins loses acknowledged writes by design, so these losses are only counted. I1 and I8
+ * then require the acknowledged write with the greatest dot, or a write with an even greater one.
  *
- * I1, I2, I7 and I8 rest on copies that survive. They are waived for keys that faults beyond the
- * model have hit: see `lib/sim/faults/fault-model.ts`.
+ * I1, I2, I7 and I8 assume that enough replicas survive. They are waived for keys on which the
+ * faults exceeded the fault model (`lib/sim/faults/fault-model.ts`).
  *
- * The oracle sees a large part of a run's messages, so its speed counts:
+ * The oracle inspects a large fraction of a run's messages, so it is performance-sensitive. See
  * `bench/micro/oracle.bench.ts`.
  */
 import { assert } from '../../core/base/assert.ts';
@@ -53,7 +51,7 @@ import { readName, Timeline, writeName, writeNames } from './timeline.ts';
 
 export type { Read, Write, WriteOutcome } from './key-history.ts';
 
-/** The broken invariant, as reports name it. */
+/** The name of a violated invariant, as it appears in reports. */
 export type OracleChecker =
   | 'I1 lost write'
   | 'I2 resurrection'
@@ -68,20 +66,29 @@ export interface OracleViolation {
   readonly checker: OracleChecker;
   readonly key: string;
   readonly message: string;
-  /** The story of the key: the writes in question and the newest events, oldest first. */
+  /**
+   * The timeline of the key, oldest first: the writes involved in the violation, and the most
+   * recent events.
+   */
   readonly story: readonly string[];
 }
 
 interface OracleOptions {
-  /** True if the last writer wins, for all keys or for this one. */
+  /**
+   * Whether keys use last-writer-wins, either as one flag for all keys or as a function of the key.
+   */
   readonly lastWriterWins: boolean | ((key: string) => boolean);
-  /** Called at once for each violation. The oracle goes on and may find more. */
+  /**
+   * Called synchronously for each violation. The oracle continues afterward and may report more.
+   */
   readonly report: (violation: OracleViolation) => void;
   /** Called when a write begins. */
   readonly onWrite?: (write: Write) => void;
 }
 
-/** Where a version set was seen: a text, or a function that makes one if it is needed. */
+/**
+ * Describes where a version set was observed, as a string or as a function that builds it lazily.
+ */
 type Where = string | (() => string);
 
 export class Oracle {
@@ -91,21 +98,21 @@ export class Oracle {
   private eventCount = 0;
   private nowMs = 0;
   private waiver: string | null = null;
-  /** Reads that ended with a result. */
+  /** The number of reads that succeeded. */
   reads = 0;
   acknowledgedWrites = 0;
   failedWrites = 0;
   indefiniteWrites = 0;
   /**
-   * Acknowledged writes that were gone at rest, and that no write superseded which was acknowledged
-   * or there.
+   * The number of acknowledged writes that were missing after recovery, and that no acknowledged or
+   * stored write superseded.
    */
   lostWrites = 0;
-  /** The part of {@link lostWrites} that was lost by design, because the last writer wins. */
+  /** The number of {@link lostWrites} that last-writer-wins discarded by design. */
   lostToLaterWriter = 0;
   /**
-   * Reads that missed something their session knew, and regular reads that missed anything they
-   * should have seen.
+   * The number of reads that missed a write that their session had seen, or that were regular and
+   * missed an acknowledged write.
    */
   staleReads = 0;
 
@@ -116,12 +123,11 @@ export class Oracle {
   // ------------------------------------------------------------------------------------ writes
 
   /**
-   * A client begins to write.
-   *
-   * @param value `null` for a delete. It is not kept.
-   * @param seen The writes that the client had really read when it got the context that it passes:
-   * the result of {@link endRead}, or `answered` of an own write if the context came with the
-   * answer to that.
+   * Records that a client is starting a write.
+   * @param value The value, or `null` for a delete. Only its hash is retained.
+   * @param seen The writes that the client actually read when it received the context of this
+   * write. Pass the result of {@link endRead}, or `coveredWrites` of the earlier write whose
+   * response supplied the context.
    */
   beginWrite(
     key: string,
@@ -140,7 +146,8 @@ export class Oracle {
   }
 
   /**
-   * The coordinator has committed the write under this dot. The client may have given up by then.
+   * Records that the coordinator has committed the write under this dot. The client may already
+   * have timed out.
    */
   bindDot(write: Write, actor: ActorId, counter: number, timeMs: number = this.nowMs): void {
     const { history } = write;
@@ -161,7 +168,7 @@ export class Oracle {
   }
 
   /**
-   * A replacing write is about to be committed in the place of these writes. Call this before
+   * Adds the writes that a replacing write is about to overwrite to its causal past. Call it before
    * {@link bindDot}.
    */
   recordReplaced(write: Write, replaced: readonly Write[]): void {
@@ -169,7 +176,7 @@ export class Oracle {
     write.order = this.eventCount++;
   }
 
-  /** The client has its answer. See {@link WriteOutcome}. */
+  /** Records the outcome that the client received for a write. See {@link WriteOutcome}. */
   endWrite(write: Write, outcome: Exclude<WriteOutcome, 'pending'>, timeMs: number): void {
     assert(write.outcome === 'pending', 'a write ends once');
     this.nowMs = timeMs;
@@ -192,11 +199,10 @@ export class Oracle {
   // ------------------------------------------------------------------------------------- reads
 
   /**
-   * A client begins to read.
-   *
-   * @param isRegular True if its quorum meets a copy of every acknowledged write: R + W > N of the
-   * same owners, none of which has lost anything.
-   * @param isToken True if it has a session token.
+   * Records that a client is starting a read.
+   * @param isRegular True if the read's quorum overlaps that of every acknowledged write. This
+   * requires R + W > N on the same replica nodes, none of which has lost data.
+   * @param isToken True if the read has a session token.
    */
   beginRead(
     key: string,
@@ -210,9 +216,9 @@ export class Oracle {
   }
 
   /**
-   * The client has its result.
-   *
-   * @returns the writes that it saw, tombstones included: its next write may replace them
+   * Records and checks the result of a successful read.
+   * @returns the writes that the read saw, including tombstones. The client's next write may
+   * replace them.
    */
   endRead(read: Read, set: VersionSet | null, timeMs: number): readonly Write[] {
     this.closeRead(read, 'ok', timeMs);
@@ -229,7 +235,7 @@ export class Oracle {
     return read.seen;
   }
 
-  /** The client got an error. */
+  /** Records that a read failed with an error. */
   failRead(read: Read, timeMs: number = this.nowMs): void {
     this.closeRead(read, 'fail', timeMs);
   }
@@ -267,16 +273,19 @@ export class Oracle {
 
   // -------------------------------------------------------------------------------------- sets
 
-  /** Checks what always holds of a version set, be it a replica's copy or in a message. */
+  /**
+   * Checks the invariants that hold for every version set (I3 and I5), whether it is stored or in a
+   * message.
+   */
   checkSet(key: string, set: VersionSet, where: Where): void {
     this.checkSiblings(this.historyOf(key), set, where);
   }
 
   /**
-   * Checks what holds at rest: all faults have ended, no request is under way, and all copies are
-   * repaired. May be called again in a later round. A lost write is reported and counted once.
-   *
-   * @param set All readable copies, merged; `null` if there is none
+   * Checks a key after recovery, when all faults are healed, no request is in flight and the
+   * replicas have converged. It can be called after each round, and reports and counts each lost
+   * write only once.
+   * @param set The merge of all readable replicas, or `null` if there are none.
    */
   checkFinal(key: string, set: VersionSet | null, timeMs: number): void {
     this.nowMs = timeMs;
@@ -304,7 +313,9 @@ export class Oracle {
     }
   }
 
-  /** The acknowledged writes of a key that would be lost if these copies were all that is left. */
+  /**
+   * Returns the acknowledged writes of a key that would be lost if only these replicas survived.
+   */
   missingFrom(key: string, sets: readonly VersionSet[]): readonly Write[] {
     const history = this.historyOf(key);
     if (!this.isHistoryWithinModel(history)) return [];
@@ -312,7 +323,10 @@ export class Oracle {
     return history.missingFrom(siblings.flatMap((sibling) => history.writeOf(sibling) ?? []));
   }
 
-  /** Checks I3 and I5. @returns the writes of the siblings, as far as they are known */
+  /**
+   * Checks that the siblings are real, concurrent writes (I3 and I5).
+   * @returns the writes of those siblings whose dots are known
+   */
   private checkSiblings(
     history: KeyHistory,
     { siblings }: VersionSet,
@@ -320,7 +334,7 @@ export class Oracle {
   ): readonly Write[] {
     const verified = history.lastVerifiedWrites(siblings);
     if (verified !== null) {
-      // These writes were found to be concurrent before. Only their bytes may differ this time.
+      // These writes were already verified to be concurrent, so only their values need checking.
       for (let index = 0; index < verified.length; index++) {
         this.checkSibling(history, verified[index]!, siblings[index]!, where);
       }
@@ -337,7 +351,8 @@ export class Oracle {
         this.reportSet('I3 invention', history, message, where, []);
       }
     }
-    // Reads keep this list for long, so it is the one that `map` made, which has no room to spare.
+    // Reads retain this array for a long time. The result of `map` is preferred because, unlike
+    // that of `filter`, it has no spare capacity.
     const writes = isComplete(found) ? found : found.filter((write) => write !== undefined);
     const isValid = this.checkConcurrency(history, writes, where);
     if (isValid && writes === found) history.lastVerified = writes;
@@ -378,13 +393,12 @@ export class Oracle {
     return redundant === null && !isCrowded;
   }
 
-  // ------------------------------------------------------------------------------- collections
+  // ------------------------------------------------------------------------------- tombstone GC
 
   /**
-   * A node has removed a record. If the record had nothing but known tombstones, no copy needs to
-   * know them any more.
-   *
-   * @param set What the record held
+   * Records that a node has removed a record. If it contained only known tombstones, they count as
+   * garbage collected, and no replica needs to retain them.
+   * @param set The contents of the removed record.
    */
   recordRemoval(key: string, { siblings }: VersionSet): void {
     const history = this.historyOf(key);
@@ -392,13 +406,12 @@ export class Oracle {
     if (isComplete(writes) && writes.every(({ isDelete }) => isDelete)) history.collect(writes);
   }
 
-  // ------------------------------------------------------------------------------------- model
+  // ------------------------------------------------------------------------------- fault model
 
   /**
-   * From now on violations of I1, I2, I7 and I8 are counted and not reported, because faults may
-   * have taken all copies.
-   *
-   * @param key The key that was hit; `null` for all keys
+   * Waives I1, I2, I7 and I8, because faults may have destroyed all replicas. From now on, their
+   * violations are counted but not reported.
+   * @param key The affected key, or `null` for all keys.
    */
   waive(reason: string, key: string | null = null): void {
     if (key === null) {
@@ -412,7 +425,10 @@ export class Oracle {
     this.story.record({ id: this.eventCount++, history, timeMs: this.nowMs, text });
   }
 
-  /** False if I1, I2, I7 and I8 are waived for this key. */
+  /**
+   * Returns false if the durability and consistency checks (I1, I2, I7 and I8) are waived for this
+   * key.
+   */
   isWithinModel(key: string): boolean {
     return this.isHistoryWithinModel(this.historyOf(key));
   }

@@ -1,10 +1,10 @@
 /**
- * Nodes that have nothing to learn write nothing.
+ * Checks that nodes do not write to disk when they receive no new data.
  *
- * - I10: a write to a replica that arrives again changes nothing.
- * - I12: reading replicas that agree, or comparing them, changes nothing.
+ * - I10: replication is idempotent, so a redelivered write does not change a replica.
+ * - I12: reads and anti-entropy do not change replicas that are already identical.
  *
- * Both would else cost a disk write for each duplicate and each comparison, for ever.
+ * A violation would cost a disk write for every duplicate message and every anti-entropy round.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import { type ActorAddress, isBucketKey } from '../../core/base/address.ts';
@@ -28,17 +28,17 @@ import { isTombstone } from './convergence.ts';
 import { awaitCoordinatorCleanup, pendingCount } from './deadlines.ts';
 
 /**
- * One write to a replica in this many is kept, to be delivered once more at rest; the newest of
- * them.
+ * One in this many replicated writes is sampled for redelivery after recovery. Only the newest
+ * {@link REPEAT_COUNT_MAX} are kept.
  */
 const REPEAT_EVERY = 16;
 const REPEAT_COUNT_MAX = 24;
-/** A node has handled a message this long after its arrival. */
+/** The time within which a node handles a message after it arrives. */
 const HANDLE_MS = 10;
-/** The longest that a read at rest takes. */
+/** The timeout of a read after recovery. */
 const READ_MS_MAX = 10_000;
 
-/** A message to be delivered again. */
+/** A replicated write that was sampled for redelivery. */
 interface RepeatedPut {
   readonly source: ActorAddress;
   readonly target: ActorAddress;
@@ -50,25 +50,28 @@ export class RedundantWriteChecker {
   private putCount = 0;
   private repeated: RepeatedPut[] = [];
   private repeatedCount = 0;
-  /** Records and hints that nodes stored, those of deleted keys left out. */
+  /** The number of records and hints that nodes have stored, excluding tombstones. */
   private changeCount = 0;
-  /** The records among them. A late copy may become a hint, where its node is no owner any more. */
+  /**
+   * Like {@link changeCount}, but excluding hints. A delayed write can legitimately become a hint
+   * if its target is no longer a replica node.
+   */
   private recordChangeCount = 0;
 
   constructor(run: CheckedRun) {
     this.run = run;
   }
 
-  /** Keeps some of the writes that arrive at replicas. */
+  /** Samples the writes that are sent to replica nodes, for later redelivery. */
   onReplicaPut(source: ActorAddress, target: ActorAddress, message: ReplicaPut): void {
     if (this.putCount++ % REPEAT_EVERY !== 0 || message.copies.some(mayBeStoredAgain)) return;
     this.repeated[this.repeatedCount++ % REPEAT_COUNT_MAX] = { source, target, message };
   }
 
-  /** Counts what a node has stored. */
+  /** Counts the records and hints that a node has committed. */
   onCommitted(puts: readonly CommittedPut[]): void {
     for (const { space, key, record, previous } of puts) {
-      // Writes to maps are finished whenever that is possible.
+      // Map items are skipped, because a map may complete an in-doubt write at any time.
       if (space === 'notes' || record === null || !isBucketKey(key)) continue;
       const held = space === 'hints' ? decodeHint(record).record : record;
       const isShortened = space === 'records' && hasOtherVector(previous, record);
@@ -79,7 +82,8 @@ export class RedundantWriteChecker {
   }
 
   /**
-   * I12. Deleted keys do not count: owners collect them one after the other, and differ meanwhile.
+   * Checks that reads and anti-entropy do not modify identical replicas (I12). Tombstones are
+   * ignored, because replica nodes garbage collect them one at a time and differ in between.
    */
   checkReads(): void {
     const { world, keys, plan, isOver, report } = this.run;
@@ -96,7 +100,10 @@ export class RedundantWriteChecker {
     report('I12 purity', 'anti-entropy modified a replica, although all replicas were identical');
   }
 
-  /** Reads a key at all its replicas. The read may fail, because too few of them are sound. */
+  /**
+   * Reads a key from all of its replicas. Errors are ignored, because too few replicas may be
+   * intact.
+   */
   private readEverywhere({ partition, key, bucket }: LocatedKey): void {
     const { world } = this.run;
     const replication = { n: bucket.replication.n, r: 1, w: 1, pr: 0, pw: 0, strict: true };
@@ -106,8 +113,8 @@ export class RedundantWriteChecker {
   }
 
   /**
-   * False if partitions may have moved since `epoch`: a member that has left departs by itself,
-   * which changes the ring.
+   * Returns false if partitions may have moved since `epoch`. This can happen without a request,
+   * because a leaving member removes itself from the ring.
    */
   private isRingAtRest(epoch: number): boolean {
     const { world } = this.run;
@@ -115,8 +122,9 @@ export class RedundantWriteChecker {
   }
 
   /**
-   * I10. Partitions with a hurt copy are left out: what a message brought may have been lost since,
-   * and is rightly stored once more.
+   * Redelivers the sampled writes and checks that they change nothing (I10). Partitions with a
+   * degraded replica are skipped, because a node that has lost the write is right to store it
+   * again.
    */
   checkRedelivery(): void {
     const { world, model, sometimes, report } = this.run;
@@ -142,15 +150,18 @@ export class RedundantWriteChecker {
     this.putCount = 0;
   }
 
-  /** A node that is no owner any more would keep the copy as a hint. */
+  /**
+   * Returns true if `target` is still a replica node of the record. Any other node would store it
+   * as a hint.
+   */
   private isOwner(target: ActorAddress, { partition, record }: RecordCopy): boolean {
     const { preferenceLists } = this.run.world;
     return preferenceLists.of(partition, replicationFactorOf(record)).includes(target);
   }
 
   /**
-   * The power may have taken what the message brought before it was synced, at its target and at
-   * its sender.
+   * Returns true if the target is down or may have lost the write. A power loss can discard it on
+   * both the sender and the target before it is fsynced.
    */
   private mayHaveLost(target: ActorAddress, { partition, key, record }: RecordCopy): boolean {
     const { world } = this.run;
@@ -163,16 +174,16 @@ export class RedundantWriteChecker {
 function ignore(): void {}
 
 /**
- * True for copies that would rightly be stored once more: a hint that was handed over since, and a
- * tombstone that was collected.
+ * Returns true for records that a node is right to store again: hints, which may have been handed
+ * off, and tombstones, which may have been garbage collected.
  */
 function mayBeStoredAgain({ hintFor, record }: RecordCopy): boolean {
   return hintFor !== null || isDeleted(decodeVersionSet(record));
 }
 
 /**
- * True if only the vector has changed. Owners drop entries that no sibling needs one after the
- * other, and an entry comes back when an owner that still has it is read.
+ * Returns true if the two records differ only in their version vectors. Replica nodes prune unused
+ * vector entries one at a time, and a read can restore an entry from a node that still has it.
  */
 function hasOtherVector(before: StoredRecord, after: Uint8Array): boolean {
   if (!(before instanceof Uint8Array) || equalBytes(before, after)) return false;

@@ -1,25 +1,29 @@
 /**
- * I15: every partition has as many distinct replicas as it can, and all members act by one ring of
- * an epoch. I17: a change of the ring comes to its end (Dynamo §4.8.1).
+ * The ring checker. It verifies that every partition has as many distinct replica nodes as
+ * possible, that all members agree on the ring of an epoch (I15), and that membership changes
+ * complete (I17, Dynamo §4.8.1).
  */
 import type { PartitionId } from '../../core/base/address.ts';
 import { describeAddress } from '../../core/protocol/describe.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';
 
-/** A ring change at rest ends within this time, and what comparisons and syncs add to it. */
+/**
+ * After the faults are healed, a membership change must complete within this time, plus allowances
+ * for anti-entropy and fsyncs.
+ */
 const CHANGE_MS_MAX = 120_000;
-/** Comparisons of a node with another one until a change is over, at most. */
+/** The number of anti-entropy periods that a membership change is allowed to take. */
 const COMPARISON_COUNT_MAX = 64;
 /**
- * Syncs of each node until a change is over, at most: this many if every turn takes a single
- * message.
+ * The number of fsyncs per node that a membership change is allowed to take. It assumes the worst
+ * case of one message per turn.
  */
 const SYNC_COUNT_MAX = 200;
 
 export class RingAgreement {
   private readonly run: CheckedRun;
-  /** The first ring that was seen of each epoch. */
+  /** The first ring that was observed for each epoch. */
   private readonly rings = new Map<number, Ring>();
 
   constructor(run: CheckedRun) {
@@ -27,9 +31,9 @@ export class RingAgreement {
   }
 
   /**
-   * Nodes have the same ring of an epoch. Two cases are left out: when a member is removed for
-   * good, two halves of the cluster may each go on without the other; and faults beyond the model
-   * may make all nodes forget a ring.
+   * Checks that all nodes have the same ring for the same epoch. Two kinds of plans are skipped. If
+   * a member is forcibly removed, two halves of the cluster can each continue without the other. If
+   * faults exceed the fault model, all nodes can forget a ring.
    */
   checkEpochs(): void {
     const { world, plan, report } = this.run;
@@ -44,7 +48,10 @@ export class RingAgreement {
     }
   }
 
-  /** Every partition has as many distinct replicas as its buckets want, or as there are nodes. */
+  /**
+   * Checks that every partition has N distinct replica nodes for each bucket's N, or all nodes if
+   * there are fewer.
+   */
   checkReplicas(): void {
     const factors = this.run.keys.map(({ bucket }) => bucket.replication.n);
     for (const n of new Set(factors)) this.checkReplicasFor(n);
@@ -52,7 +59,7 @@ export class RingAgreement {
 
   private checkReplicasFor(n: number): void {
     const { ring, preferenceLists } = this.run.world;
-    // A node that owns no partition is in no preference list.
+    // A node that owns no partition appears in no preference list, so it is not counted.
     const expectedCount = Math.min(n, new Set(ring.owners).size);
     for (let partition = 0; partition < ring.partitionCount; partition++) {
       const replicas = preferenceLists.of(partition as PartitionId, n);
@@ -65,9 +72,7 @@ export class RingAgreement {
     }
   }
 
-  /**
-   * Lets a change of the ring come to its end, and then checks the ring that all members act by.
-   */
+  /** Waits for all membership changes to complete, and then checks the resulting ring. */
   awaitChange(): void {
     const { run } = this;
     const { world, advanceRing, report, isOver, restartStopped } = run;

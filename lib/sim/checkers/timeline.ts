@@ -1,14 +1,14 @@
 /**
- * The story of a key, for people who read a violation: its writes from beginning to end, and
- * its newest reads. Text is made only for a violation, because a run has many events and mostly no
- * violation.
+ * The timeline of a key that accompanies a violation report: the start, commit and outcome of its
+ * writes, and its most recent reads. The text is formatted lazily, because a run has many events
+ * and usually no violation.
  *
- * Invariant: lines are in the order in which things happened.
+ * Invariant: the lines are in chronological order.
  */
 import { describeDot } from '../../core/protocol/describe.ts';
 import type { KeyHistory, Read, Write } from './key-history.ts';
 
-/** An event of a key that is neither a write nor a read. */
+/** A timeline event that is neither a write nor a read, such as the waiver of a key's checks. */
 interface Annotation {
   readonly id: number;
   readonly history: KeyHistory;
@@ -19,19 +19,19 @@ interface Annotation {
 type TimelineEntry = Write | Read | Annotation;
 
 interface Line {
-  /** The number of the event, counted over all keys. */
+  /** The event number, which orders the events of all keys. */
   readonly at: number;
   readonly timeMs: number;
   readonly text: string;
 }
 
 /**
- * Writes, reads and remarks that are kept, of all keys together. One list is quicker than one for
- * each key: it stays in the processor's cache.
+ * The capacity of the ring buffer of timeline entries. All keys share one buffer, which stays in
+ * the CPU cache and is therefore faster than one buffer per key.
  */
 const ENTRY_COUNT_MAX = 2 ** 14;
 
-/** More lines would hide what matters. */
+/** The maximum number of recent lines in a timeline. More lines would obscure the relevant ones. */
 const LINE_COUNT_MAX = 32;
 
 export class Timeline {
@@ -43,8 +43,8 @@ export class Timeline {
   }
 
   /**
-   * The newest lines about a key, oldest first. Before them stand older lines about `writes`, the
-   * writes in question.
+   * Returns the most recent lines about a key, oldest first. They are preceded by any older lines
+   * about `writes`, which are the writes involved in the violation.
    */
   format(history: KeyHistory, writes: readonly Write[]): string[] {
     const ofKey = this.entries.filter((entry) => entry.history === history);
@@ -55,7 +55,7 @@ export class Timeline {
   }
 }
 
-/** The lines of some subjects, in order. A subject that is there twice has its lines once. */
+/** Returns the lines of the entries in chronological order. Duplicate entries are ignored. */
 function inOrder(entries: readonly TimelineEntry[]): Line[] {
   return Array.from(new Set(entries), linesOf)
     .flat()
@@ -97,7 +97,7 @@ const endings = {
   info: 'fails, but may have been applied',
 } as const;
 
-/** A write as lines name it: `w17`. */
+/** Returns the name of a write in reports, such as `w17`. */
 export function writeName(write: Write): string {
   return `w${write.id}`;
 }
@@ -106,7 +106,7 @@ export function writeNames(writes: readonly Write[]): string {
   return writes.length === 0 ? 'nothing' : writes.map(writeName).join(' ');
 }
 
-/** A read as lines name it, with what it promises. */
+/** Describes a read for reports, including its consistency guarantee, session and start time. */
 export function readName(read: Read): string {
   const kind = read.isRegular
     ? 'a read'

@@ -1,7 +1,7 @@
 /**
- * I22: whoever watches items hears of each change once, in order. The judge watches them all. Of each item
- * the next change has to begin with what the last one has left, so one that was missed or told twice is
- * noticed by the next one, or by the next reader.
+ * Checks that a map watch delivers every change exactly once and in order (I22). The checker
+ * watches all items. The previous value in each change must equal the result of the last delivered
+ * change, so a missed or duplicated change is detected by the next change or the next read.
  */
 
 import type { Item } from '../../api/map/item.ts';
@@ -16,13 +16,16 @@ interface DeliveredChanges {
   item: Item;
 }
 
-/** What one process has told. */
+/** Checks the changes that one process delivers to its watchers. */
 export class WatchChecker {
   private readonly delivered = new Map<RecordKey, DeliveredChanges>();
   private readonly report: (problem: string) => void;
   private readonly isIntact: (partition: PartitionId) => boolean;
 
-  /** @param isIntact False if copies of a partition were lost. Its items may then be what they were before. */
+  /**
+   * @param isIntact Returns false if a partition has lost replicas, so its items may have reverted
+   * to older values.
+   */
   constructor(
     report: (checker: string, problem: string) => void,
     isIntact: (partition: PartitionId) => boolean,
@@ -51,13 +54,15 @@ export class WatchChecker {
     last.item = item;
   };
 
-  /** A change has ended well. */
+  /** Checks that a write that has just succeeded was delivered to watchers. */
   onChanged(key: RecordKey, ticket: number): void {
     if (this.delivered.get(key)?.tickets.has(ticket) === true) return;
     this.report(`a change to ${describeKey(key)} completed, but was not delivered to watchers`);
   }
 
-  /** Somebody has read an item, and nobody is changing it. */
+  /**
+   * Checks that a read returned the last delivered value. No write to the item may be in flight.
+   */
   onRead({ partition, recordKey }: ItemLocation, { value }: Item): void {
     const last = this.delivered.get(recordKey);
     if (last === undefined || isSame(value, last.item.value) || !this.isIntact(partition)) return;

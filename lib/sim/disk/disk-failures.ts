@@ -1,13 +1,10 @@
-/**
- * Failures that a simulated disk is told to have, and the errors that a store throws because of
- * them.
- */
+/** Commit failures that can be injected into a simulated disk, and the errors that they cause. */
 import { RingletError } from '../../core/errors.ts';
 
 /** The way in which an injected commit failure happens. See `SimulatedNode.failCommit`. */
 export type CommitFailure = 'io-error' | 'lost-send' | 'sync-error';
 
-/** The process dies between a commit and what would have been sent after it. */
+/** Simulates a process crash after a commit but before the turn's messages are sent. */
 export class SimulatedCrash extends Error {
   override readonly name = 'SimulatedCrash';
 
@@ -16,7 +13,7 @@ export class SimulatedCrash extends Error {
   }
 }
 
-/** A failure that waits for the commit that it is meant for. */
+/** An injected failure that triggers after a given number of successful commits. */
 export class PlannedFailure {
   private how: CommitFailure | null = null;
   private countLeft = 0;
@@ -26,7 +23,10 @@ export class PlannedFailure {
     this.countLeft = count;
   }
 
-  /** Call this for each commit. @returns how it fails, `null` if it succeeds */
+  /**
+   * Counts one commit.
+   * @returns how that commit must fail, or `null` if it succeeds
+   */
   take(): CommitFailure | null {
     if (this.how === null || this.countLeft-- > 0) return null;
     const { how } = this;
@@ -35,10 +35,10 @@ export class PlannedFailure {
   }
 }
 
-/** All errors that simulated disks have thrown. */
+/** The errors that simulated disks have thrown, which distinguishes them from real bugs. */
 const diskErrors = new WeakSet<Error>();
 
-/** True for an error that a disk was told to throw. Any other error of a node is a bug. */
+/** Returns true if the error is an injected disk fault. Any other error in a node is a bug. */
 export function isDiskError(error: unknown): boolean {
   return error instanceof Error && diskErrors.has(error);
 }

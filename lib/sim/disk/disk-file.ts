@@ -1,16 +1,17 @@
 /**
- * The files of a simulated store: its tables and meta data, and a log of the last commits with what
- * each has replaced. A fault that loses commits undoes them from the end of the log.
+ * The simulated database file of a store: its tables, its metadata, and a write-ahead log (WAL) of
+ * the most recent commits. Each commit keeps the records that it replaced, so a fault can lose
+ * commits by undoing them from the end of the log.
  *
  * @example
- * // The log has commits 7 8 9, and 7 was synced.
- * file.losePower(random); // leaves 7, or 7 8, or 7 8 9
+ * // The log has commits 7, 8 and 9, and only 7 was fsynced.
+ * file.losePower(random); // leaves 7, or 7 and 8, or all three
  *
  * Invariants:
- * 1. The log has no gaps: if a commit is there, so are all before it. Only
- *    {@link DiskFile.corruptCommit} makes one, and the file tells so when it is opened.
- * 2. Losing power takes nothing that was synced. Meta data is always synced.
- * 3. The log is no longer than {@link LOG_COUNT_MAX}.
+ * 1. The log has no gaps: if a commit is present, so are all earlier ones. Only
+ *    {@link DiskFile.corruptCommit} creates a gap, which the file reports when it is opened.
+ * 2. A power loss never discards fsynced data. Metadata is always durable.
+ * 3. The log holds at most {@link LOG_COUNT_MAX} commits.
  */
 
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -40,35 +41,43 @@ type RecordTables = Readonly<Record<SpaceName, RecordTable>>;
 interface Commit {
   readonly puts: readonly CommittedPut[];
   /**
-   * The row of the commit fails its checksum: its puts are lost, those of later commits are not.
+   * True if the commit's log row fails its checksum. Its puts are lost, but later commits are not.
    */
   readonly isCorrupt: boolean;
-  /** The last commit that was synced when this one was written. */
+  /** The number of the last fsynced commit at the time when this commit was written. */
   readonly syncedNumber: number;
 }
 
-/** A log of this length is checkpointed, which makes all of it durable. */
+/** The number of commits in the log that triggers a checkpoint, which makes all of them durable. */
 const LOG_COUNT_MAX = 256;
 
-/** Commits that stay in the log after a checkpoint, so that faults still find some to damage. */
+/**
+ * The number of commits that stay in the log after a checkpoint, so that faults can still corrupt
+ * some.
+ */
 const LOG_COUNT_KEPT = 64;
 
-/** A store's file. Its tables may already have the puts of a turn that is not committed yet. */
+/**
+ * The simulated file of one store. Its tables can contain the uncommitted puts of the current turn.
+ */
 export class DiskFile {
   readonly nodeId: string;
   readonly tables: RecordTables;
-  /** The header or the meta data cannot be read. */
+  /** True if the file's header or metadata is unreadable. */
   isCorrupt = false;
   meta: SessionMeta;
   private log: Commit[] = [];
-  /** The last commit that is no longer in the log. */
+  /** The number of the last commit that a checkpoint has removed from the log. */
   private originNumber = 0;
-  /** The last commit that survives a loss of power. */
+  /** The number of the last commit that is guaranteed to survive a power loss. */
   durableNumber = 0;
-  /** Changes when the log is cut, because numbers then stand for other commits. */
+  /**
+   * Incremented when the log is truncated. This invalidates fsyncs in flight, because commit
+   * numbers are reused.
+   */
   private generation = 0;
 
-  /** A new file, durable. */
+  /** Creates a file whose initial contents are durable. */
   constructor(
     nodeId: string,
     meta: SessionMeta,
@@ -87,7 +96,10 @@ export class DiskFile {
     return this.log.filter(({ isCorrupt }) => isCorrupt).length;
   }
 
-  /** Logs a commit whose puts are in the tables. They must not change afterwards. */
+  /**
+   * Appends a commit to the log. Its puts must already be in the tables, and must not be modified
+   * afterward.
+   */
   commit(puts: readonly CommittedPut[]): void {
     this.log.push({ puts, isCorrupt: false, syncedNumber: this.durableNumber });
     if (this.log.length >= LOG_COUNT_MAX) this.checkpoint(LOG_COUNT_KEPT);
@@ -98,9 +110,9 @@ export class DiskFile {
   }
 
   /**
-   * Begins a sync of what is written by now.
-   *
-   * @returns a function that ends it, and does nothing if the log was cut meanwhile
+   * Starts an fsync of all commits so far.
+   * @returns a function that completes the fsync. It does nothing if the log was truncated in
+   * between.
    */
   beginSync(): () => void {
     const { commitNumber, generation } = this;
@@ -110,7 +122,7 @@ export class DiskFile {
     };
   }
 
-  /** Syncs the file and shortens the log. */
+  /** Makes all commits durable, and trims the log to the newest `keptCount`. */
   checkpoint(keptCount: number): void {
     this.sync();
     const droppedCount = Math.max(0, this.log.length - keptCount);
@@ -126,25 +138,26 @@ export class DiskFile {
   }
 
   /**
-   * Loses a random number of the commits that were not synced, the newest ones.
-   *
-   * @returns commits lost
+   * Discards a random number of the commits that were not fsynced, newest first.
+   * @returns the number of commits lost
    */
   losePower(random: Prng): number {
     return this.cut(this.durableNumber + random.int(this.commitNumber - this.durableNumber + 1));
   }
 
   /**
-   * Loses all from a random commit of the log on, synced or not.
-   *
-   * @returns commits lost
+   * Discards a random commit in the log and all later ones, even if they were fsynced.
+   * @returns the number of commits lost
    */
   truncateLogAtRandom(random: Prng): number {
     const last = this.log.findLastIndex(({ isCorrupt }) => !isCorrupt);
     return last === -1 ? 0 : this.cut(this.originNumber + random.int(last + 1));
   }
 
-  /** Cuts off all behind a commit. A damaged one cannot be told from the end if none follows. */
+  /**
+   * Discards all commits after number `end`, and returns how many were lost. Corrupt commits at the
+   * new tail are discarded too, because they are indistinguishable from the end of the log.
+   */
   private cut(end: number): number {
     const { commitNumber } = this;
     this.truncate(end);
@@ -159,9 +172,8 @@ export class DiskFile {
   }
 
   /**
-   * Damages a random commit in the log: its puts are lost, later ones stay.
-   *
-   * @returns commits lost
+   * Corrupts a random commit in the log. Its puts are lost, but later commits survive.
+   * @returns the number of commits lost
    */
   corruptCommit(random: Prng): number {
     const intact = [...this.log.keys()].filter((index) => !this.log[index]!.isCorrupt);
@@ -179,8 +191,8 @@ export class DiskFile {
   }
 
   /**
-   * Call this when the file is opened. A damaged commit counts as the end unless it is known to
-   * have been synced: see `knownSyncedNumber`.
+   * Truncates the log at the first corrupt commit that is not known to have been fsynced, as crash
+   * recovery does. Call it when the file is opened. See `knownSyncedNumber`.
    */
   endAtUnsynced(knownNumber: number): void {
     const intact = this.log.filter(({ isCorrupt }) => !isCorrupt);
@@ -198,7 +210,10 @@ export class DiskFile {
     }));
   }
 
-  /** Damages a random record. @returns where it is, `null` if there is none */
+  /**
+   * Corrupts a random record.
+   * @returns the record's location, or `null` if the table is empty
+   */
   rotRecord(
     random: Prng,
     space: SpaceName = 'records',
@@ -210,7 +225,10 @@ export class DiskFile {
     return found;
   }
 
-  /** A synced copy. It costs little: see {@link RecordTable}. */
+  /**
+   * Returns a durable snapshot of the file. This is cheap, because {@link RecordTable} is
+   * copy-on-write.
+   */
   fork(): DiskFile {
     const { records, hints, notes } = this.tables;
     const tables = { records: records.fork(), hints: hints.fork(), notes: notes.fork() };
@@ -223,11 +241,11 @@ export class DiskFile {
   }
 }
 
-/** The files themselves. */
+/** The contents of a simulated disk: the store's file and its high-water mark. */
 export interface DiskFiles {
   file: DiskFile | null;
   mark: SimulatedMarkFile;
-  /** Nothing can be written. */
+  /** True if the disk is full, so all writes fail. */
   isFull: boolean;
 }
 

@@ -1,21 +1,21 @@
 /**
- * A node's disk in the simulator, and every way in which it can break. The store on it is in
- * `lib/sim/disk/simulated-store.ts`. Whether a store that is opened is sound is decided by the real
- * store's own code, `lib/core/store/opening.ts`.
+ * The simulated disk of a node, with fault injection. The store that runs on it is in
+ * `lib/sim/disk/simulated-store.ts`. It shares the real store's logic for detecting data loss on
+ * open (`lib/core/store/opening.ts`).
  *
- * There are two kinds of faults. Some hit a store that is in use: a commit fails, the disk is full,
- * a record rots. Others need the store to be closed, because they change its files behind its back:
- * lost power, a cut journal, an old backup put back.
+ * There are two kinds of faults. Some affect an open store, such as a failed commit, a full disk or
+ * a corrupt record. Others modify the files directly and require the store to be closed, such as a
+ * power loss, a truncated write-ahead log or a restored backup.
  *
  * @example
- * disk.failCommit(3, 'io-error'); // the fourth commit from now on throws
- * disk.losePower(random); // what was not synced may be gone
+ * disk.failCommit(3, 'io-error'); // the fourth commit from now throws
+ * disk.losePower(random); // commits that were not fsynced may be lost
  *
  * Invariants:
- * 1. A crash of the process keeps all commits. Lost power keeps the oldest ones, with at least all
- *    that were synced. Only damage takes more.
- * 2. A fault changes what is stored, and the store must notice it: in the report when it is opened
- *    next, or as a record that is {@link CORRUPT}.
+ * 1. A process crash preserves all commits. A power loss preserves a prefix that includes all
+ *    fsynced commits. Only corruption loses more.
+ * 2. The store must detect every fault that changes stored data, either in its report on the next
+ *    open or by returning a record as {@link CORRUPT}.
  */
 
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -42,26 +42,32 @@ import { type SimulatedStore, SimulatedWalStore, type StartSync } from './simula
 interface DiskOptions {
   readonly nodeId: string;
   /**
-   * With `memory` nothing reaches the disk: each store that is opened is new, and no fault of the
-   * disk hurts it.
+   * The durability level. With `memory`, nothing is written to the disk, so the store is empty on
+   * every open and disk faults do not affect it.
    */
   readonly durability: Durability;
 }
 
 export interface OpenDiskOptions {
-  /** A random integer below 2^37, for a store that cannot know all dots that it has made. */
+  /**
+   * Returns a random integer below 2^37 as the new incarnation of a store that may have forgotten
+   * some of its dots.
+   */
   readonly createIncarnation: () => number;
-  /** Other nodes have copies. Without them a store that lost something is refused. */
+  /** True if other nodes hold replicas. Without peers, a store that has lost data fails to open. */
   readonly hasPeers: boolean;
-  /** Names the boot of the machine. It is another one after each loss of power. */
+  /** Identifies the current boot of the machine. It changes after each power loss. */
   readonly bootId: string;
-  /** The last session ended with an error of a read, a write or a sync. @default false */
+  /** True if the store last stopped because a read, write or fsync failed. @default false */
   readonly isSuspect?: boolean;
-  /** `null`: a commit is durable at once. Asked only with durability `full`. */
+  /**
+   * Starts an asynchronous fsync, or is `null` if commits are durable immediately. It is used only
+   * with durability `full`.
+   */
   readonly startSync: StartSync | null;
 }
 
-/** The files of a disk at one moment. They do not change. */
+/** An immutable snapshot of the files on a simulated disk. */
 export interface DiskImage {
   readonly file: DiskFile | null;
   readonly mark: HighWaterMark | null;

@@ -1,9 +1,9 @@
 /**
- * Records by partition and key, as a simulated disk holds them. A fork shares all partitions with
- * its origin, and a partition is copied when one of the two first writes to it (copy on write). So
- * an image of a disk costs next to nothing.
+ * A copy-on-write table of records by partition and key, for simulated disks. A fork shares all
+ * partitions with its origin, and either table copies a partition when it first writes to it. Disk
+ * snapshots are therefore almost free.
  *
- * Invariant: a write to a table shows neither in its forks nor in its origin.
+ * Invariant: a write to a table is not visible in its forks or in its origin.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -11,14 +11,17 @@ import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/co
 import { SortedRecords } from '../../core/store/sorted-records.ts';
 
 interface Partition {
-  /** Names the only table that may write here. Others must copy the partition first. */
+  /**
+   * Identifies the only table that may modify this partition in place. Other tables must copy it
+   * first.
+   */
   readonly owner: symbol;
   readonly records: SortedRecords<StoreEntry['record']>;
 }
 
 export class RecordTable {
   count = 0;
-  /** The size of all keys and records. */
+  /** The total size of all keys and records, in bytes. */
   bytes = 0;
   private readonly partitions: (Partition | undefined)[] = [];
   private owner = Symbol('table');
@@ -27,7 +30,10 @@ export class RecordTable {
     return this.partitions[partition]?.records.get(key) ?? null;
   }
 
-  /** Replaces the record of a key; `null` removes it. @returns what was there */
+  /**
+   * Replaces the record of a key, or removes it if `record` is `null`.
+   * @returns the previous record
+   */
   set(partition: PartitionId, key: RecordKey, record: StoredRecord): StoredRecord {
     const previous = this.writable(partition).set(key, record);
     this.count += countOf(record) - countOf(previous);
@@ -39,15 +45,15 @@ export class RecordTable {
     const found = this.partitions[partition];
     if (found?.owner === this.owner) return found.records;
     const own = { owner: this.owner, records: new SortedRecords(found?.records) };
-    // Engines read an array without holes faster.
+    // The array is padded because JavaScript engines read arrays without holes faster.
     while (this.partitions.length < partition) this.partitions.push(undefined);
     this.partitions[partition] = own;
     return own.records;
   }
 
   /**
-   * Records of one partition in the order of their keys, beginning after `after`, or with the first
-   * one if that is `null`.
+   * Returns up to `countMax` records of a partition in key order. It starts after the key `after`,
+   * or at the beginning if that is `null`.
    */
   entries(
     partition: PartitionId,
@@ -58,7 +64,7 @@ export class RecordTable {
     return this.partitions[partition]?.records.entries(after, countMax, order) ?? [];
   }
 
-  /** The first partition after `after` that holds a record; `null` if there is none. */
+  /** Returns the first non-empty partition after `after`, or `null` if there is none. */
   nextPartition(after: PartitionId | null): PartitionId | null {
     for (let index = (after ?? -1) + 1; index < this.partitions.length; index++) {
       if ((this.partitions[index]?.records.size ?? 0) > 0) return index as PartitionId;
@@ -66,7 +72,7 @@ export class RecordTable {
     return null;
   }
 
-  /** Every record, in the order of partitions and keys. */
+  /** Iterates over all records, ordered by partition and key. */
   *all(): Generator<StoreEntry & { readonly partition: PartitionId }> {
     for (const [index, found] of this.partitions.entries()) {
       if (found === undefined) continue;
@@ -77,7 +83,9 @@ export class RecordTable {
     }
   }
 
-  /** The key of the record with this number, counted from 0 in the order of {@link all}. */
+  /**
+   * Returns the partition and key of the record at a zero-based index in the order of {@link all}.
+   */
   locate(index: number): { partition: PartitionId; key: RecordKey } {
     let left = index;
     for (const [partition, found] of this.partitions.entries()) {

@@ -1,14 +1,14 @@
 /**
- * The high-water mark: the number of the last commit, in a small file beside the store's. A store
- * that finds fewer commits than the mark says knows that it has lost some.
+ * The simulated high-water mark: a small file next to the store that holds the number of the last
+ * commit. A store that finds fewer commits than the mark knows that it has lost data.
  *
- * The mark is synced only when the store is opened and closed, so a loss of power may leave any
- * older mark since then.
+ * The mark is fsynced only when the store is opened or closed, so a power loss can revert it to any
+ * value that was written since then.
  */
 import type { Prng } from '../../core/base/prng.ts';
 import type { HighWaterMark } from '../../core/store/opening.ts';
 
-/** Marks that were written one after the other in one incarnation. */
+/** A range of high-water marks that were written consecutively in one incarnation. */
 interface MarkRun {
   readonly incarnation: number;
   readonly firstNumber: number;
@@ -16,10 +16,13 @@ interface MarkRun {
 }
 
 export class SimulatedMarkFile {
-  /** Every mark that may be on the disk. The first one of the first run was synced. */
+  /**
+   * Every value that a power loss could leave on the disk. The first value of the first range was
+   * fsynced.
+   */
   private runs: MarkRun[] = [];
 
-  /** @param mark A mark that was synced; `null` if there is none */
+  /** @param mark The initial, durable high-water mark, or `null` if there is none. */
   constructor(mark: HighWaterMark | null) {
     if (mark !== null) this.write(mark.commitNumber, mark.incarnation);
   }

@@ -1,13 +1,13 @@
 /**
- * The store on a simulated disk. It keeps the same promises as `workers/store/journaled-store.ts`:
- * both pass the same tests, in `test/contract/`.
+ * The store of a simulated node. It gives the same guarantees as the real store in
+ * `workers/store/`, and both pass the contract tests in `test/contract/`.
  *
- * A put goes into the file's tables at once. A commit writes it to the file's log. A sync, which
- * takes virtual time, makes it durable.
+ * A put updates the file's tables immediately. A commit appends the puts to the file's write-ahead
+ * log. An fsync, which takes virtual time, makes them durable.
  *
- * Invariant: the high-water mark lags behind as the real one does. With durability `full` it is
- * written when a sync has ended, else with each commit. It is synced only when the store is opened
- * and closed.
+ * Invariant: the high-water mark lags as it does in the real store. With durability `full`, it is
+ * written after each fsync, and otherwise with each commit. It is fsynced only when the store is
+ * opened or closed.
  */
 
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -41,7 +41,7 @@ import type { CommittedPut, DiskFile, DiskFiles } from './disk-file.ts';
 import type { RecordTable } from './record-table.ts';
 
 /**
- * Begins a sync. Calls `done` once, after it has returned, with `null` or the error of the sync.
+ * Starts a simulated fsync. It calls `done` once, asynchronously, with `null` or the fsync error.
  */
 export type StartSync = (done: (error: unknown) => void) => void;
 
@@ -64,7 +64,7 @@ interface SimulatedStoreOptions {
   readonly file: DiskFile;
   readonly failures: PlannedFailure;
   readonly report: OpenReport;
-  /** The facts that the file is to hold about the session that begins. */
+  /** The metadata to write to the file for the session that is starting. */
   readonly meta: SessionMeta;
   readonly startSync: StartSync | null;
 }
@@ -73,7 +73,7 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
   readonly openReport: OpenReport;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
-  /** Somebody waits for the next commit to be durable. */
+  /** True if the next commit needs an immediate fsync, because a response is waiting for it. */
   private isUrgent = false;
   onCommitted: SimulatedStore['onCommitted'] = null;
   private readonly files: DiskFiles;
@@ -83,14 +83,16 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
   private meta: SessionMeta;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
-  /** See {@link allowLoss}. */
+  /**
+   * True once {@link allowLoss} has recorded that writes may be acknowledged before their fsync.
+   */
   private mayLose = false;
   private readonly leastMark: number;
-  /** Puts and removals since the last commit. They are in the file's tables already. */
+  /** The puts and removals since the last commit. They are already applied to the file's tables. */
   private pending: CommittedPut[] = [];
   private isSyncing = false;
   private syncedNumber: number;
-  /** The sync that covers the commit with this number fails. */
+  /** The number of the commit whose fsync is set to fail. */
   private failingNumber = Number.POSITIVE_INFINITY;
   private commitCount = 0;
   private putCount = 0;
@@ -116,8 +118,8 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
   }
 
   /**
-   * Marks the file as in use. On a full disk that fails: then the store is read-only until it
-   * succeeds, and serves only what is synced.
+   * Marks the file as in use. On a full disk, the store stays read-only until a retry succeeds, and
+   * serves only fsynced data.
    */
   private startWriting(): void {
     this.isReadOnly = this.isFull;
@@ -128,7 +130,7 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
     }
     this.writeMeta(this.meta);
     this.file.sync();
-    // The checkpoint empties the journal, and with it the damaged rows.
+    // The checkpoint empties the write-ahead log, which removes its corrupt rows.
     if (this.file.damagedCount > 0) this.file.checkpoint(0);
     this.writeMark();
     this.files.mark.sync();
@@ -251,14 +253,14 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
     if (this.startSync !== null && isDue) this.sync(this.startSync);
   }
 
-  /** Syncs what is committed by now. Commits that are made meanwhile wait for the next sync. */
+  /** Starts an fsync of all commits so far. Later commits wait for the next fsync. */
   private sync(start: StartSync): void {
     const { commitNumber } = this.file;
     const endSync = this.file.beginSync();
     this.isSyncing = true;
     start((problem) => {
       const error = problem === null && commitNumber >= this.failingNumber ? 'injected' : problem;
-      // The disk finishes the sync even if the process has died meanwhile.
+      // The disk completes the fsync even if the process has crashed since it started.
       if (error === null) endSync();
       if (this.state === 'open') this.onSyncEnded(commitNumber, error, start);
     });
@@ -299,9 +301,9 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
   }
 
   /**
-   * The real store writes in the background. Here that only shows whether the disk is full.
-   *
-   * @returns `false`: nothing is left to do
+   * Stands in for the real store's background writes, whose only simulated effect is to detect
+   * whether the disk is full.
+   * @returns `false`, because no work ever remains
    */
   maintain(): boolean {
     this.assertOpen();

@@ -1,9 +1,9 @@
 /**
- * The faults of disks. The nemesis wipes, damages, fills and slows them, and puts old or foreign
- * files on them. Where a fault takes something that a node had promised to keep, the fault model is
- * asked first.
+ * Fault injection for the disks of individual nodes. The nemesis wipes, corrupts, fills and slows
+ * down disks, and replaces their files with old or foreign ones. It consults the fault model before
+ * any fault that destroys acknowledged data.
  *
- * Invariant: a node refuses a store that belongs to another node.
+ * Invariant: a node rejects a store that belongs to another node.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
@@ -14,12 +14,12 @@ import type { FaultScope } from './fault-scope.ts';
 
 export class DiskFaults {
   private readonly scope: FaultScope;
-  /** Disks that were told to fail a commit and have not done so yet. */
+  /** The nodes that have an injected commit failure which has not triggered yet. */
   private readonly armed = new Map<ActorAddress, CommitFailure>();
   /**
-   * Nodes that are down and have lost commits, which only their high-water mark can tell them. The
-   * mark is not synced, so a loss of power could take it back as well. Then no node could notice
-   * the loss: the fault model leaves this out.
+   * The nodes that are down and have lost commits, which they can detect only from their high-water
+   * mark. The mark is not fsynced, so a power loss could revert it and make the loss undetectable.
+   * That case is outside the fault model, so no power loss is injected while this set has members.
    */
   private readonly rolledBack = new Set<ActorAddress>();
 
@@ -27,12 +27,14 @@ export class DiskFaults {
     this.scope = scope;
   }
 
-  /** Disks fail no commit any more. */
+  /** Forgets the pending commit failures, which healing the world has canceled. */
   onHealed(): void {
     this.armed.clear();
   }
 
-  /** Called while the world announces the event, so it must not call the world. */
+  /**
+   * Handles a node's start or stop. It runs inside a world observer, so it must not call the world.
+   */
   onNode(event: NodeEvent): void {
     if (event.type === 'started') this.rolledBack.delete(event.node);
     if (event.type !== 'stopped' || !event.isFailure) return;
@@ -50,12 +52,13 @@ export class DiskFaults {
     this.armed.set(node, kind);
   }
 
-  /** Stops a node and takes something from its disk. */
+  /** Stops a random node, and wipes its disk or corrupts its write-ahead log or metadata. */
   breakDisk(kind: 'wipe' | 'rot-journal' | 'rot-meta'): void {
     const node = this.scope.pickDegradable();
     if (node === null) return;
     const { world, random } = this.scope;
-    // Copies of writes that are not synced yet have left already, as for `restore`.
+    // The node may already have replicated writes that are not fsynced yet. As in `restore`, losing
+    // them could cause dot reuse.
     if (kind === 'rot-journal' && (!world.isUp(node) || world.cell(node).awaitsSync)) return;
     this.scope.stopIfUp(node, kind);
     const disk = world.disk(node);
@@ -73,22 +76,22 @@ export class DiskFaults {
   }
 
   /**
-   * Replaces a node's store by an older copy, as an administrator may do with a backup. The
-   * high-water mark stays.
+   * Replaces a node's store with an older snapshot, like an administrator who restores a backup.
+   * The high-water mark keeps its current value.
    */
   restore(): void {
     const { world } = this.scope;
     const { model } = this.scope;
     const node = this.scope.pickUp();
-    // Copies of writes that are not synced yet have left already. The image would hold those
-    // writes; if power then took them from the disk, their dots could be given out a second time.
+    // The node may already have replicated writes that are not fsynced yet, and the snapshot would
+    // include them. If a power loss then discarded them, their dots could be reused.
     if (node === null || world.cell(node).awaitsSync) return;
     const disk = world.disk(node);
     const image = disk.takeImage();
     const imageCount = disk.commitCount;
     this.scope.schedule(this.scope.durationMs(), () => {
-      // An image that lacks only commits that are not synced yet would be a moment old. No backup
-      // is.
+      // The restore is skipped if the snapshot lacks only commits that are not fsynced yet, because
+      // no real backup is that recent.
       if (!world.isUp(node) || !model.mayDegrade(node) || disk.durableCount <= imageCount) return;
       world.crash(node, 'restore');
       this.rolledBack.add(node);
@@ -99,8 +102,8 @@ export class DiskFaults {
   }
 
   /**
-   * Starts a node once on a copy of another node's directory. The node must refuse it; then it gets
-   * its own back.
+   * Starts a node on a copy of another node's directory and checks that the node rejects it. The
+   * node's own files are restored afterward.
    */
   clone(): void {
     const { scope } = this;
@@ -157,7 +160,10 @@ export class DiskFaults {
     });
   }
 
-  /** A disk whose syncs take no time becomes slow only when its node starts again. */
+  /**
+   * Slows down the fsyncs of a random node. If fsyncs were instantaneous, the node is crashed,
+   * because the delay then applies only after a restart.
+   */
   slowDisk(): void {
     const { plan } = this.scope;
     const node = this.scope.pickUp();

@@ -1,45 +1,47 @@
 /**
- * The fault model: how much may fail together while every promise still has to hold. Code that
- * wants to take something from a disk asks here first, and tells when it has done so.
+ * The fault model, which defines the combinations of faults under which all guarantees must still
+ * hold. Fault injectors consult it before they destroy data, and record what they destroyed.
  *
- * Example: with W = 2 every acknowledged write is at two nodes at least. If the disk of node a is
- * wiped, one copy is left. So no other disk may be wiped until a repair has given node a its copies
- * back.
+ * For example, with W = 2, every acknowledged write is on at least two nodes. If one node's disk is
+ * wiped, one replica remains. No other disk may therefore be wiped until that node has been
+ * repaired.
  *
- * - **Faults that take nothing**: those of links, clocks, speed and processes. Any number of them
- *   may come at once, for any time. So may full disks, I/O errors, failed syncs and, with
- *   durability `full`, lost power: what these take was not acknowledged yet.
- * - **A hurt copy**: a node may lack a record that it had promised to keep, because its store was
- *   wiped, rolled back, set aside or damaged. Between two repairs at most DW - 1 nodes may be hurt,
- *   so that one synced copy of each acknowledged write is left (I1, I2), even if power is lost. With
- *   DW = 1 none may be hurt. If several buckets or requests have different DW, the smallest counts.
- * - **Nodes that count**: the owners of a partition, if all requests are strict. Else any node may
- *   hold one of the W copies as a hint, so all nodes count, and a damaged hint is a hurt copy too.
- *   Where the ring changes, any node may come to hold any copy. A member that is removed for good
- *   takes its copies with it.
- * - **Lost power** takes the copies that were not synced when their write was acknowledged. DW < W
- *   allows that, and all copies then count as hurt for reads until a repair.
- * - **Disks that nodes share**: a node is hurt only while the host says that its disk can be lost. Then
- *   the whole disk may be lost too, whatever DW is, if each key has an owner on every disk and no other
- *   disk is hurt. Afterwards nothing more is hurt until a repair.
- * - **Reads**: a hurt copy answers with less than it had acknowledged. So no read of its partition
- *   is promised to see all acknowledged writes (I8) until the copy is repaired. The same holds for
- *   a damaged record, which may be replaced by an older copy.
- * - **A repair** has made all copies of all keys equal and left no hint. Then no copy counts as
- *   hurt any more.
- * - **Left out**: an old store that is put back together with its high-water mark. Other nodes can
- *   tell it that it has forgotten something, as long as one runs that had heard more from it. If
- *   all stores are put back at once, no node can tell.
- * - **Beyond the model**: some plans hurt more copies than W allows. Then I1, I2 and I8 are waived
- *   for the partitions concerned, until the run ends. I3, I5, I6, I13, I14 and I18 are never
- *   waived.
+ * - **Non-destructive faults** affect links, clocks, speed and processes. Any number of them may
+ *   overlap, for any duration. The same applies to full disks, I/O errors, failed fsyncs and, with
+ *   durability `full`, power losses, because these lose only unacknowledged writes.
+ * - **A degraded replica** may be missing a record that its node acknowledged, because the store
+ *   was wiped, rolled back, quarantined or corrupted. Between two repairs, at most DW - 1 nodes may
+ *   be degraded. One fsynced replica of each acknowledged write then survives (I1, I2), even after
+ *   a power loss. With DW = 1, no node may be degraded. If buckets or requests differ in DW, the
+ *   smallest applies.
+ * - **The nodes that count** toward this limit are the replica nodes of a partition, if all
+ *   requests are strict. Otherwise, any node may hold one of the W replicas as a hint, so all nodes
+ *   count, and a corrupt hint is a degraded replica too. If the ring changes, any node may come to
+ *   hold any replica. A member that is forcibly removed loses all of its replicas.
+ * - **A power loss** can discard replicas that were acknowledged before their fsync, which DW < W
+ *   permits. For reads, all replicas then count as degraded until the next repair.
+ * - **On shared disks**, a node may be degraded only while the host considers its disk safe to
+ *   lose. The whole disk may then be lost, regardless of DW, if every key has a replica node on
+ *   every disk and no other disk is degraded. Nothing else may be degraded afterward until the next
+ *   repair.
+ * - **Reads** from a degraded replica can miss writes that it acknowledged. No read of that
+ *   partition is therefore guaranteed to see all acknowledged writes (I8) until the repair. This
+ *   includes a corrupt record, which may be replaced with an older version.
+ * - **A repair** is complete when the replicas of all keys are identical and no hint remains. No
+ *   replica counts as degraded afterward.
+ * - **Not modeled** is an old store that is restored together with its high-water mark. A running
+ *   peer that has seen later commits can tell the node about its loss. If all stores are restored
+ *   at once, no node can detect it.
+ * - **Exceeding the model**: some plans degrade more replicas than W tolerates. I1, I2 and I8 are
+ *   then waived for the affected partitions for the rest of the run. I3, I5, I6, I13, I14 and I18
+ *   are never waived.
  */
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
 
 /**
- * How much a fault may take of what nodes had promised to keep. `copy`: something of one node.
- * `all copies`: something of every node.
+ * How much acknowledged data a fault can destroy: nothing, one record, any data of one node
+ * (`copy`), or data of every node (`all copies`).
  */
 type Damage = 'none' | 'record' | 'copy' | 'all copies';
 
@@ -61,43 +63,49 @@ export function damageOf(kind: FaultKind, durability: Plan['durability']): Damag
   }
 }
 
-/** Where the records of a partition are. */
+/** Describes where and how durably the records of a partition are replicated. */
 export interface PartitionReplicas {
-  /** The nodes that may hold one of a write's W copies; `null`: any node. */
+  /** The nodes that may hold one of a write's W replicas, or `null` if any node may. */
   readonly holders: readonly ActorAddress[] | null;
-  /** The smallest DW of all writes to the partition's keys. */
+  /** The smallest durable write quorum (DW) of any write to the partition. */
   readonly syncedCountMin: number;
-  /** Some writes are acknowledged with copies that are not synced. */
+  /** True if replicas that are not fsynced yet can count toward a write quorum (DW < W). */
   readonly countsUnsynced: boolean;
 }
 
 interface FaultModelOptions {
   readonly isWithinModel: boolean;
-  /** The partitions that hold anything. */
+  /** The partitions that the workload writes to. */
   readonly partitions: ReadonlyMap<PartitionId, PartitionReplicas>;
   /**
-   * More copies of a partition are hurt than the model allows. Called at most once for each
+   * Called when a partition has more degraded replicas than the model allows, at most once per
    * partition.
    */
   readonly onModelExceeded: (partition: PartitionId) => void;
-  /** False while a node's disk may alone have acknowledged writes. @default always true */
+  /**
+   * Returns false while the node's disk may hold the sole replica of an acknowledged write.
+   * @default always true
+   */
   readonly isCovered?: (node: ActorAddress) => boolean;
-  /** Each key has an owner on every disk. @default false */
+  /** True if every key has a replica node on every disk. @default false */
   readonly isOnAllDisks?: boolean;
 }
 
 interface PartitionState extends PartitionReplicas {
-  /** Holders that lost something since the last repair. */
+  /** The nodes that may have lost data of this partition since the last repair. */
   readonly degraded: Set<ActorAddress>;
   isModelExceeded: boolean;
-  /** Power was lost since the last repair, and copies that were not synced went with it. */
+  /**
+   * True if a power loss since the last repair may have discarded acknowledged replicas that were
+   * not fsynced.
+   */
   hasLostUnsynced: boolean;
 }
 
 export class FaultModel {
   private readonly options: FaultModelOptions;
   private readonly partitions = new Map<PartitionId, PartitionState>();
-  /** A whole disk has lost its data since the last repair. */
+  /** True if a whole shared disk has lost its data since the last repair. */
   private hasLostDisk = false;
 
   constructor(options: FaultModelOptions) {
@@ -112,7 +120,7 @@ export class FaultModel {
     }
   }
 
-  /** True if a fault may take anything from this node's disk now. */
+  /** Returns true if a fault may destroy data on this node's disk now. */
   mayDegrade(node: ActorAddress): boolean {
     if (!this.options.isWithinModel) return true;
     if (!this.isCovered(node)) return false;
@@ -126,7 +134,10 @@ export class FaultModel {
     return !this.hasLostDisk && (this.options.isCovered?.(node) ?? true);
   }
 
-  /** True if these nodes, all that a disk has, may lose everything. The host must say so too. */
+  /**
+   * Returns true if these nodes, which are all nodes of one disk, may lose all of their data. The
+   * host must also consider the disk safe to lose.
+   */
   mayLoseDisk(nodes: readonly ActorAddress[]): boolean {
     const degraded = [...this.partitions.values()].flatMap((state) => [...state.degraded]);
     return this.options.isOnAllDisks === true && degraded.every((node) => nodes.includes(node));
@@ -138,22 +149,22 @@ export class FaultModel {
       for (const node of nodes) degraded.add(node);
   }
 
-  /** True if a fault may hurt all nodes at once. */
+  /** True if a fault may destroy data on all nodes at once. */
   get mayDegradeAll(): boolean {
     return !this.options.isWithinModel;
   }
 
-  /** Call this when a fault may have taken records of any partition from a node. */
+  /** Records that a fault may have destroyed a node's records in any partition. */
   recordDegraded(node: ActorAddress): void {
     for (const partition of this.partitions.keys()) this.recordCorruption(node, partition);
   }
 
-  /** Call this when power was lost. Copies that were not synced may be gone, on any node. */
+  /** Records a power loss, in which any node may have lost replicas that were not fsynced. */
   recordPowerLoss(): void {
     for (const state of this.partitions.values()) state.hasLostUnsynced = state.countsUnsynced;
   }
 
-  /** Call this when a fault has damaged a record or a hint of a node. */
+  /** Records that a fault has corrupted a node's record or hint in this partition. */
   recordCorruption(node: ActorAddress, partition: PartitionId): void {
     const state = this.partitions.get(partition);
     if (state === undefined || !isHolder(state, node)) return;
@@ -167,7 +178,9 @@ export class FaultModel {
     this.options.onModelExceeded(partition);
   }
 
-  /** Call this when all copies of all keys are equal and no hint is left. */
+  /**
+   * Records that the replicas of all keys are identical and no hint remains, so none is degraded.
+   */
   recordRepair(): void {
     this.hasLostDisk = false;
     for (const state of this.partitions.values()) {
@@ -176,7 +189,7 @@ export class FaultModel {
     }
   }
 
-  /** True if no copy of the partition is hurt. */
+  /** Returns true if no replica of the partition is degraded. */
   isIntact(partition: PartitionId): boolean {
     const state = this.partitions.get(partition);
     return state !== undefined && state.degraded.size === 0 && !state.hasLostUnsynced;

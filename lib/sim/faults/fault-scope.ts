@@ -1,10 +1,11 @@
 /**
- * The objects that all faults of a run share: the world, the random stream, the fault model, the
- * rounds, and a way to start nodes.
+ * The state and helpers that all fault injectors of a run share: the world, the random number
+ * generator, the fault model, the current round, and node restarts.
  *
  * Invariants:
- * 1. A fault that was planned in one round does nothing in the next.
- * 2. No node refuses its own store, except for two reasons: see {@link FaultScope.restart}.
+ * 1. An action that was scheduled in one round never runs in a later round.
+ * 2. A node fails to open its own store only for the two reasons listed at
+ *    {@link FaultScope.restart}.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -21,13 +22,13 @@ export interface FaultScopeOptions {
   readonly plan: Plan;
   readonly model: FaultModel;
   readonly random: Prng;
-  /** Takes a line for each fault. */
+  /** Receives one line of text for each injected fault. */
   readonly log: (line: string) => void;
-  /** A node opened another node's store, or refused its own. */
+  /** Called if a node opens another node's store or wrongly rejects its own. */
   readonly onWrongOpen: (message: string) => void;
 }
 
-/** Most faults last no longer than this. */
+/** The maximum duration of most faults. */
 const FAULT_MS_MAX = 2_000;
 
 export class FaultScope {
@@ -37,9 +38,9 @@ export class FaultScope {
   readonly random: Prng;
   readonly log: (line: string) => void;
   readonly onWrongOpen: (message: string) => void;
-  /** By kind, how often a fault really happened. */
+  /** The number of faults of each kind that were actually injected. */
   readonly counts = new Map<FaultKind, number>();
-  /** Nodes that are to stay down, and until when. */
+  /** For each node that is down, the virtual time at which the nemesis may restart it. */
   readonly downUntilMs = new Map<ActorAddress, number>();
   private round = 0;
   private endMs = 0;
@@ -63,7 +64,10 @@ export class FaultScope {
     this.downUntilMs.clear();
   }
 
-  /** Calls back after a while, but not after the end of the round: by then all is healed. */
+  /**
+   * Runs `action` after a delay. The action is dropped if the round ends first, because all faults
+   * are healed then.
+   */
   schedule(delayMs: number, action: () => void): void {
     const { round } = this;
     const timeMs = this.world.nowMs + delayMs;
@@ -82,15 +86,18 @@ export class FaultScope {
     this.log(`nemesis: ${kind}, ${what}`);
   }
 
-  /** Called while the world announces the event, so it must not call the world. */
+  /**
+   * Records why a node failed to open its store. It runs inside a world observer, so it must not
+   * call the world.
+   */
   onNode(event: NodeEvent): void {
     if (event.type === 'refused') this.openError = event.error;
   }
 
   /**
-   * Starts a node that is down.
-   *
-   * @returns how its store was found, or `null` and why it was refused
+   * Tries to start a node that is down.
+   * @returns the store's open report, or a `null` report and the error with which the store was
+   * rejected
    */
   open(node: ActorAddress): { report: OpenReport | null; openError: unknown } {
     this.openError = null;
@@ -99,8 +106,8 @@ export class FaultScope {
   }
 
   /**
-   * Starts a node. It may refuse its store for two reasons: the disk is full, or it lost something
-   * and there is no other node that has it.
+   * Restarts a node. It may fail to open its store only if the disk is full, or if it has lost data
+   * and has no peer to recover from. Any other failure is reported as a violation.
    */
   restart(node: ActorAddress): void {
     const { world } = this;
@@ -123,7 +130,7 @@ export class FaultScope {
     if (this.world.isUp(node)) this.world.crash(node, reason);
   }
 
-  /** How long a fault lasts: mostly short, sometimes long. */
+  /** Returns a random duration for a fault, which is usually short and occasionally long. */
   durationMs(): number {
     return 1 + this.random.int(this.random.pick([20, 200, FAULT_MS_MAX]));
   }
@@ -133,7 +140,10 @@ export class FaultScope {
     return up.length === 0 ? null : this.random.pick(up);
   }
 
-  /** A node whose copies may be hurt. */
+  /**
+   * Picks a random node that the fault model allows to lose data, or returns `null` if there is
+   * none.
+   */
   pickDegradable(): ActorAddress | null {
     const nodes = this.world.nodes.filter((node) => this.model.mayDegrade(node));
     return nodes.length === 0 ? null : this.random.pick(nodes);

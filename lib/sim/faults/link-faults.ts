@@ -1,6 +1,7 @@
 /**
- * The faults of links. Some faults begin and end: links are clogged or cut. Others are
- * settings of all links, such as loss: {@link LinkFaultCounter} counts how often those really happen.
+ * Fault injection for the network. Some faults are events with a start and an end, such as clogged
+ * links and partitions. Others, such as message loss, are settings that apply to all links for a
+ * whole round.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
@@ -9,26 +10,27 @@ import { describeAddress } from '../../core/protocol/describe.ts';
 import type { FaultKind, Plan } from '../plan/plan.ts';
 import { describeNodes, type FaultScope } from './fault-scope.ts';
 
-/** Kinds of faults that are settings of all links. */
+/** The kinds of faults that are settings of all links rather than events. */
 const linkKinds = ['loss', 'duplication', 'reordering', 'delay', 'bandwidth'] as const;
 export type LinkKind = (typeof linkKinds)[number];
 
-/** True for kinds of faults that are settings of all links. */
+/** Returns true if this kind of fault is a setting of all links rather than an event. */
 export function isLinkKind(kind: FaultKind): kind is LinkKind {
   return (linkKinds as readonly FaultKind[]).includes(kind);
 }
 
 /**
- * Pairs of nodes that are clogged at once. A network has room for 256 rules: two for each of these
- * and for each of 64 nodes.
+ * The maximum number of node pairs that are clogged at once. The network allows 256 rules: two for
+ * each of these pairs, and two for each of up to 64 swizzled nodes.
  */
 const CLOG_COUNT_MAX = 32;
 /**
- * Bytes that may wait for a link of limited bandwidth: so few that the queue sometimes overflows.
+ * The queue size of a link with limited bandwidth. It is small so that the queue sometimes
+ * overflows.
  */
 const QUEUE_BYTES_MAX = 4_000;
 
-/** The settings that a plan gives to all links; `null` if it has no such faults. */
+/** Returns the settings that a plan applies to all links, or `null` if it has no such faults. */
 export function linkSettingsOf(plan: Plan): Partial<LinkSettings> | null {
   const has = (kind: LinkKind) => plan.faults.includes(kind);
   if (!linkKinds.some(has)) return null;
@@ -56,7 +58,7 @@ export class LinkFaults {
     this.scope = scope;
   }
 
-  /** Holds all messages between two nodes for a while. */
+  /** Holds all messages between two random nodes for a random time. */
   clog(): void {
     const [one, other] = this.scope.random.shuffle(this.scope.world.nodes);
     if (one === undefined || other === undefined) return;
@@ -68,8 +70,8 @@ export class LinkFaults {
   }
 
   /**
-   * Clogs half of the nodes one by one, and unclogs them in another order: FoundationDB calls this
-   * swizzle-clogging.
+   * Clogs half of the nodes one by one, and unclogs them in a different order. FoundationDB calls
+   * this swizzle-clogging.
    */
   swizzle(): void {
     const { random, world } = this.scope;
@@ -108,7 +110,7 @@ export class LinkFaults {
     }
   }
 
-  /** Cuts the cluster into two halves, or one node from the others, or into several groups. */
+  /** Partitions the network into two halves, one node and the rest, or several random groups. */
   partition(): void {
     const { random, world } = this.scope;
     if (world.nodes.length < 2) return;
@@ -129,8 +131,8 @@ export class LinkFaults {
   }
 
   /**
-   * Cuts links in one direction: some nodes are heard by others and do not hear them, or the other
-   * way round.
+   * Creates an asymmetric partition, in which messages between one node and some others are dropped
+   * in only one direction.
    */
   cutOneWay(): void {
     const { random, world } = this.scope;
@@ -150,7 +152,7 @@ export class LinkFaults {
     );
   }
 
-  /** Cuts the cluster into two halves that have a single node in common. */
+  /** Partitions the network into two halves that can both still reach one bridge node. */
   cutBridge(): void {
     const { random, world } = this.scope;
     const [bridge, ...others] = random.shuffle(world.nodes);
@@ -172,13 +174,13 @@ export class LinkFaults {
 }
 
 /**
- * Counts faults that are settings of links, by the links' verdicts. Messages count as reordered if
- * a later one arrives first.
+ * Counts the faults that link settings actually cause, by observing the network's verdicts. A
+ * message counts as reordered if it arrives before an earlier message on the same link.
  */
 export class LinkFaultCounter {
   private readonly plan: Plan;
   private readonly count: (kind: LinkKind) => void;
-  /** By source and target, the latest arrival among the messages so far. */
+  /** The latest arrival time of any message so far on each link, indexed by source and target. */
   private readonly lastDueMs: Float64Array;
 
   constructor(plan: Plan, count: (kind: LinkKind) => void) {

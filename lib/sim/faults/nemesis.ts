@@ -1,16 +1,16 @@
 /**
- * The nemesis breaks things: it begins faults at random times, ends them after a while, and counts
- * those that really happened. (The word is Jepsen's.) It takes something from a disk only where the
- * fault model allows it.
+ * The nemesis, which is Jepsen's term for the fault injector. It starts faults at random times,
+ * ends them after a while, and counts those that took effect. It destroys data only where the fault
+ * model allows it.
  *
- * The faults themselves are in `disk-faults.ts`, `link-faults.ts`, `process-faults.ts` and
- * `ring-faults.ts` of this folder. To add one: name it in `faultKinds` of `lib/sim/plan/plan.ts`,
- * and TypeScript shows where it is missing.
+ * The faults are implemented in `disk-faults.ts`, `link-faults.ts`, `process-faults.ts` and
+ * `ring-faults.ts` in this directory. To add a kind, list it in `faultKinds` in
+ * `lib/sim/plan/plan.ts`, and the type checker shows where it must be handled.
  *
  * Invariants:
- * 1. After {@link Nemesis.heal} no fault goes on: all nodes run, and all links, disks and clocks
- *    are sound. Records that were lost or damaged stay so.
- * 2. A node that stopped for any reason is started again after a while.
+ * 1. After {@link Nemesis.heal}, no fault is active: all nodes are running, and all links, disks
+ *    and clocks are healthy. Lost or corrupt records are not restored.
+ * 2. A node that stops for any reason is restarted after a while.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { unreachable } from '../../core/base/assert.ts';
@@ -32,9 +32,11 @@ import { isRingKind, RingFaults } from './ring-faults.ts';
 
 type EventKind = Exclude<FaultKind, LinkKind>;
 
-/** Virtual milliseconds between two searches for nodes to start again. */
+/**
+ * The interval at which the nemesis looks for nodes to restart, in milliseconds of virtual time.
+ */
 const SUPERVISE_MS = 40;
-/** A stopped node stays down no longer than this, unless a fault wants it. */
+/** The maximum downtime of a stopped node, unless a fault specifies a longer one. */
 const DOWNTIME_MS_MAX = 1_500;
 
 export class Nemesis {
@@ -45,7 +47,7 @@ export class Nemesis {
   private readonly processes: ProcessFaults;
   private readonly disks: DiskFaults;
   readonly ring: RingFaults;
-  /** Nodes that must never start again. */
+  /** The nodes that were killed permanently and must not be restarted. */
   private readonly dead = new Set<ActorAddress>();
 
   constructor(options: FaultScopeOptions) {
@@ -58,12 +60,12 @@ export class Nemesis {
     this.ring = new RingFaults(this.scope);
   }
 
-  /** By kind, how often a fault really happened. */
+  /** The number of faults of each kind that were actually injected. */
   get counts(): ReadonlyMap<FaultKind, number> {
     return this.scope.counts;
   }
 
-  /** Begins a round of faults. */
+  /** Starts a round of fault injection that lasts until the virtual time `endMs`. */
   start(endMs: number): void {
     const { world, plan } = this.scope;
     this.scope.beginRound(endMs);
@@ -73,7 +75,7 @@ export class Nemesis {
     this.supervise();
   }
 
-  /** Ends all faults and starts all nodes. */
+  /** Heals all faults and restarts all nodes that are down. */
   heal(): void {
     const { scope } = this;
     const { world } = scope;
@@ -84,7 +86,10 @@ export class Nemesis {
     scope.log('nemesis: all faults are healed');
   }
 
-  /** Starts the nodes that have stopped since {@link heal}. @returns `false` if there was none */
+  /**
+   * Restarts the nodes that have stopped since {@link heal}.
+   * @returns `false` if there were none
+   */
   restartStopped(): boolean {
     const { world } = this.scope;
     const stopped = world.nodes.filter((node) => !world.isUp(node) && !this.dead.has(node));
@@ -92,7 +97,7 @@ export class Nemesis {
     return stopped.length > 0;
   }
 
-  /** Stops nodes that will never return. */
+  /** Stops nodes and prevents them from being restarted. */
   killPermanently(nodes: readonly ActorAddress[]): void {
     for (const node of nodes) {
       this.dead.add(node);
@@ -110,7 +115,9 @@ export class Nemesis {
     });
   }
 
-  /** Starts nodes again that have been down for long enough. */
+  /**
+   * Periodically restarts the nodes whose downtime has elapsed, and advances membership changes.
+   */
   private supervise(): void {
     const { scope } = this;
     const { world, random, downUntilMs } = scope;
@@ -129,7 +136,9 @@ export class Nemesis {
     scope.schedule(SUPERVISE_MS, () => this.supervise());
   }
 
-  /** Called while the world announces the event, so it must not call the world. */
+  /**
+   * Handles a node's start or stop. It runs inside a world observer, so it must not call the world.
+   */
   onNode(event: NodeEvent): void {
     this.scope.onNode(event);
     this.disks.onNode(event);

@@ -1,16 +1,16 @@
 /**
- * The faults of processes and clocks: nodes crash, pause and become slow, and clocks go
- * wrong.
+ * Fault injection for processes and clocks: crashes, pauses, slow threads, and clocks that are
+ * skewed or frozen.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { describeAddress } from '../../core/protocol/describe.ts';
 import type { FaultScope } from './fault-scope.ts';
 
-/** A node that crashes several times in a row lives no longer than this in between. */
+/** The maximum uptime of a node between two crashes in a crash loop. */
 const BOUNCE_MS_MAX = 200;
-/** The longest absence, in periods of the others' background work. */
+/** The maximum duration of an `absence` fault, in periods of anti-entropy or tombstone GC. */
 const ABSENCE_PERIOD_COUNT_MAX = 8;
-/** An hour, ahead or behind. */
+/** The maximum clock skew in either direction, which is one hour. */
 const SKEW_MS_MAX = 3_600_000;
 
 export class ProcessFaults {
@@ -21,8 +21,8 @@ export class ProcessFaults {
   }
 
   /**
-   * Crashes a node. It stays down for a while, or starts again at once and perhaps crashes again
-   * soon.
+   * Crashes a random node. The node either stays down for a while, or restarts immediately and may
+   * crash again soon.
    */
   crash(): void {
     const { scope } = this;
@@ -44,8 +44,8 @@ export class ProcessFaults {
   }
 
   /**
-   * Keeps a node down for so long that the others compare their copies, and try to collect deleted
-   * keys, several times.
+   * Keeps a random node down long enough for the others to run anti-entropy and attempt tombstone
+   * garbage collection several times.
    */
   keepDown(): void {
     const { scope } = this;

@@ -1,7 +1,7 @@
 /**
- * Changes of the ring while everything else goes on (Dynamo §4.8.1): members join, leave, get other
- * weights, or are lost for good. The nemesis also does an administrator's work: it asks again for a
- * change that was forgotten, and stops nodes that have departed.
+ * Membership changes under load (Dynamo §4.8.1): members join, leave, change their weight or are
+ * forcibly removed. The nemesis also acts as the administrator. It resubmits changes that were
+ * lost, and shuts down nodes that have left the ring.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { describeAddress, describeChange } from '../../core/protocol/describe.ts';
@@ -12,29 +12,34 @@ import type { FaultScope } from './fault-scope.ts';
 
 const ringKinds: ReadonlySet<FaultKind> = new Set(['join', 'leave', 'reweigh', 'remove']);
 
-/** True for kinds that change which nodes own a partition. */
+/**
+ * Returns true if this kind of fault is a membership change, which moves partitions between nodes.
+ */
 export function isRingKind(kind: FaultKind): boolean {
   return ringKinds.has(kind);
 }
 
-/** No node joins above this number of members, and none leaves below the other one. */
+/**
+ * The cluster size at which no more nodes join. No nodes leave at or below
+ * {@link MEMBER_COUNT_MIN}.
+ */
 const MEMBER_COUNT_MAX = 12;
 const MEMBER_COUNT_MIN = 3;
 /**
- * Changes of one run, at most: each takes long to simulate, and a user's workload may run for
- * virtual hours.
+ * The maximum number of membership changes per run. Each is slow to simulate, and a user's workload
+ * may run for hours of virtual time.
  */
 const CHANGE_COUNT_MAX = 100;
 const CHANGE_TIMEOUT_MS = 1000;
 
 export class RingFaults {
   private readonly scope: FaultScope;
-  /** By id, changes that no member has confirmed yet. */
+  /** The membership changes that no member has confirmed yet, by ID. */
   private readonly pending = new Map<number, ChangeRequest>();
   private readonly inFlight = new Set<number>();
   /**
-   * By node, the changes by which it came and went. They are kept to ask again: the member that
-   * confirmed a change may be lost before it has told any other.
+   * The requests with which nodes joined or were removed, by node. They are kept for resubmission,
+   * because the member that confirmed a change can be lost before it gossips the change.
    */
   private readonly joined = new Map<ActorAddress, ChangeRequest>();
   private readonly removed = new Map<ActorAddress, ChangeRequest>();
@@ -45,7 +50,7 @@ export class RingFaults {
     this.scope = scope;
   }
 
-  /** Members that were not asked to leave. */
+  /** The current members that have not been asked to leave. */
   private get members(): readonly ActorAddress[] {
     const { ring, nodes } = this.scope.world;
     return ring.members
@@ -53,7 +58,7 @@ export class RingFaults {
       .filter((address) => nodes.includes(address) && !this.leaving.has(address));
   }
 
-  /** The run has had all the changes that it may have. */
+  /** True if the run has reached its limit of membership changes. */
   get isExhausted(): boolean {
     return this.changeCount >= CHANGE_COUNT_MAX;
   }
@@ -90,7 +95,7 @@ export class RingFaults {
     });
   }
 
-  /** Loses a node with its disk, and tells the others. */
+  /** Permanently destroys a random node with its disk, and asks the cluster to remove it. */
   remove(): void {
     const { members, scope } = this;
     const { model, world, random } = scope;
@@ -104,7 +109,7 @@ export class RingFaults {
     this.submit('remove', request);
   }
 
-  /** Fewer members could not serve the plan's quorums. */
+  /** The minimum number of members that can still satisfy the plan's quorums. */
   private get countMin(): number {
     const { n, r, w } = this.scope.plan;
     return Math.max(MEMBER_COUNT_MIN, r, w, Math.min(n, this.scope.plan.nodes));
@@ -118,8 +123,8 @@ export class RingFaults {
   }
 
   /**
-   * Asks for all changes that are not confirmed. A repeated question has the same id, so it changes
-   * the ring only once.
+   * Sends every unconfirmed change that is not already in flight. A retry has the same ID, so it is
+   * idempotent.
    */
   private sendPending(): void {
     const { world } = this.scope;
@@ -140,12 +145,16 @@ export class RingFaults {
     }
   }
 
-  /** A change was asked for, and no member has confirmed it. */
+  /** True if a membership change was submitted and no member has confirmed it yet. */
   get hasPendingChange(): boolean {
     return this.pending.size > 0;
   }
 
-  /** Does an administrator's part in all changes under way. @returns `true` if there is none */
+  /**
+   * Acts as the administrator: retries pending changes and shuts down nodes that have left the
+   * ring.
+   * @returns `true` if no membership change is in progress
+   */
   advance(): boolean {
     const { world, log } = this.scope;
     this.sendPending();
@@ -157,7 +166,7 @@ export class RingFaults {
     return !this.resendLost() && this.pending.size === 0 && this.isSettled;
   }
 
-  /** All members act by the latest ring, and none of them is about to leave. */
+  /** True if all members are up and use the latest ring, and none of them is leaving. */
   private get isSettled(): boolean {
     const { world } = this.scope;
     const { epoch, members } = world.ring;
@@ -169,9 +178,8 @@ export class RingFaults {
   }
 
   /**
-   * Asks again for changes of which no node is left that knows.
-   *
-   * @returns `false` if there is none
+   * Resubmits the joins and removals that no remaining node knows about.
+   * @returns `false` if there were none
    */
   private resendLost(): boolean {
     const { world } = this.scope;

@@ -1,9 +1,9 @@
 /**
- * The faults of a disk that several nodes share (`lib/sim/plan/disks.ts`): it is full, hangs, is gone for
- * a while, is replaced by an empty one, or comes back with older data. They have a random stream of their
- * own.
+ * Fault injection for disks that several nodes share (`lib/sim/plan/disks.ts`). A disk can fill up,
+ * hang, disappear for a while, be replaced with an empty one, or return with older data. These
+ * faults use their own stream of random numbers.
  *
- * Invariant: a disk loses its data only while the host says that it can be lost.
+ * Invariant: a disk loses its data only while the host considers it safe to lose.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -12,9 +12,15 @@ import { describeNodes, type FaultScope } from './fault-scope.ts';
 
 const kinds = ['full', 'hanging', 'gone', 'gone', 'empty', 'older'] as const;
 
-/** The longest faults outlast the time after which writes do without a silent disk. */
+/**
+ * The possible upper bounds for a fault's duration. The longest exceeds the timeout after which
+ * writes stop waiting for an unresponsive disk.
+ */
 const DURATIONS_MS_MAX = [50, 500, 2_000, 8_000];
-/** The nodes of a disk that fails die within this time, each when it next uses its files. */
+/**
+ * The possible time windows within which the nodes of a failed disk crash. They crash at different
+ * times, as each would on its next file access.
+ */
 const CRASH_WINDOWS_MS = [0, 5, 1_000];
 
 export class SharedDiskFaults {
@@ -28,7 +34,7 @@ export class SharedDiskFaults {
     this.sometimes = sometimes;
   }
 
-  /** Begins faults at random times until the round ends. */
+  /** Injects whole-disk faults at random times until the round ends. */
   start(): void {
     const { scope, random } = this;
     const { diskFaultsPerSecond = 0 } = scope.plan;
@@ -86,8 +92,9 @@ export class SharedDiskFaults {
   }
 
   /**
-   * Puts back a snapshot of all files of a disk. The host of threads finds that by notes on the other
-   * disks, and opens the stores as rolled back. Here they lose their marks, to the same effect.
+   * Restores all files on a disk from an older snapshot. A real host detects this from metadata on
+   * the other disks, and opens the stores as rolled back. Here, deleting their high-water marks has
+   * the same effect.
    */
   private older(disk: string, durationMs: number): void {
     const { scope } = this;
@@ -103,7 +110,10 @@ export class SharedDiskFaults {
     });
   }
 
-  /** Stops the nodes of a disk that is about to lose data. @returns `false` if it must not */
+  /**
+   * Stops the nodes of a disk that is about to lose its data.
+   * @returns `false` if the disk is not safe to lose, in which case nothing happens
+   */
   private lose(disk: string, durationMs: number): boolean {
     const { world, model } = this.scope;
     const nodes = this.nodesOf(disk);

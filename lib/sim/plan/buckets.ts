@@ -1,8 +1,9 @@
 /**
- * The buckets of a run and the keys in them. The first bucket has the quorums of the plan. Each
- * further one draws its own, so that keys with different promises meet in the same partitions.
- * Requests may also override the quorums of their bucket, except N, as applications can with
- * `RequestOptions`; so each bucket has a second set of quorums for them.
+ * The buckets and keys of a run. The first bucket uses the plan's quorums. Each other bucket gets
+ * random quorums, so that keys with different guarantees share partitions.
+ *
+ * Requests can also override their bucket's quorums, except N, as applications can with
+ * `RequestOptions`. Each bucket has a second set of quorums for these requests.
  *
  * Invariant: a bucket depends only on the seed, its index, and the plan's quorums, `strict`,
  * `lastWriterWins` and `ownQuorumShare`.
@@ -24,13 +25,16 @@ interface PlannedBucket {
   readonly replication: Replication;
   /** The quorums of requests that override those of the bucket. */
   readonly ownReplication: Replication;
-  /** Every acknowledged write is at this many nodes or more. */
+  /** The minimum number of replicas of any acknowledged write, which is the smallest W in use. */
   readonly replicaCountMin: number;
-  /** Every acknowledged write was synced by this many nodes or more. */
+  /**
+   * The minimum number of fsynced replicas of any acknowledged write, which is the smallest DW in
+   * use.
+   */
   readonly syncedCountMin: number;
-  /** Some writes are acknowledged with copies that are not synced. */
+  /** True if replicas that are not fsynced yet can count toward a write quorum (DW < W). */
   readonly countsUnsynced: boolean;
-  /** In no request may fallbacks stand in for primaries. */
+  /** True if all requests use strict quorums, in which fallback nodes do not count. */
   readonly isStrict: boolean;
   readonly lastWriterWins: boolean;
 }
@@ -40,13 +44,18 @@ export interface PlannedKey {
   readonly bucket: PlannedBucket;
 }
 
-/** Share of further buckets in which the last writer wins although it does not in the first. */
+/**
+ * The probability that an additional bucket uses last-writer-wins when the first bucket does not.
+ */
 const LAST_WRITER_RATE = 0.2;
-/** Chance of each quorum of an overriding request to differ from the bucket's. */
+/**
+ * The probability that an overriding request redraws each quorum setting instead of using its
+ * bucket's.
+ */
 const OVERRIDE_RATE = 0.5;
 const STRICT_RATE = 1 / 3;
 
-/** The keys of a plan, spread evenly over its buckets. */
+/** Returns the keys of a plan, distributed evenly over its buckets. */
 export function planKeys(plan: Plan): readonly PlannedKey[] {
   const buckets = Array.from({ length: plan.buckets }, (_, index) => createBucket(plan, index));
   return Array.from({ length: plan.keys }, (_, index) => {
@@ -96,7 +105,8 @@ function drawOwn(own: Replication, random: Prng): Replication {
 }
 
 /**
- * True if a read that waits for R replies meets a copy of every write that was acknowledged before.
+ * Returns true if a read quorum of `r` overlaps the write quorum of every acknowledged write to the
+ * bucket.
  */
 export function isQuorumRead(
   { replication, replicaCountMin, isStrict }: PlannedBucket,
@@ -105,7 +115,7 @@ export function isQuorumRead(
   return isStrict && r + replicaCountMin > replication.n;
 }
 
-/** A key and its place on the ring. */
+/** A key with its hash and ring partition. */
 export interface LocatedKey extends PlannedKey {
   readonly hash: KeyHash;
   readonly partition: PartitionId;

@@ -1,6 +1,6 @@
 /**
- * Which values each field of a plan may have. People change plans by `--set` on the command line
- * and by options of `simulate`. What is an option of clusters too is checked as that.
+ * Validates the fields of a plan, which users can override with `--set` or with options of
+ * `simulate`. Fields that are also cluster options are validated by the cluster's own checks.
  */
 import {
   checkBoolean,

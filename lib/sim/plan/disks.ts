@@ -1,16 +1,22 @@
-/** Which nodes of a plan share a disk. */
+/** Assigns the nodes of a plan to shared disks. */
 import { DISK_PREFIX } from '../../core/ring/disks.ts';
 import type { Plan } from './plan.ts';
 
-/** In one run of this many, all disks but the first begin with a single node. */
+/**
+ * In one of this many runs, the layout is uneven: every disk but the first starts with a single
+ * node.
+ */
 const UNEVEN_RUNS = 5;
 
-/** True if the nodes of a plan are on several disks. */
+/** Returns true if the plan spreads its nodes over several shared disks. */
 export function hasDisks({ disks = 0, nodes }: Plan): boolean {
   return disks >= 2 && nodes >= 2;
 }
 
-/** The rack of the node with this address, also of one that joins later; `null` without disks. */
+/**
+ * Returns the rack name of a node's disk, or `null` if the plan has no shared disks. It also works
+ * for nodes that join later.
+ */
 export function plannedDiskOf(plan: Plan, address: number): string | null {
   if (!hasDisks(plan)) return null;
   const { seed, nodes, disks = 0 } = plan;
@@ -18,7 +24,7 @@ export function plannedDiskOf(plan: Plan, address: number): string | null {
   return `${DISK_PREFIX}${isCrowded ? 0 : address % disks}`;
 }
 
-/** The nodes with which a plan's cluster is founded, as its options name them. */
+/** Returns the `nodes` option for a plan's initial cluster, with each node's disk as its rack. */
 export function nodesOnDisksOf(plan: Plan): { id: string; rack: string }[] {
   return Array.from({ length: plan.nodes }, (_, address) => ({
     id: address < 26 ? String.fromCharCode(97 + address) : `n${address}`,

@@ -1,15 +1,15 @@
 /**
- * Draws a plan from a seed. Runs that differ in kind find more bugs than many runs of one kind, so
- * the seed first decides the options, such as which faults there are at all (swarm testing, Groce
- * et al., ISSTA 2012).
+ * Generates a random plan from a seed. Diverse runs find more bugs than many similar runs, so the
+ * seed also chooses the configuration, including which kinds of faults are enabled. This is swarm
+ * testing (Groce et al., ISSTA 2012).
  *
- * Invariant: each field is drawn from a random stream of its own. So an override changes its own
- * field and no other, except that threads, R, W, PR and PW are cut to fit fewer nodes, copies or
+ * Invariant: each field has its own stream of random numbers, so an override changes no other
+ * field. The exception is that threads, R, W, PR and PW are lowered to fit fewer nodes, replicas or
  * replies.
  *
  * @example
- * drawPlan(7).nodes; // what seed 7 says
- * drawPlan(7, { faults: ['crash'] }); // the same run, but nothing fails except processes
+ * drawPlan(7).nodes; // the number of nodes for seed 7
+ * drawPlan(7, { faults: ['crash'] }); // the same plan with crashes as its only fault
  */
 import { checkWhole, readOptions } from '../../core/base/check.ts';
 import { Prng } from '../../core/base/prng.ts';
@@ -121,7 +121,10 @@ function drawNodes(random: Prng): number {
   return random.chance(0.6) ? 3 + random.int(4) : 1 + random.int(9);
 }
 
-/** N, R, W are the paper's 3, 2, 2 in half of the runs. There are seldom more copies than nodes. */
+/**
+ * Picks N, R and W. About half of the runs use the paper's (3, 2, 2), and N rarely exceeds the
+ * number of nodes.
+ */
 function drawReplication(random: Prng, nodes: number): Pick<Plan, 'n' | 'r' | 'w'> {
   if (nodes >= 3 && random.chance(0.5)) return { n: 3, r: 2, w: 2 };
   const replicaCount = random.chance(0.1)
@@ -132,23 +135,26 @@ function drawReplication(random: Prng, nodes: number): Pick<Plan, 'n' | 'r' | 'w
   return { n, r: quorum(), w: quorum() };
 }
 
-/** Share of quorums that ask for primaries. */
+/** The fraction of quorums that require replies from primary replica nodes (PR or PW above 0). */
 const PRIMARY_RATE = 0.25;
-/** Share of quorums in which copies count that are not synced. */
+/**
+ * The fraction of write quorums that get a random DW, so that replicas can count before their
+ * fsync.
+ */
 const UNSYNCED_RATE = 0.2;
 
-/** PR or PW: how many replies of a quorum must come from primaries. */
+/** Picks PR or PW, the number of replies in a quorum that must come from primary replica nodes. */
 export function drawPrimaries(quorum: number, random: Prng): number {
   return random.chance(PRIMARY_RATE) ? 1 + random.int(quorum) : 0;
 }
 
-/** DW: how many of the W copies must be synced. */
+/** Picks DW, the number of the W replicas that must fsync before a write is acknowledged. */
 export function drawSynced(w: number, random: Prng): number {
   return random.chance(UNSYNCED_RATE) ? 1 + random.int(w) : w;
 }
 
 /**
- * Large clusters run for a shorter virtual time, because each of their seconds takes longer to
+ * Picks the virtual duration of a run. Large clusters get shorter runs, because they are slower to
  * simulate.
  */
 function drawDurationMs(random: Prng, nodes: number): number {
@@ -156,22 +162,27 @@ function drawDurationMs(random: Prng, nodes: number): number {
   return nodes > 9 ? Math.ceil(durationMs / 4) : durationMs;
 }
 
-/** Short runs have more requests a second, so that each run has about as many messages. */
+/**
+ * Picks the request rate. Shorter runs get a higher rate, so that the message count does not depend
+ * on the duration.
+ */
 function drawOperationsPerSecond(random: Prng, durationMs: number, n: number): number {
   const messages = drawLogUniform(random, 32_000, 512_000);
   const messagesPerOperation = 3 + 2 * n;
   return Math.ceil((messages / messagesPerOperation / durationMs) * 1000);
 }
 
-/** Sometimes no faults, sometimes all, else a random subset. */
+/**
+ * Picks the kinds of faults to enable: sometimes none, sometimes all, and usually a random subset.
+ */
 function drawFaults(random: Prng): FaultKind[] {
   const fraction = random.pick([0, 0.1, 0.2, 0.2, 0.3, 0.3, 0.5, 0.7, 1]);
   return faultKinds.filter(() => fraction === 1 || random.chance(fraction));
 }
 
 /**
- * An integer from `min` to `max`. Each doubling is as likely as the next: 1 to 2 as 2 to 4 as 4 to
- * 8.
+ * Returns a roughly log-uniform integer from `min` to `max`. The ranges 1 to 2, 2 to 4 and 4 to 8
+ * are equally likely.
  */
 function drawLogUniform(random: Prng, min: number, max: number): number {
   let doublings = 1;

@@ -1,15 +1,16 @@
 /**
- * Plans as people write them, on the command line and in links: applies `off` and `set` to the plan that a seed draws, and finds
- * the command and the link that give a certain plan.
+ * Converts between plans and their text form in command lines and URLs. A plan is written as a seed
+ * plus `off` and `set` overrides of the plan that the seed generates.
  *
- * Invariant: {@link reproduceCommand} and {@link storyAddress} give exactly the plan that they are asked for.
+ * Invariant: the results of {@link reproduceCommand} and {@link storyAddress} reproduce the given
+ * plan exactly.
  */
 import { suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
 import { drawPlan } from './draw-plan.ts';
 import { type FaultKind, faultKinds, type Plan } from './plan.ts';
 
-/** Changes to the plan that a seed draws. */
+/** Overrides for the plan that a seed generates. */
 export interface PlanChanges {
   readonly fields: Partial<Plan>;
   /** Faults to remove. */
@@ -18,14 +19,13 @@ export interface PlanChanges {
   readonly on: readonly FaultKind[];
 }
 
-/** Any plan serves to find out the type of a field. */
+/** An arbitrary plan that is used only to look up the types of fields. */
 const samplePlan = drawPlan(0);
 
 /**
  * Parses the values of `--off` and `--set`.
- *
- * @param off Kinds of faults. Each entry may have several, separated by commas.
- * @param set Entries such as `nodes=3`. The last one of a name counts.
+ * @param off The kinds of faults to disable. Each entry is a comma-separated list.
+ * @param set Assignments such as `nodes=3`. If a field is assigned twice, the last value wins.
  * @throws {RingletError} RINGLET_OPTION_INVALID for an unknown kind, or a value of the wrong type
  */
 export function parseChanges(off: readonly string[], set: readonly string[]): PlanChanges {
@@ -43,7 +43,10 @@ function parseField(text: string): [name: string, value: unknown] {
   return [name, parseValue(name, value)];
 }
 
-/** Parses a value by the type of its field. `drawPlan` checks its range, and rejects unknown fields. */
+/**
+ * Parses a value according to the type of its field. `drawPlan` later checks its range and rejects
+ * unknown fields.
+ */
 function parseValue(name: string, text: string): unknown {
   const sample = Object.hasOwn(samplePlan, name) ? samplePlan[name as keyof Plan] : '';
   if (Array.isArray(sample)) return parseFaultKinds(`--set ${name}`, text);
@@ -63,7 +66,10 @@ function parseNumber(name: string, text: string): number {
   throw invalid(`Invalid --set ${name}=${text}: expected a number`);
 }
 
-/** Parses a list of kinds. `none` and an empty text stand for no kind, `all` for every kind. */
+/**
+ * Parses a comma-separated list of fault kinds. `none` and the empty string mean no kinds, and
+ * `all` means every kind.
+ */
 function parseFaultKinds(option: string, text: string): FaultKind[] {
   if (text === '' || text === 'none') return [];
   if (text === 'all') return [...faultKinds];
@@ -76,7 +82,10 @@ function parseFaultKinds(option: string, text: string): FaultKind[] {
   });
 }
 
-/** Draws the plan of a seed and changes it. @throws {RingletError} if a change does not fit this plan */
+/**
+ * Generates the plan of a seed and applies the overrides.
+ * @throws {RingletError} if an override is invalid for this plan
+ */
 export function planOf(seed: number, { fields, off, on }: PlanChanges): Plan {
   const drawn = drawPlan(seed, fields);
   const faults = faultKinds.filter(
@@ -85,34 +94,39 @@ export function planOf(seed: number, { fields, off, on }: PlanChanges): Plan {
   return drawPlan(seed, { ...fields, faults });
 }
 
-/** Adds changes so that there is one bucket, which keeps siblings. */
+/** Adds overrides for a run with a single bucket that keeps siblings. */
 export function withSiblings(changes: PlanChanges): PlanChanges {
   return { ...changes, fields: { ...changes.fields, buckets: 1, lastWriterWins: false } };
 }
 
-/** Adds changes so that there is one bucket, in which the last writer wins, and clocks disagree. */
+/** Adds overrides for a run with a single last-writer-wins bucket and clock skew. */
 export function withLastWriterWins(changes: PlanChanges): PlanChanges {
   const fields = { ...changes.fields, buckets: 1, lastWriterWins: true };
   return { ...changes, fields, on: ['clock-skew', 'clock-jump'] };
 }
 
-/** The command that runs a plan: the seed, and an option for each difference from what the seed draws. */
+/**
+ * Returns the command that reproduces a plan. It has the seed, and an option for each field that
+ * differs from the seed's own plan.
+ */
 export function reproduceCommand(plan: Plan): string {
   const options = differencesOf(plan).map(([option, value]) => `--${option} ${value}`);
   return [`npx ringlet sim --seed ${plan.seed}`, ...options].join(' ');
 }
 
-/** The page that shows a run of a plan, with the plan in its address: `story.html#seed=42&off=loss&set=nodes=3&ringlet=1.2.3`. */
+/**
+ * Returns the URL of the timeline page for a plan, such as
+ * `story.html#seed=42&off=loss&set=nodes=3&ringlet=1.2.3`.
+ */
 export function storyAddress(plan: Plan, version: string): string {
   const fields = [['seed', plan.seed], ...differencesOf(plan), ['ringlet', version]];
   return `story.html#${fields.map((field) => field.join('=')).join('&')}`;
 }
 
 /**
- * Reads the part of such an address behind `#`.
- *
- * @returns the plan, and the version of Ringlet that the link was made with, if it names one
- * @throws {RingletError} RINGLET_OPTION_INVALID, and what {@link drawPlan} throws
+ * Parses the fragment of a URL from {@link storyAddress}, which is the part after `#`.
+ * @returns the plan, and the version of Ringlet that created the URL, or `null` if it names none
+ * @throws {RingletError} RINGLET_OPTION_INVALID, or any error of {@link drawPlan}
  */
 export function readStoryAddress(hash: string): { plan: Plan; version: string | null } {
   const fields = new URLSearchParams(hash);
@@ -121,7 +135,7 @@ export function readStoryAddress(hash: string): { plan: Plan; version: string | 
   return { plan: planOf(seed, changes), version: fields.get('ringlet') };
 }
 
-/** The options by which a plan differs from what its seed draws. */
+/** Returns the `off` and `set` options that turn the seed's own plan into this plan. */
 function differencesOf(plan: Plan): [option: 'off' | 'set', value: string][] {
   const drawn = drawPlan(plan.seed);
   const names = Object.keys(plan) as (keyof Plan)[];

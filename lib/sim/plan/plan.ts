@@ -1,9 +1,9 @@
 /**
- * The plan of a run: everything that a seed decides, as flat data: the cluster, the workload, and
- * which faults there are. So a plan can be printed, changed field by field, and made smaller while
- * it still fails (`lib/sim/swarm/shrink.ts`).
+ * The plan of a simulation run: a flat object that describes the cluster, the workload and the
+ * enabled faults. Because it is plain data, a plan can be printed, overridden field by field, and
+ * shrunk to a minimal failing case (`lib/sim/swarm/shrink.ts`).
  *
- * How a seed becomes a plan is in `lib/sim/plan/draw-plan.ts`.
+ * `lib/sim/plan/draw-plan.ts` generates a plan from a seed.
  */
 import { type Background, defaultBackground } from '../../core/config/background.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -53,7 +53,7 @@ export const faultKinds = [
 /** The name of a kind of fault that the simulator can inject. See {@link faultKinds}. */
 export type FaultKind = (typeof faultKinds)[number];
 
-/** The limits that a seed decides. All others have their defaults. */
+/** The cluster limits that a plan sets. All other limits keep their defaults. */
 const plannedLimits = [
   'siblingCountMax',
   'turnCountMax',
@@ -241,7 +241,7 @@ export interface Plan
   readonly checkReplay: boolean;
 }
 
-/** The plan with threads, R, W, PR, PW and DW lowered where they are too high for the other fields. */
+/** Returns the plan with threads, R, W, PR, PW and DW lowered as needed to fit its other fields. */
 export function fitPlan(plan: Plan): Plan {
   const r = Math.min(plan.r, plan.n, plan.nodes);
   const w = Math.min(plan.w, plan.n, plan.nodes);
@@ -250,7 +250,7 @@ export function fitPlan(plan: Plan): Plan {
   return { ...plan, threads, r, w, pr: Math.min(plan.pr, r), pw: Math.min(plan.pw, w), dw };
 }
 
-/** The options of the cluster that a plan describes. */
+/** Returns the cluster options that a plan specifies. */
 export function clusterOptionsOf(plan: Plan): ClusterOptions {
   const { nodes, threads, partitions, n, r, w, pr, pw, strict, hedgeAfterMs } = plan;
   const periods = Object.keys(defaultBackground) as (keyof Background)[];

@@ -1,9 +1,10 @@
 /**
- * One node is cut off from the others, and clients still reach all of them (I21): each key of which
- * the others have enough copies must soon be read and written. How many milliseconds a request may
- * take is far below its timeout, so a request that waits for its deadline is found.
+ * Checks availability during a network partition (I21). One node is isolated from the others, while
+ * clients can still reach every node. Each key for which the other nodes form a quorum must be read
+ * and written promptly. The allowed time is far below the timeout, so a request that waits for its
+ * deadline is detected.
  *
- * In half of the runs the link is cut in one direction only.
+ * In half of the runs, the partition blocks only one direction.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -15,7 +16,7 @@ import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './workload.ts';
 
-/** The objects that the phases after the last rest share. */
+/** The state that the final phases of a run share, after the last round of faults. */
 export interface FinalPhase extends SharedRun {
   readonly workload: Workload;
   readonly random: Prng;
@@ -24,17 +25,21 @@ export interface FinalPhase extends SharedRun {
 
 const TIMEOUT_MS = 10_000;
 /**
- * A read and a write together take no longer. A coordinator passes a request on after up to a
- * second without answers, and the next one may be on the wrong side too.
+ * The time allowed for a read and a write together. A coordinator gives up on a request after up to
+ * one second without replies, and the next coordinator may be unable to reach a quorum too.
  */
 const UPDATE_MS_MAX = 5_000;
-/** Keys that are tried in a run. */
+/** The maximum number of keys that are tested while the node is isolated. */
 const KEY_COUNT_MAX = 4;
 
-/** Cuts a node off, uses some keys, and heals the links. All nodes must be up, and all copies equal. */
+/**
+ * Isolates a random node, updates some keys, and heals the partition. All nodes must be up, and all
+ * replicas must have converged.
+ */
 export function checkIsolatedNode(options: FinalPhase): void {
   const { world, keys, random, log, isOver } = options;
-  // As hosts do. All nodes that a client knows may have left, and then nobody else can tell it.
+  // A real host also sends the ring to its clients. All nodes that a client knows may have left, so
+  // it could not learn the ring otherwise.
   world.tellClients();
   const isolated = random.pick(world.nodes);
   const others = world.nodes.filter((node) => node !== isolated);
@@ -58,8 +63,8 @@ export function checkIsolatedNode(options: FinalPhase): void {
 }
 
 /**
- * True if the other owners of a key are enough for its reads and writes. A damaged copy that could not be
- * repaired is none: only the node that is cut off may have what was in it.
+ * Returns true if the key's other replica nodes form both a read and a write quorum. A corrupt
+ * replica does not count, because the isolated node may be the only one that can repair it.
  */
 function isServable(
   world: World,
@@ -73,7 +78,10 @@ function isServable(
   return owners.length >= Math.max(r, w);
 }
 
-/** Reads a key, and sends its next write to the node that is cut off. */
+/**
+ * Reads a key, writes it with the isolated node as the preferred coordinator, and reports I21
+ * unless both succeed in time.
+ */
 function checkUpdate(
   { world, workload, report, isOver }: FinalPhase,
   located: LocatedKey,
@@ -88,7 +96,7 @@ function checkUpdate(
   workload.update(located, settings, onEnded, isolated);
   const beganMs = world.nowMs;
   world.runUntil(beganMs + UPDATE_MS_MAX, () => end !== null || isOver());
-  // The other copies may have been damaged beyond what can be repaired.
+  // A corruption error is acceptable, because the reachable replicas may be beyond repair.
   const isCorrupt = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
   if (end === 'done' || isCorrupt || isOver()) return;
   const problem = end === null ? 'no response' : (end as RingletError).message;

@@ -1,11 +1,10 @@
 /**
- * The liveness phase (I17): a core of nodes lives on, and all others die for ever. Whatever
- * happened before, each key for which the core has enough nodes must soon be readable and writable.
- * Any nodes will do where fallbacks may stand in for primaries (Dynamo §4.6), but PR and PW of them
- * must be primaries.
+ * The liveness phase (I17). A small core of nodes survives, and all other nodes fail permanently.
+ * Regardless of earlier faults, every key for which the core forms a quorum must soon be readable
+ * and writable. With sloppy quorums, any nodes count (Dynamo §4.6), but PR and PW of them must be
+ * primaries.
  *
- * Without this phase a cluster that answers every request with an error would pass all other
- * checks.
+ * Without this phase, a cluster that rejects every request would pass all other checks.
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
@@ -18,31 +17,35 @@ import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { FinalPhase } from './isolated-node.ts';
 
-/** A key must have been read and written within this virtual time. */
+/** The virtual time within which a key must be read and written successfully. */
 const BOUND_MS = 10_000;
 const TIMEOUT_MS = 1_000;
-/** No run reaches limits of hints as high as these. With lower ones fallbacks may refuse. */
+/** No run exceeds these hint limits. With lower limits, fallback nodes may reject writes. */
 const HINT_COUNT = 1_000;
 const HINT_BYTES = 1_000_000;
-/** Pause after a request that failed. */
+/** The delay before a failed request is retried. */
 const RETRY_MS = 50;
 
 export interface LivenessOptions extends FinalPhase {
   /**
-   * Starts nodes of the core that stopped: a sync that began before all was healed may still fail.
+   * Restarts core nodes that have stopped, because an fsync that started before the healing can
+   * still fail.
    */
   readonly restartStopped: () => void;
-  /** A change of the ring was asked for, and no member has confirmed it. */
+  /** True if a membership change was submitted and no member has confirmed it yet. */
   readonly hasPendingRingChange: boolean;
-  /** Ends nodes for ever. */
+  /** Stops the given nodes permanently. */
   readonly kill: (nodes: readonly ActorAddress[]) => void;
 }
 
-/** Kills all nodes but a core, and then reads and writes every key that the core can serve. */
+/**
+ * Kills all nodes except a random core, and then reads and writes every key that the core can
+ * serve.
+ */
 export function checkLiveness(options: LivenessOptions): void {
   const { world, keys, random, kill, log, isOver, sometimes, hasPendingRingChange } = options;
-  // While a ring changes strict writes need owners by both rings, which are more nodes than a core
-  // has.
+  // During a membership change, strict writes need quorums in both rings, which takes more nodes
+  // than the core has.
   const isChanging = hasPendingRingChange || !world.isRingSettled;
   const open = keys.filter(({ bucket }) => !isChanging || !bucket.replication.strict);
   const served = (nodes: readonly ActorAddress[]) =>
@@ -55,8 +58,8 @@ export function checkLiveness(options: LivenessOptions): void {
   const dead = world.nodes.filter((node) => !core.has(node));
   log(`liveness: only ${[...core].map(describeAddress).join(' ')} stay up`);
   kill(dead);
-  // A client may have heard of a newer ring from nodes that are dead now. The core cannot change to
-  // that ring without them.
+  // A client may have learned a newer ring from the nodes that were just killed. The core cannot
+  // switch to that ring without them, so the check is skipped.
   if (world.clients.some(({ ring }) => ring.epoch > world.ring.epoch)) return;
   world.tellClients();
   const servedKeys = served([...core]);
@@ -67,8 +70,8 @@ export function checkLiveness(options: LivenessOptions): void {
 }
 
 /**
- * How many nodes a read and then a write need, and how many of them must be primaries. Fallbacks
- * that may keep only a few hints do not count.
+ * Returns how many nodes are needed to read and write a key, and how many of them must be
+ * primaries. Fallback nodes do not count if their hint limits are low.
  */
 function needOf(world: World, { bucket }: LocatedKey): { count: number; primaryCount: number } {
   const { hintCountMax, hintBytesMax } = world.config.limits;
@@ -86,7 +89,7 @@ export function isServable(
   const { count, primaryCount } = needOf(world, located);
   const healthy = healthyNodes(world, located).filter((node) => nodes.includes(node));
   const primaries = primariesOf(world, located).filter((node) => healthy.includes(node));
-  // A damaged record may be the newest. Nodes without any record cannot replace it, so a read
+  // A corrupt record may be the newest version. Nodes without a record cannot replace it, so a read
   // succeeds only if enough primaries have one.
   const hasCorrupt = primariesOf(world, located).some(
     (node) => nodes.includes(node) && world.isUp(node) && !isHealthy(world, located, node),
@@ -94,14 +97,14 @@ export function isServable(
   const holdsNothing = (node: ActorAddress) =>
     world.store(node).get(located.partition, located.key) === null;
   if (hasCorrupt && (primaries.length < count || primaries.some(holdsNothing))) return false;
-  // A request asks no more than N nodes.
+  // A request contacts at most N nodes.
   return (
     Math.min(healthy.length, located.bucket.replication.n) >= count &&
     primaries.length >= primaryCount
   );
 }
 
-/** As few nodes as can serve a key. */
+/** Picks a random minimal set of nodes that can serve the key. */
 function drawCore(world: World, located: LocatedKey, random: Prng): ActorAddress[] {
   const { count, primaryCount } = needOf(world, located);
   const healthy = random.shuffle(healthyNodes(world, located));
@@ -116,8 +119,8 @@ function primariesOf({ preferenceLists }: World, { partition, bucket }: LocatedK
 }
 
 /**
- * The primaries and fallbacks of a key that are up and have no damaged record of it. A node that
- * owns no partition is neither.
+ * Returns the key's primary and fallback nodes that are up and have no corrupt record of it. A node
+ * that owns no partition is never included.
  */
 function healthyNodes(world: World, located: LocatedKey): ActorAddress[] {
   const { partition, bucket } = located;

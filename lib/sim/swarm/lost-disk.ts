@@ -1,23 +1,28 @@
 /**
- * The last phase of a run on several disks (I17). At rest the host must come to say that any disk can be
- * lost. Then one goes for ever, and buckets and maps must go on: on two disks whatever their quorums.
+ * The final phase of a run with shared disks (I17). After recovery, the host must come to consider
+ * every disk safe to lose. One disk then fails permanently, and buckets and maps must remain
+ * available. With exactly two disks, this applies regardless of their quorums.
  */
 import { waitFor } from '../checkers/checked-run.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import { checkServed, isServable, type LivenessOptions } from './liveness.ts';
 import type { MapSessions } from './map-sessions.ts';
 
-/** All that was owed is compared within this time. */
+/** The time within which anti-entropy must restore redundancy across the disks. */
 const CATCH_UP_MS_MAX = 120_000;
 
-/** All nodes must be up, and all copies equal. */
+/**
+ * Fails a random disk permanently and checks that requests still succeed. All nodes must be up, and
+ * all replicas must have converged.
+ */
 export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void {
   const { world, plan, keys, random, kill, restartStopped, log, report, sometimes, isOver } =
     options;
   const { cover } = world.diskWatch!;
   const { members } = world.ring;
   const disks = [...new Set(members.flatMap(({ rack, weight }) => (weight > 0 ? [rack!] : [])))];
-  // Beyond the model all copies of a record may be damaged, and then its partition stays owed.
+  // If faults exceed the model, all replicas of a record may be corrupt, and its partition never
+  // regains redundancy.
   if (disks.length < 2 || !plan.isWithinModel) return;
   const isRedundant = () => {
     restartStopped();

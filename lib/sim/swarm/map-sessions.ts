@@ -1,9 +1,11 @@
 /**
- * Sessions that read and change items of a map, alone and several in one step. Their item keeper dies
- * now and then, as a process does, in the middle of everything. The next one knows nothing of it.
+ * The map workload of a run. Its sessions read and update the items of one map, both individually
+ * and in transactions. The process that runs the map's sequencer crashes at random times, with
+ * operations in flight, and the next process starts without its in-memory state.
  *
- * In half of the runs all nodes die with the keeper, and what they had sent is lost. In the others they
- * live on, which is harder than any real death: writes of the dead keeper still arrive.
+ * In half of the runs, all nodes crash with the sequencer, and their messages in flight are lost.
+ * In the other half, the nodes keep running. That is harsher than any real crash, because the
+ * writes of the dead sequencer still arrive.
  */
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
@@ -44,60 +46,82 @@ interface MapSessionsOptions extends SharedRun {
 }
 
 const KEY_COUNT = 4;
-/** Share of operations at which the process with the keeper dies, without its nodes and with them. */
+/**
+ * The probability that the sequencer's process crashes before an operation. The first rate applies
+ * if the nodes survive, and the second if they crash too.
+ */
 const CRASH_RATE = 0.01;
 const CRASH_WITH_NODES_RATE = 0.03;
 /**
- * With more operations a second than this the share is smaller, so that deaths come no more often. In a
- * cluster that dies all the time little is written.
+ * Above this operation rate, the crash probability is scaled down so that crashes per second stay
+ * constant. A cluster that crashes constantly would write very little.
  */
 const OPERATIONS_PER_SECOND_MAX = 1_000;
-/** The first operations after the death of all nodes only read, so answers can be compared (I20). */
+/**
+ * The number of read-only operations after all nodes have crashed. Their results are compared to
+ * check that reads are stable (I20).
+ */
 const FIRST_READ_COUNT = 12;
-/** A process takes a while to start. */
+/** The startup time of a process after a crash. */
 const START_MS = 5;
 /**
- * If the collector's period is at most this long, the next process does not use its maps for several
- * periods. Tombstones can then be garbage-collected before it replays any intent.
+ * If the tombstone GC period is at most this long, the next process leaves its maps unused for
+ * several periods. Tombstones can then be garbage collected before it replays any intent.
  */
 const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
 const RETRY_DELAY_MS = 50;
-/** Share of nodes that start at once after the death of their process. The nemesis starts the others. */
+/**
+ * The fraction of nodes that restart immediately after a process crash. The nemesis restarts the
+ * rest later.
+ */
 const RESTART_RATE = 0.8;
 /**
- * In one run of this many, writes go to the node that the keeper prefers. In others any owner takes
- * them.
+ * In one of this many runs, writes go to the sequencer's preferred coordinator. In the other runs,
+ * any replica node coordinates them.
  */
 const PREFERRING_RUNS = 7;
-/** In one run of this many nobody watches the items. A write then need not know what it replaces. */
+/**
+ * In one of this many runs, the map has no watch, so a write does not need the value that it
+ * replaces.
+ */
 const UNWATCHED_RUNS = 3;
-/** In one run of this many the map has an index. */
+/** In one of this many runs, the map has secondary indexes. */
 const INDEXED_RUNS = 2;
-/** Share of operations that look for the entry of an item there. */
+/** The fraction of operations that verify an item's index entries, if the map has indexes. */
 const INDEX_CHECK_RATE = 0.2;
-/** All operations end within this time once there are no faults. */
+/** The time within which all map operations must complete once the cluster has recovered. */
 const DRAIN_MS_MAX = 120_000;
-/** The same while nodes may still lack records, and members may be missing. */
+/**
+ * The time to wait for map operations right after healing, when replicas may be stale and members
+ * may be missing.
+ */
 const RECOVERING_DRAIN_MS_MAX = 2_000;
 const TTL_MS = Number.POSITIVE_INFINITY;
 
-/** How many sessions a plan has. None if there may not be a request for each item under way. */
+/**
+ * Returns the number of map sessions in a plan, or 0 if its limits do not allow a concurrent
+ * request for each item.
+ */
 export function mapSessionsOf(plan: Plan): number {
   const { mapSessions = 0, clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = plan;
   const requestCountMax = clientSentCountMax + clientHeldCountMax;
-  // The client holds back the requests that a coordinator refuses, if it may.
+  // A low coordinator limit is acceptable if the client can queue the requests that the coordinator
+  // rejects.
   const isEnough = coordinatorCountMax >= KEY_COUNT || clientHeldCountMax >= KEY_COUNT;
   return requestCountMax >= 4 * KEY_COUNT && isEnough ? mapSessions : 0;
 }
 
-/** Where maps store anything: the items, and what their keeper needs. */
+/**
+ * Returns the partitions that the map workload writes to: those of its items and that of the
+ * transaction intents.
+ */
 export function mapPartitionsOf(ring: Ring): readonly PartitionId[] {
   const items = itemKeysOf(ring).map(({ partition }) => partition);
   return [...items, partitionOf(ring, INTENT_PREFIX)];
 }
 
-/** The items of a plan, and where they are. */
+/** Returns the record key and partition of each item in the map workload. */
 function itemKeysOf(ring: Ring): readonly { key: RecordKey; partition: PartitionId }[] {
   return Array.from({ length: KEY_COUNT }, (_, index) => {
     const key = recordKey(mapPrefix('m'), `i${index}`);
@@ -110,13 +134,13 @@ export class MapSessions {
   private readonly locations: readonly ItemLocation[];
   private readonly history = new ItemHistory();
   private process: MapProcess;
-  /** All until now. */
+  /** All processes of the run so far, including the current one, oldest first. */
   private readonly processes: MapProcess[] = [];
   private readsLeft = 0;
   private isRunning = false;
   private hasReadAll = false;
   private endMs = 0;
-  /** Changes that ended well, and those of them that changed several items. */
+  /** The number of successful writes. `transactionCount` counts those that wrote several items. */
   changeCount = 0;
   transactionCount = 0;
 
@@ -137,19 +161,19 @@ export class MapSessions {
     return started;
   }
 
-  /** Nodes live as long as their keeper. */
+  /** True if all nodes crash together with the sequencer's process in this run. */
   private get crashesNodes(): boolean {
     return this.options.plan.seed % 2 === 0;
   }
 
-  /** The chance that the process dies before an operation. */
+  /** The probability that the process crashes before an operation. */
   private get crashRate(): number {
     const { operationsPerSecond } = this.options.plan;
     const fraction = this.crashesNodes ? CRASH_WITH_NODES_RATE : CRASH_RATE;
     return fraction * Math.min(1, OPERATIONS_PER_SECOND_MAX / operationsPerSecond);
   }
 
-  /** The time from the death of a process to the first operation of the next one. */
+  /** The delay between a process crash and the first operation of the next process. */
   private get startMs(): number {
     const { collectMs } = this.options.plan;
     return collectMs <= IDLE_COLLECT_MS_MAX ? IDLE_PERIOD_COUNT * collectMs : START_MS;
@@ -173,7 +197,7 @@ export class MapSessions {
     this.isRunning = true;
     this.endMs = endMs;
     if (this.isIndexed) {
-      // By then there are items.
+      // The indexes are defined a little later, so that there are items to backfill.
       const startMs = this.options.world.nowMs;
       this.options.world.at(startMs + (endMs - startMs) / 40, () => this.declareIndexes());
     }
@@ -185,9 +209,10 @@ export class MapSessions {
   }
 
   /**
-   * Waits until all operations have ended, reads all items, and judges what happened (I19).
-   *
-   * @param isAtRest All nodes are up and whole, so the items must be there to read (I17).
+   * Waits for all operations to complete, reads all items, and checks the history for
+   * linearizability (I19).
+   * @param isAtRest True if the cluster has recovered, in which case the items must be readable
+   * (I17).
    */
   check(isAtRest: boolean): void {
     if (mapSessionsOf(this.options.plan) === 0) return;
@@ -199,19 +224,22 @@ export class MapSessions {
       world.runUntil(endMs, () => isOver() || isIdle());
       if (isIdle() && this.hasReadAll) break;
       if (world.nowMs >= endMs) {
-        // Beyond the model nodes may be gone for good, or all copies of an item damaged.
+        // If faults exceed the model, nodes may be lost permanently, or all replicas of an item may
+        // be corrupt.
         if (isAtRest && plan.isWithinModel)
           report('I17 liveness', 'the items of a map cannot be read after recovery');
         break;
       }
-      // An attempt may fail at once, and the next one too unless time has passed.
+      // An attempt can fail without taking any virtual time, so the loop must advance the clock
+      // before it retries.
       world.runUntil(world.nowMs + RETRY_DELAY_MS, isOver);
       if (isIdle()) this.readAll();
     }
     const partitions = new Map(
       this.locations.map(({ recordKey, partition }) => [recordKey, partition] as const),
     );
-    // Nodes say when they have lost records, and then all owners are asked.
+    // Within the fault model, every key is checked, because nodes report lost records and reads
+    // then contact all replica nodes.
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
@@ -219,7 +247,9 @@ export class MapSessions {
     if (found !== null) report(found.checker, found.problem);
   }
 
-  /** Changes all items in one step. The nodes that are up must be enough for that (I17). */
+  /**
+   * Writes all items in one transaction, and reports I17 if the running nodes cannot complete it.
+   */
   changeAll(): void {
     const { world, plan, report, isOver } = this.options;
     if (mapSessionsOf(plan) === 0) return;
@@ -242,14 +272,14 @@ export class MapSessions {
 
   private declareIndexes(): void {
     const { sequencer } = this.process;
-    // Once an index counts as whole, each item has its entry.
+    // Once an index is marked as complete, every item must have an entry in it.
     const onDone = () => {
       for (const location of this.locations) this.readEntry(location, () => {});
     };
     run(defineIndexes(sequencer, 'm', this.locations, this.settings), onDone, () => {});
   }
 
-  /** Looks for the entry of an item while nobody changes it (I23). */
+  /** Verifies an item's index entries while writes to the item are blocked (I23). */
   private readEntry(location: ItemLocation, then: () => void): void {
     const { world, report, sometimes } = this.options;
     const { sequencer, inFlight } = this.process;
@@ -311,7 +341,10 @@ export class MapSessions {
     else this.change(locations, operation, isReading);
   }
 
-  /** Ends the process and starts the next. Changes that were under way may or may not have taken effect. */
+  /**
+   * Crashes the current process and starts the next one. Writes that were in flight are left in
+   * doubt.
+   */
   private crashAndRestart(): void {
     const { world, random } = this.options;
     this.process.crash();
@@ -346,7 +379,8 @@ export class MapSessions {
     isReading: boolean,
   ): void {
     const { random } = this.options;
-    // Some only read, some refuse, some change a part of what they have read.
+    // An operation only reads, aborts in its callback, or writes some or all of the items that it
+    // read.
     const drawn = random.pick(['read', 'refuse', 'some', 'all', 'all', 'all'] as const);
     const kind = isReading ? 'read' : drawn;
     const decide = (items: readonly Item[]): (NewValue | null)[] => {
@@ -378,10 +412,10 @@ export class MapSessions {
     });
   }
 
-  /** A change has ended well. */
+  /** Records that a write succeeded, and checks that watchers were notified. */
   private endChange(operation: ItemOperation, ticket: number): void {
     operation.end('done', this.options.world.nowMs, ticket);
-    // To delete what is not there is no change.
+    // Deletes are skipped, because deleting a missing item does not notify watchers.
     const written = operation.writes.filter((key) => !operation.deletes.includes(key));
     for (const key of written) this.process.watchChecker?.onChanged(key, ticket);
   }
@@ -424,17 +458,22 @@ export class MapSessions {
   }
 }
 
-/** A decision against a change. */
+/** The error that an update callback throws to abort its update. */
 const ABORTED_UPDATE = new Error('refused');
 
-/** A process with a keeper. When it dies, what it has sent stays on its way. */
+/**
+ * A simulated process with its own sequencer. When it crashes, the requests that it has already
+ * sent remain in flight.
+ */
 class MapProcess {
   readonly sequencer: Sequencer;
-  /** Gives up the operations that have not ended. */
+  /**
+   * One callback for each operation in flight, which abandons the operation if the process crashes.
+   */
   readonly inFlight = new Set<() => void>();
   isAlive = true;
   isStarting = false;
-  /** `null` if nobody watches the items. */
+  /** The checker for this process's watch, or `null` if the run has no watch. */
   watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();
 
@@ -445,7 +484,8 @@ class MapProcess {
       (...given: Given) => {
         if (this.isAlive) task(...given);
       };
-    // If one node takes all writes of an item, few faults come between them.
+    // Most runs spread the writes over all replica nodes, because a single coordinator per item
+    // would be exposed to few faults.
     const isSpread = plan.seed % PREFERRING_RUNS !== 0;
     const spread = (write: ClientWrite): ClientWrite =>
       isSpread && write.preferred !== 'first' ? { ...write, preferred: null } : write;
@@ -499,9 +539,10 @@ class MapProcess {
     });
   }
 
-  /** Judges what the keeper tells of changes. */
+  /** Watches all items of the map, and checks the changes that are delivered (I22). */
   watch({ model, plan, report }: Pick<MapSessionsOptions, 'model' | 'plan' | 'report'>): void {
-    // Beyond the model all copies of an item may be lost, and the rest be equal and count as intact again.
+    // If faults exceed the model, an item can lose all of its replicas while its partition still
+    // converges and counts as intact.
     const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
     const watchChecker = new WatchChecker(report, isIntact);
     const prefix = mapPrefix('m');
@@ -510,7 +551,7 @@ class MapProcess {
     this.watchChecker = watchChecker;
   }
 
-  /** Ends its requests, also those that its client has not sent yet. */
+  /** Aborts all requests of this process, including those that its client has not sent yet. */
   abortRequests(): void {
     this.aborter.abort();
   }
@@ -521,7 +562,7 @@ class MapProcess {
   }
 }
 
-/** A value that names the operation that writes it. */
+/** Returns a value that encodes the ID of the operation that writes it. */
 function newValue(operation: number): NewValue {
   const value = new Uint8Array([operation, operation >>> 8, operation >>> 16]);
   return { value, ttlMs: TTL_MS, expiresMs: NO_EXPIRY, indexer: sessionIndexer };

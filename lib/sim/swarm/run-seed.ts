@@ -1,25 +1,26 @@
 /**
- * A run of one seed, from beginning to end. This is the place to start reading the simulator.
- * (Dynamo §2.3, §4.)
+ * Runs the built-in workload for one seed (Dynamo §2.3, §4). Start reading the simulator here.
  *
  * @example
  * const { violation, fingerprint } = runSeed(drawPlan(7));
- * // violation: null, or what broke, when, and the story of the key
+ * // violation is null, or has the violated invariant, its time and the key's timeline.
  *
  * A run has three phases:
  *
- * 1. **Safety.** Sessions read and write (`sessions.ts`) while the nemesis breaks things
- *    (`lib/sim/faults/`). What holds whatever goes wrong is checked all the time: no value is
- *    invented, requests end, limits hold.
- * 2. **Rest.** All faults end, and nodes repair their copies by themselves. Then all copies must be
- *    equal, and no acknowledged write may be lost. A plan may have several rounds of these two
- *    phases. In the end one node is cut off, and the others must go on without it (`isolated-node.ts`).
- * 3. **Liveness.** All nodes but a few die for ever (`liveness.ts`). Requests that the living can
- *    serve must succeed. In a plan with disks one whole disk goes instead (`lost-disk.ts`).
+ * 1. **Safety.** Sessions read and write (`workload.ts`) while the nemesis injects faults
+ *    (`lib/sim/faults/`). The invariants that must hold despite faults are checked continuously: no
+ *    value is invented, requests complete, and limits are respected.
+ * 2. **Recovery.** All faults are healed, and the nodes repair their replicas on their own. The
+ *    replicas must converge, and no acknowledged write may be lost. A plan can have several rounds
+ *    of these first two phases. Afterward, one node is isolated, and the others must continue
+ *    without it (`isolated-node.ts`).
+ * 3. **Liveness.** All but a few nodes fail permanently, and the survivors must serve every request
+ *    for which they form a quorum (`liveness.ts`). In a plan with shared disks, one whole disk
+ *    fails instead (`lost-disk.ts`).
  *
- * What is right is decided by the oracle and the invariants: `lib/sim/checkers/`.
+ * The oracle and the other checkers are in `lib/sim/checkers/`.
  *
- * Invariant: a run depends only on its plan. Hooks change nothing.
+ * Invariant: a run depends only on its plan. Hooks do not affect it.
  */
 
 import { majorityOf } from '../../api/map/quorum.ts';
@@ -135,11 +136,14 @@ export interface RunHooks {
   readonly trace?: (line: string) => void;
 }
 
-/** Further ways to watch a run, for the page that tells its story. */
+/** Additional hooks for the web UI page that shows the timeline of a run. */
 export interface StoryHooks extends RunHooks {
-  /** Called between two steps, where {@link breakAtStep} would end the run. It may read the world. */
+  /**
+   * Called between steps, at each point where {@link breakAtStep} could stop the run. It may
+   * inspect the world.
+   */
   readonly onPause: () => void;
-  /** Is given each write of a session when it begins. Its dot and its outcome come later. */
+  /** Called when a session starts a write. The write's dot and outcome are filled in later. */
   readonly onWrite: (write: Write) => void;
 }
 
@@ -153,16 +157,15 @@ export function runSeed(plan: Plan, hooks: RunHooks = {}): SeedReport {
   return new Run(plan, hooks).execute();
 }
 
-/** The same run, seen from closer by. */
+/** Works like {@link runSeed}, but also calls the hooks for the timeline page. */
 export function watchSeed(plan: Plan, hooks: StoryHooks): SeedReport {
   return new Run(plan, hooks).execute();
 }
 
 /**
- * Runs a plan twice. If the runs differ the report has a violation `I16 determinism` that names the
- * first step that does.
- *
- * @param onWorld Gets the world of each run, before its first step.
+ * Runs a plan twice to check that it is deterministic. If the runs differ, the report has an `I16
+ * determinism` violation with the first step at which they diverged.
+ * @param onWorld Called with the world of each run before its first step.
  */
 export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): SeedReport {
   const log = new StepLog(onWorld);
@@ -181,9 +184,12 @@ export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): Seed
   return { ...first, violation };
 }
 
-/** A story begins with the latest faults: this many lines of them. */
+/** The number of recent faults that are listed at the start of a violation's timeline. */
 const FAULT_LINE_COUNT_MAX = 24;
-/** Virtual milliseconds between two checks of the invariants that always hold. */
+/**
+ * The interval between checks of the invariants that must always hold, in milliseconds of virtual
+ * time.
+ */
 const CHECK_EVERY_MS = 50;
 
 class Run {
@@ -233,7 +239,8 @@ class Run {
 
   private play(): void {
     const world = this.openWorld();
-    // Once for the whole run: the world would do it at each of thousands of calls.
+    // Forbidding the globals once for the whole run is faster than letting the world do it in each
+    // of thousands of calls.
     withForbiddenGlobals(() => this.playIn(world));
   }
 
@@ -270,8 +277,8 @@ class Run {
     }
     invariants.checkStart();
     const random = this.split('liveness');
-    // In half of the runs the liveness phase begins in the middle of things, in the others from
-    // rest.
+    // In half of the runs, the liveness phase starts right after the faults are healed, without
+    // waiting for recovery.
     const hasRecovery = random.chance(0.5) || hasDisks(plan);
     for (let round = 1; round <= plan.rounds && !this.isOver; round++) {
       this.playRound(world, nemesis, workload, maps);
@@ -280,7 +287,8 @@ class Run {
       if (!this.isOver) maps.check(true);
     }
     if (this.isOver) return;
-    // A write waits for a second disk that it hears from, even if its own messages do not get there.
+    // Plans with shared disks skip this check. A write waits for a second disk that its coordinator
+    // receives messages from, even if the coordinator's own messages are dropped.
     if (hasRecovery && !hasDisks(plan)) {
       const log = (line: string) => this.log(line);
       checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });
@@ -302,7 +310,7 @@ class Run {
     else checkLiveness(last);
   }
 
-  /** Lets sessions work while faults come and go, and then ends all faults. */
+  /** Runs one round of the workloads under fault injection, and then heals all faults. */
   private playRound(world: World, nemesis: Nemesis, workload: Workload, maps: MapSessions): void {
     const endMs = world.nowMs + this.plan.durationMs / this.plan.rounds;
     this.probe.isOn = this.plan.buggify;
@@ -325,8 +333,8 @@ class Run {
   }
 
   /**
-   * True after a violation, after a node failed by a bug, and at the step at which a hook wants to
-   * stop.
+   * True if the run must stop: a violation was found, a node failed because of a bug, or
+   * `breakAtStep` was reached.
    */
   private get isOver(): boolean {
     const { world, violation } = this;
@@ -378,7 +386,10 @@ class Run {
     return new FaultModel({ isWithinModel, partitions, onModelExceeded, isCovered, isOnAllDisks });
   }
 
-  /** Items of maps as the fault model needs them: each is at a strict majority of its owners. */
+  /**
+   * Describes the map's items for the fault model. Each is written to a strict majority of its
+   * replica nodes.
+   */
   private itemsOf(world: World): readonly ModelledKey[] {
     if (mapSessionsOf(this.plan) === 0) return [];
     const { replication } = world.config;
@@ -390,8 +401,8 @@ class Run {
   // ------------------------------------------------------------------------------- observing
 
   /**
-   * Links are observed only where the plan has faults of theirs, because the world is slower with
-   * an observer of links.
+   * Creates the run's own observer. It observes links only if the plan has link faults, because
+   * that slows down the world.
    */
   private createObserver(): WorldObserver {
     return {
@@ -426,7 +437,10 @@ class Run {
     this.hooks.trace?.(line);
   }
 
-  /** Keeps the first violation. Later ones mostly follow from it. */
+  /**
+   * Records a violation unless there already is one. Later violations are usually consequences of
+   * the first.
+   */
   private report(checker: string, message: string, story: readonly string[]): void {
     if (this.violation !== null) return;
     const step = this.world?.stepCount ?? 0;
@@ -476,7 +490,10 @@ interface ModelledKey {
   >;
 }
 
-/** For each partition, the nodes that may hold its copies and the smallest DW of its keys. */
+/**
+ * Returns, for each partition, the nodes that may hold its replicas and the smallest DW of its
+ * keys.
+ */
 function partitionReplicasOf(
   { preferenceLists, nodes }: World,
   keys: readonly ModelledKey[],
@@ -512,8 +529,8 @@ function worldOptionsOf(plan: Plan): WorldOptions {
 
 export function schedulerOf(plan: Plan): NonNullable<WorldOptions['scheduler']> {
   if (plan.scheduler !== 'priority') return { type: plan.scheduler };
-  // A request and each copy that it asks take about two steps: one for the message there, and one
-  // for the answer.
+  // A request takes about two steps for the coordinator and two for each replica: one for the
+  // message and one for the reply.
   const stepsPerRequest = 2 * (plan.n + 1);
   const requestCount = (plan.durationMs / 1_000) * plan.operationsPerSecond;
   const stepCount = Math.ceil(requestCount * stepsPerRequest);
@@ -521,12 +538,13 @@ export function schedulerOf(plan: Plan): NonNullable<WorldOptions['scheduler']> 
 }
 
 /**
- * Records the fingerprint of a run after each step, to find the first step at which another run
- * differs.
+ * Records the fingerprint of a run at each step, to find the first step at which a second run
+ * diverges.
  */
 class StepLog {
   /**
-   * The first step at which the second run differs, and its virtual time; `null` if there is none.
+   * The first step at which the second run diverged, or `null` if it did not. `differentMs` is its
+   * virtual time.
    */
   differentStep: number | null = null;
   differentMs = 0;

@@ -1,38 +1,38 @@
 /**
- * Shrinking makes a plan that fails smaller, so that a person can understand the failure. Each step
- * makes one field simpler and runs the plan again. If the same invariant still breaks, the field
- * stays simple. That goes on until no step succeeds.
+ * Shrinks a failing plan to a minimal one that is easier to debug. Each step simplifies one field
+ * and reruns the plan. The change is kept if the same invariant is still violated. Shrinking ends
+ * when no step succeeds.
  *
  * @example
  * // 9 nodes, 30 sessions, 12 kinds of faults: I1 lost write
  * [...shrinking(plan, run, 200)].at(-1); // 3 nodes, 2 sessions, faults: ['wipe']
  *
  * Invariants:
- * 1. The smaller plan breaks the same invariant as the first one.
- * 2. The result depends only on the plan, on the results of `run`, and on the budget.
+ * 1. The shrunk plan violates the same invariant as the original.
+ * 2. The result depends only on the plan, the results of `run`, and the budget.
  */
 import { defaultLimits } from '../../core/config/limits.ts';
 import { faultKinds, fitPlan, type Plan } from '../plan/plan.ts';
 import type { Violation } from './run-seed.ts';
 
-/** The state of a search. */
+/** The progress of shrinking after a run. */
 export interface ShrinkProgress {
-  /** The smallest plan so far that fails in the same way. */
+  /** The smallest plan so far that violates the same invariant. */
   readonly plan: Plan;
-  /** How it fails; `null` if not even the first plan fails. */
+  /** The violation of that plan, or `null` if even the original plan passes. */
   readonly violation: Violation | null;
-  /** Runs so far. */
+  /** The number of runs so far. */
   readonly tried: number;
 }
 
-/** Runs a plan. @returns what it found, `null` if nothing */
+/** Runs a plan and returns its violation, or `null` if it passes. */
 export type RunPlan = (plan: Plan) => Violation | null;
 
 /**
- * Makes a plan smaller, step by step. Yields after every run, so that callers can show progress or
- * stop early.
- *
- * @param budget The most runs, the first one of the plan itself included. At least 1.
+ * Shrinks a failing plan. It yields after every run, so that callers can show progress or stop
+ * early.
+ * @param budget The maximum number of runs, including that of the original plan. It must be at
+ * least 1.
  */
 export function* shrinking(
   plan: Plan,
@@ -49,7 +49,7 @@ export function* shrinking(
   while (isSmaller) {
     isSmaller = false;
     for (const move of moves) {
-      // A move that succeeded may succeed again.
+      // A successful move is repeated, because it may shrink the plan further.
       for (let isGood = true; isGood; ) {
         const candidate: Plan | null = move(plan, violation);
         if (candidate === null || isKnown(candidate, known)) break;
@@ -64,16 +64,21 @@ export function* shrinking(
   }
 }
 
-/** True if the plan was tried before. Remembers it. */
+/** Adds the plan to `known`, and returns true if it was already there. */
 function isKnown(plan: Plan, known: Set<string>): boolean {
   const count = known.size;
   return known.add(JSON.stringify(plan)).size === count;
 }
 
-/** One way to make a plan simpler. @returns `null` if the plan is that simple already */
+/**
+ * One way to simplify a plan. It returns the simpler plan, or `null` if it would change nothing.
+ */
 type Move = (plan: Plan, violation: Violation) => Plan | null;
 
-/** The moves in the order in which they are tried: first those that make all later runs quicker. */
+/**
+ * The simplifications in the order in which they are tried. Those that speed up later runs come
+ * first.
+ */
 const moves: readonly Move[] = [
   (plan, { timeMs }) => changed(plan, { durationMs: Math.min(plan.durationMs, Math.ceil(timeMs)) }),
   set({ rounds: 1 }),
@@ -124,7 +129,10 @@ const moves: readonly Move[] = [
   lower('durationMs', 1, 7 / 8),
 ];
 
-/** The plan with other fields, made to fit them; `null` if nothing has changed. */
+/**
+ * Returns the plan with these fields overridden and the rest adjusted to fit, or `null` if nothing
+ * changed.
+ */
 function changed(plan: Plan, fields: Partial<Plan>): Plan | null {
   const fitted = fitPlan({ ...plan, ...fields });
   return JSON.stringify(fitted) === JSON.stringify(plan) ? null : fitted;
@@ -134,7 +142,9 @@ function set(fields: Partial<Plan>): Move {
   return (plan) => changed(plan, fields);
 }
 
-/** A move that is tried only where it has an effect. */
+/**
+ * Restricts a move to the plans that satisfy `condition`, because it has no effect on other plans.
+ */
 function when(condition: (plan: Plan) => boolean, move: Move): Move {
   return (plan, violation) => (condition(plan) ? move(plan, violation) : null);
 }
@@ -148,8 +158,8 @@ type NumericField = {
 }[keyof Plan];
 
 /**
- * Moves that lower a field: to its least value; by half, or by a quarter, of what is above that; by
- * one.
+ * Returns the moves that lower a field: to its minimum, by half or a quarter of the distance to its
+ * minimum, and by one.
  */
 function downTo(name: NumericField, least: number): Move[] {
   const step: Move = (plan) =>
@@ -157,7 +167,7 @@ function downTo(name: NumericField, least: number): Move[] {
   return [lower(name, least, 0), lower(name, least, 1 / 2), lower(name, least, 3 / 4), step];
 }
 
-/** Lowers a field so that only a share is left of what is above its least value. */
+/** Returns a move that lowers a field to the given fraction of its distance from `least`. */
 function lower(name: NumericField, least: number, fraction: number): Move {
   return (plan) => {
     const value = least + Math.floor((plan[name] - least) * fraction);

@@ -1,13 +1,17 @@
 /**
- * Rare states that a sweep over many seeds must have reached. A simulator that never takes a branch
- * proves nothing about it. So code says `probe.sometimes(id, condition)` where a rare state may
- * hold, and a full sweep fails if one of these ids was never counted.
+ * Coverage assertions ("sometimes assertions"): the rare states that a sweep over many seeds must
+ * reach. The simulator proves nothing about a branch that it never takes. Code therefore calls
+ * `probe.sometimes(id, condition)` where a rare state can occur, and a full sweep fails if any ID
+ * in this list was never counted.
  *
- * Invariant: the list is sorted, has no id twice, and each id is counted somewhere in `actors/` or
- * `lib/`.
+ * Invariant: the list is sorted and has no duplicates, and each ID is counted somewhere in
+ * `actors/` or `lib/`.
  */
 
-/** Seeds of a full sweep. Fewer may by chance miss an id of {@link requiredSometimes}. */
+/**
+ * The number of seeds in a full sweep. A smaller sweep can miss an ID of {@link requiredSometimes}
+ * by chance.
+ */
 export const FULL_SWEEP_SEED_COUNT = 2000;
 
 export const requiredSometimes: readonly string[] = [

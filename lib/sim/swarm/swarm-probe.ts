@@ -1,10 +1,10 @@
 /**
- * The simulator's {@link Probe}: it forces rare branches of the nodes' code, and
- * counts rare states that were reached.
+ * The simulator's {@link Probe}. It forces the nodes into rare code paths, and counts the rare
+ * states that they reach.
  *
- * A place in the code that asks `buggify` is a site. Each site is on in a quarter of the runs, and
- * then takes its rare branch a quarter of the times, as FoundationDB's `BUGGIFY` does. So runs
- * differ in which branches are common.
+ * Each call site of `buggify` is enabled in 25% of the runs. An enabled site takes its rare branch
+ * 25% of the time, like FoundationDB's `BUGGIFY`. Different branches are therefore common in
+ * different runs.
  */
 import type { Prng } from '../../core/base/prng.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
@@ -13,9 +13,9 @@ const SITE_RATE = 0.25;
 const FIRE_RATE = 0.25;
 
 export class SwarmProbe implements Probe {
-  /** By id, how often the condition of `sometimes` held. */
+  /** For each ID, the number of `sometimes` calls whose condition was true. */
   readonly counts = new Map<string, number>();
-  /** While it is `false` no branch is forced. */
+  /** True if `buggify` may force rare branches. */
   isOn: boolean;
   private readonly random: Prng;
   private readonly sites = new Map<string, boolean>();

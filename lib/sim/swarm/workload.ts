@@ -1,21 +1,21 @@
 /**
- * The workload of a run: sessions that read and write a few hot keys as applications do, one
- * request at a time each. They tell the oracle what they wrote and what they saw.
+ * The bucket workload of a run. Its sessions read and write a few hot keys, each with one request
+ * in flight at a time, and report every write and read to the oracle.
  *
- * - Most writes use the context of a read just before them.
- * - Some use none: they are blind.
- * - Some use an older context, as an application does that keeps a form open, or one of another
- *   session, as when a token is handed on.
- * - Some sessions remember what they have seen, as `cluster.session()` does, and are promised to
- *   see it again.
+ * - Most writes use the context of the read that directly precedes them.
+ * - Some writes are blind, which means that they have no context.
+ * - Some writes use a stale context, like an application that keeps a form open, or the context of
+ *   another session, like an application that passes a token on.
+ * - Some sessions track what they have seen, as `cluster.session()` does, and are guaranteed
+ *   monotonic reads and read-your-writes.
  *
  * Invariants:
- * 1. A request ends by its deadline, give or take the client's next sweep (I13). Half of the
- *    sessions leave out the time in which the client holds a request back. A read that fails is
- *    definite (I18).
- * 2. The oracle is told what a writer had really read: the content of the reply that brought the
- *    context.
- * 3. No two writes have the same value.
+ * 1. A request completes by its deadline, plus the interval of the client's timeout sweep (I13).
+ *    For half of the sessions, the deadline excludes the time that the request is queued in the
+ *    client. A failed read has a definite error (I18).
+ * 2. The oracle is told what a writer actually read, which is the content of the response that
+ *    supplied the context.
+ * 3. Every write has a unique value.
  */
 
 import type {
@@ -42,11 +42,11 @@ import { isQuorumRead, type LocatedKey } from '../plan/buckets.ts';
 interface WorkloadOptions extends SharedRun {
   readonly dots: DotBinder;
   readonly random: Prng;
-  /** Takes a line for each request that ends; `null` if there is no trace. */
+  /** Receives one line for each completed request, or is `null` if tracing is off. */
   readonly log: ((line: string) => void) | null;
 }
 
-/** A context, and the writes that were in the reply that brought it. */
+/** A context that a session received, together with the writes in the response that supplied it. */
 interface KnownContext {
   readonly located: LocatedKey;
   readonly context: VersionVector;
@@ -54,40 +54,40 @@ interface KnownContext {
   readonly seen: readonly Write[];
 }
 
-/** The writes to a key that a session with a token has seen. */
+/** What a session with a token has seen of one key. */
 interface SessionState {
   readonly known: SessionKey;
-  /** The writes behind `known.seen`. */
+  /** The oracle's writes that correspond to the version vector `known.seen`. */
   seen: readonly Write[];
 }
 
-/**
- * A client looks for overdue requests every 10 ms, so a request may end this much after its
- * deadline.
- */
+/** The tolerance for request deadlines. A client checks for timeouts only every 10 ms. */
 const LATE_MS_MAX = 11;
 /**
- * A session rests this long after a request that failed. Where no node is up requests fail at once,
- * and sessions would do nothing else.
+ * The minimum delay after a failed request. Without it, sessions would spin while all nodes are
+ * down, because requests then fail immediately.
  */
 const FAILURE_BACKOFF_MS = 20;
-/** Contexts that a session keeps for later writes, and contexts that all sessions share. */
+/**
+ * The number of contexts that are kept for later stale writes, per session and shared by all
+ * sessions.
+ */
 const OWN_COUNT_MAX = 4;
 const SHARED_COUNT_MAX = 32;
 /**
- * Share of contexts that are made into a token and read back, and share of reads that ask all
- * replicas.
+ * The fraction of contexts that are round-tripped through a token, and the fraction of reads that
+ * query all replicas.
  */
 const TOKEN_RATE = 0.25;
 const READ_ALL_RATE = 0.1;
 
-/** All sessions of a run. */
+/** The bucket workload of a run, which owns all of its sessions. */
 export class Workload {
   readonly options: WorkloadOptions;
-  /** Contexts that any session may use. A new one overwrites the oldest. */
+  /** A ring buffer of recent contexts that any session may use. */
   readonly shared: KnownContext[] = [];
   isRunning = false;
-  /** No request begins after this time. */
+  /** The virtual time after which sessions start no more requests. */
   endMs = 0;
   inFlightCount = 0;
   private sharedCount = 0;
@@ -100,28 +100,31 @@ export class Workload {
     this.sessions = Array.from({ length: sessions }, (_, index) => new SwarmSession(this, index));
   }
 
-  /** Lets sessions begin requests until a time. */
+  /** Starts all sessions, which issue requests until the virtual time `endMs`. */
   start(endMs: number): void {
     this.isRunning = true;
     this.endMs = endMs;
     for (const session of this.sessions) session.scheduleNext();
   }
 
-  /** From now on no session begins a request. Those under way end. */
+  /** Stops the sessions from starting requests. Requests in flight still complete. */
   stop(): void {
     this.isRunning = false;
   }
 
-  /** Sends a write, and tells which request it is, so that its dot can be found. */
+  /**
+   * Sends a write and registers its request ID, so that its dot can be identified when it is
+   * committed.
+   */
   send(write: Write, client: Client, start: () => RequestId): void {
     this.options.dots.recordRequest(client.address, start(), write);
   }
 
   /**
-   * Reads a key and writes it, once, outside the sessions.
-   *
-   * @param onEnded Gets the error, `null` if both succeeded
-   * @param writer Takes the write if it can; `null`: the node that the read suggests
+   * Performs one read-modify-write of a key, outside any session.
+   * @param onEnded Called with the error, or with `null` if both requests succeeded.
+   * @param writer The preferred coordinator of the write, or `null` for the node that the read
+   * suggests.
    */
   update(
     located: LocatedKey,
@@ -156,7 +159,7 @@ export class Workload {
     client.startGet(partition, key, 'quorum', settings, onRead, onEnded);
   }
 
-  /** A value that no other write has. */
+  /** Returns a value that is unique within the run. */
   createValue(): Uint8Array {
     const number = this.writeCount++;
     const value = new Uint8Array(this.options.plan.valueBytes);
@@ -171,7 +174,7 @@ export class Workload {
   }
 }
 
-/** One session: it rests, makes a request, and rests again when that has ended. */
+/** One simulated user, which alternates between a random think time and a request. */
 class SwarmSession {
   private readonly workload: Workload;
   private readonly index: number;
@@ -179,10 +182,12 @@ class SwarmSession {
   private readonly random: Prng;
   private readonly meanThinkMs: number;
   private readonly known: KnownContext[] = [];
-  /** `null` if the session has no token. */
+  /** What the session has seen of each key, or `null` if it does not use a session token. */
   private readonly states: Map<LocatedKey, SessionState> | null;
   private startedMs = 0;
-  /** The deadline of its requests includes the time in which the client holds them back. */
+  /**
+   * True if the session's request timeouts include the time that a request is queued in the client.
+   */
   private readonly countsWaiting: boolean;
 
   constructor(workload: Workload, index: number) {
@@ -196,7 +201,10 @@ class SwarmSession {
     this.meanThinkMs = (plan.sessions * 1_000) / plan.operationsPerSecond;
   }
 
-  /** @param thinkMsMin It rests no shorter than this. */
+  /**
+   * Schedules the session's next request after a random think time.
+   * @param thinkMsMin The minimum think time.
+   */
   scheduleNext(thinkMsMin = 0): void {
     const { workload } = this;
     const { world } = workload.options;
@@ -226,7 +234,7 @@ class SwarmSession {
     return pool.length === 0 ? null : this.random.pick(pool);
   }
 
-  /** `null` if the session has no token. */
+  /** Returns what the session has seen of a key, or `null` if it does not use a session token. */
   private stateOf(located: LocatedKey): SessionState | null {
     if (this.states === null) return null;
     let state = this.states.get(located);
@@ -279,8 +287,8 @@ class SwarmSession {
     this.remember(located, (state) => {
       const { known } = state;
       known.onRead(context, required);
-      // `onRead` takes over the context itself if the key's history was removed. What the session
-      // had seen before is gone then.
+      // If the key's history was garbage collected, `onRead` adopts the new context as is, and the
+      // session forgets what it saw before.
       const isBeside = known.required !== context;
       state.seen = isBeside ? [...new Set([...state.seen, ...seen])] : seen;
     });
@@ -295,7 +303,10 @@ class SwarmSession {
     if (state !== null) learn(state);
   }
 
-  /** A read is promised nothing if a copy was hurt while it was under way. */
+  /**
+   * Returns the read, or a replacement without the quorum guarantee if a replica was degraded while
+   * it was in flight.
+   */
   private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
     const { oracle, model } = this.workload.options;
     if (!read.isRegular || model.isIntact(located.partition)) return read;
@@ -316,7 +327,10 @@ class SwarmSession {
 
   // -------------------------------------------------------------------------------------- writes
 
-  /** @param knownContext The context of the write; `null` for a blind write */
+  /**
+   * Writes or deletes a key.
+   * @param knownContext The context for the write, or `null` for a blind write.
+   */
   private write(located: LocatedKey, knownContext: KnownContext | null): void {
     const { oracle, world, plan } = this.workload.options;
     const { key, partition, bucket } = located;
@@ -352,8 +366,8 @@ class SwarmSession {
   }
 
   /**
-   * The context of a write and the writes that were really read with it. `null` if the session must
-   * read first.
+   * Returns the context for a write and the writes that were read with it, or `null` if the session
+   * must read first.
    */
   private basisOf(located: LocatedKey, knownContext: KnownContext | null) {
     const given = knownContext === null ? null : this.throughToken(knownContext);
@@ -361,13 +375,13 @@ class SwarmSession {
     const seen = knownContext?.seen ?? [];
     const state = this.stateOf(located);
     if (state === null) return { context, preferred, seen };
-    // The session's own write has left siblings that the session has not read.
+    // The session's last write left siblings that the session has not read yet.
     if (state.known.hasUnseen) return null;
     const all = [...new Set([...state.seen, ...seen])];
     return { context: sessionContext(state.known, context), preferred, seen: all };
   }
 
-  /** Some contexts are made into a token and read back, as applications do. */
+  /** Round-trips a fraction of the contexts through their token encoding, as applications do. */
   private throughToken({ located, context, preferred }: KnownContext): {
     context: VersionVector;
     preferred: ActorAddress;
@@ -415,9 +429,11 @@ class SwarmSession {
     this.scheduleNext(FAILURE_BACKOFF_MS);
   }
 
-  // --------------------------------------------------------------------------------------- both
+  // --------------------------------------------------------------------------- shared helpers
 
-  /** Some requests override the quorums of their bucket. */
+  /**
+   * Returns the settings for a request. A fraction of the requests override their bucket's quorums.
+   */
   private drawSettings({ bucket }: LocatedKey, required: VersionVector): RequestSettings {
     const { ownQuorumShare, timeoutMs } = this.workload.options.plan;
     const isOwn = this.random.chance(ownQuorumShare);
@@ -434,8 +450,8 @@ class SwarmSession {
     const { world, plan, report } = this.workload.options;
     this.workload.inFlightCount--;
     const lateMs = world.nowMs - this.startedMs - plan.timeoutMs;
-    // Other sessions' requests may wait at the client as long as answers to earlier ones come in.
-    // They end too: at rest none is left.
+    // If the timeout excludes queueing, a request may wait in the client for as long as earlier
+    // requests get responses. The check after recovery verifies that it completes.
     if (lateMs <= LATE_MS_MAX || !this.countsWaiting) return;
     report(
       'I13 deadline',

@@ -1,8 +1,10 @@
 /**
- * The part of a world's host that looks after the disks of a ring (`lib/core/ring/disks.ts`). It shows the
- * nodes to a {@link DiskRedundancy}, and excuses the nodes of a disk when that allows it.
+ * The simulated host's monitor for shared disks (`lib/core/ring/disks.ts`). It passes the status of
+ * all nodes to the disk redundancy tracker, and excludes the nodes of a failed disk from quorums
+ * when the tracker allows it.
  *
- * The cover's state counts as saved at once, so it outlasts the process and the power.
+ * The tracker's state counts as durable immediately, so it survives process crashes and power
+ * losses.
  */
 
 import type { NodeStatus } from '../../api/client/node-choice.ts';
@@ -16,14 +18,17 @@ interface DiskWatchOptions {
   readonly ringOf: () => Ring;
   readonly statsOf: (node: ActorAddress) => NodeCondition['stats'];
   readonly stop: (node: ActorAddress) => void;
-  /** Tells the clients. */
+  /** Notifies the clients of a change in a node's status. */
   readonly onStatus: (member: ActorAddress, status: NodeStatus) => void;
-  /** Calls back at a time. */
+  /** Runs `action` at the virtual time `timeMs`. */
   readonly schedule: (timeMs: number, action: () => void) => void;
 }
 
 const LOOK_MS = 1000;
-/** Nodes are excused this long after the look that allows it, as if a file had to be synced. */
+/**
+ * The delay between the decision to exclude nodes from quorums and the exclusion. It simulates the
+ * fsync of that decision.
+ */
 const EXCUSE_MS = 2;
 
 /**
@@ -84,7 +89,7 @@ export class DiskWatch {
     for (const { address, disk } of this.nodes) {
       if (disk !== this.cover.excludableDisk || this.excused.has(address)) continue;
       const stats = statsOf(address);
-      // A node that stops causes another look, which excuses it.
+      // Stopping the node triggers another check of the disks, which then excludes it from quorums.
       if (stats?.isReadOnly === true) stop(address);
       if (stats !== null) continue;
       this.excused.add(address);

@@ -1,16 +1,19 @@
 /**
- * The fingerprint of a run: a hash over every step, message and commit, in order. The same seed
- * gives the same fingerprint in every engine. If two runs differ, the first step after which their
- * fingerprints differ is the one that the seed did not decide.
+ * The fingerprint of a run, which is a running hash of every step, message and commit. The same
+ * seed gives the same fingerprint in every JavaScript engine. If two runs of a seed differ, the
+ * first step with different fingerprints locates the nondeterminism.
  */
 import { hashBytes } from '../../core/base/hash.ts';
 
-/** Two hashes of 32 bits, because JavaScript computes quickly with no more. */
+/**
+ * A 64-bit running hash. It is kept as two 32-bit halves, because wider arithmetic is slow in
+ * JavaScript.
+ */
 export class Fingerprint {
   private high = 0x9e3779b9;
   private low = 0x243f6a88;
 
-  /** Adds an integer of 32 bits. */
+  /** Mixes a 32-bit integer into the hash. */
   word(word: number): void {
     const low = Math.imul(this.low ^ word, 0x85ebca6b);
     this.low = low ^ (low >>> 15);
@@ -18,7 +21,7 @@ export class Fingerprint {
     this.high = high ^ (high >>> 13);
   }
 
-  /** Adds any number, rounded to thousandths. */
+  /** Mixes any number into the hash, rounded to three decimal places. */
   number(value: number): void {
     const thousandths = Math.round(value * 1000);
     this.word(thousandths | 0);
@@ -29,12 +32,12 @@ export class Fingerprint {
     this.word(hashBytes(bytes, this.low) | 0);
   }
 
-  /** 32 bits, quick to get: enough to see where two runs begin to differ. */
+  /** A cheap 32-bit summary of the hash, which is enough to find where two runs diverge. */
   get digest(): number {
     return (this.high ^ this.low) >>> 0;
   }
 
-  /** 16 hexadecimal digits. */
+  /** Returns the hash as 16 hexadecimal digits. */
   toString(): string {
     return hexadecimal(this.high) + hexadecimal(this.low);
   }

@@ -1,13 +1,17 @@
 /**
- * A run must depend on its seed alone. So while a world runs, all globals that tell something else
- * are forbidden: clocks, timers, random numbers, the locale. Code that uses one of them gets an
- * AssertionError, which stops its node and fails the run.
+ * Enforces determinism by disabling nondeterministic globals while a world runs: clocks, timers,
+ * random numbers and locale functions. Code that uses one gets an `AssertionError`, which stops its
+ * node and fails the run.
  */
 import { AssertionError } from '../../core/base/assert.ts';
 
-/** An engine need not have all of them. An empty owner is the global object. */
+/**
+ * The forbidden globals, as pairs of owner and property. An empty owner means the global object.
+ * Globals that the engine does not have are skipped.
+ */
 const forbiddenPaths: readonly (readonly [owner: string, name: string])[] = [
-  // Besides the class, because code may hold the class under another name.
+  // `Date.now` is listed in addition to `Date`, because code may hold its own reference to the
+  // class.
   ['Date', 'now'],
   ['', 'Date'],
   ['Math', 'random'],
@@ -46,29 +50,32 @@ const localePrototypes: readonly (readonly [prototype: object, name: string])[] 
 ];
 
 interface ForbiddenProperty {
-  /** The object in the chain of prototypes that has the property. */
+  /** The object in the prototype chain that defines the property. */
   readonly holder: object;
   readonly name: string;
-  /** Takes the property's place, or reads it: throws. */
+  /** The function that replaces the method or serves as the property's getter. It always throws. */
   readonly thrower: () => never;
 }
 
 /**
- * Stack frames of errors while a world runs. Each failed request makes an error, and a full stack
- * takes longer than a message.
+ * The stack trace limit while a world runs. Every failed request creates an error, and capturing a
+ * full stack costs more than simulating a message.
  */
 const STACK_DEPTH = 3;
 
 let depth = 0;
 let stackDepth = Error.stackTraceLimit;
-/** Looked up when the first world runs. */
+/** The forbidden properties, which are resolved lazily when the first world runs. */
 let forbidden: readonly ForbiddenProperty[] | null = null;
-/** The globals before the outermost call. They may be fakes of an application's tests. */
+/**
+ * The property descriptors to restore after the outermost call. They can be mocks that an
+ * application's tests installed.
+ */
 let originals: readonly PropertyDescriptor[] = [];
 
 /**
- * Runs `work` while the globals are forbidden. Calls may be nested: the outermost one restores
- * them.
+ * Runs `work` with the nondeterministic globals disabled. Calls can be nested, and the outermost
+ * one restores the globals.
  */
 export function withForbiddenGlobals<T>(work: () => T): T {
   if (depth++ === 0) forbid();
@@ -80,9 +87,10 @@ export function withForbiddenGlobals<T>(work: () => T): T {
 }
 
 /**
- * A method is replaced by one that throws, anything else by a property that throws when it is read. A
- * getter in place of `Math.random` would make the engine look up all of `Math` slowly from then on, and one
- * in `String.prototype` would have it compile anew whatever uses strings.
+ * Replaces each forbidden method with a function that throws, and every other property with a
+ * getter that throws. Methods avoid getters because they deoptimize the engine: a getter for
+ * `Math.random` slows down all later lookups on `Math`, and one on `String.prototype` forces all
+ * code that uses strings to be recompiled.
  */
 function forbid(): void {
   forbidden ??= findAll();
@@ -104,7 +112,10 @@ function restore(): void {
   }
 }
 
-/** False for global functions: `Date` has methods itself. */
+/**
+ * Returns true if the property is a writable method. Global functions do not count, because some,
+ * such as `Date`, have methods of their own.
+ */
 function isMethod(holder: object, { value, writable }: PropertyDescriptor): boolean {
   return holder !== globalThis && typeof value === 'function' && writable === true;
 }

@@ -1,6 +1,6 @@
 /**
- * The machine of one node: its disk and its clock. Both survive every crash of the node; what a
- * crash takes is in the node's cell and its open store.
+ * The simulated machine of one node, which consists of its disk and its clock. Both survive a crash
+ * of the node. The volatile state is in the node's cell and its open store.
  */
 
 import type { Prng } from '../../core/base/prng.ts';
@@ -22,25 +22,25 @@ export interface NodeClock {
 interface MachineOptions {
   readonly nodeId: string;
   readonly durability: Durability;
-  /** Mean time of a sync; 0 if a commit is durable at once. */
+  /** The mean duration of an fsync, or 0 if commits are durable immediately. */
   readonly syncMs: number;
   readonly random: Prng;
-  /** Calls back after this long. */
+  /** Runs `action` after `durationMs` of virtual time. */
   readonly after: (durationMs: number, action: () => void) => void;
 }
 
 export class Machine {
   readonly disk: SimulatedDisk;
   /**
-   * A write or a sync of the disk failed in the last session, so the next one must not trust what
-   * it finds.
+   * True if a write or fsync failed while the store was last open, so the next open must not trust
+   * its contents.
    */
   isSuspect = false;
-  /** Added to the mean time of a sync. */
+  /** The extra mean latency that a slow-disk fault adds to each fsync. */
   slowSyncMs = 0;
   private readonly options: MachineOptions;
   private skewMs = 0;
-  /** The time on a clock that stands still; `null` if the clock runs. */
+  /** The wall-clock time at which the clock is frozen, or `null` if it is running. */
   private frozenMs: number | null = null;
 
   constructor(options: MachineOptions) {
@@ -48,7 +48,7 @@ export class Machine {
     this.disk = new SimulatedDisk({ nodeId: options.nodeId, durability: options.durability });
   }
 
-  /** Milliseconds by which this machine's clock is ahead of the world's. */
+  /** Returns how many milliseconds this machine's clock is ahead of the world's. */
   skewAt(wallMs: number): number {
     return this.frozenMs === null ? this.skewMs : this.frozenMs - wallMs;
   }
@@ -58,7 +58,9 @@ export class Machine {
     this.frozenMs = isFrozen ? wallMs + skewMs : null;
   }
 
-  /** How this machine's store syncs; `null` if it need not. */
+  /**
+   * The function that simulates an fsync on this machine, or `null` if commits never wait for one.
+   */
   get startSync(): StartSync | null {
     const { durability, syncMs, random, after } = this.options;
     if (durability !== 'full' || syncMs + this.slowSyncMs === 0) return null;

@@ -1,12 +1,13 @@
 /**
- * The host of the nodes of a world. It starts them on their machines, notices when they
- * stop, and tells all others. On threads `workers/host/` does this.
+ * The simulated host, which supervises the nodes of a world. It starts them on their machines,
+ * detects when they stop, and notifies the other nodes and the clients. `workers/host/` does the
+ * same for real threads.
  *
- * A node starts in four steps ({@link NodeHost.start}): its thread hears the news that the host has
- * for it, its store is opened from the disk, the node is made with the newest ring that the host
- * knows, and its thread is given a turn.
+ * {@link NodeHost.start} starts a node in four steps. It delivers the thread's pending
+ * announcements, opens the store, creates the node with the newest ring that the host knows, and
+ * schedules a turn on the thread.
  *
- * Invariant: of a node that stopped only its {@link Machine} is left.
+ * Invariant: only a node's {@link Machine} survives when the node stops.
  */
 import { Node } from '../../../actors/node.ts';
 import { type HostMemory, memoryOf } from '../../api/client/host-memory.ts';
@@ -44,7 +45,7 @@ export interface Failure {
   readonly error: unknown;
 }
 
-/** A node while it is up. */
+/** The volatile state of a node, which exists only while the node is up. */
 export interface RunningNode {
   readonly actor: Node;
   readonly store: SimulatedStore;
@@ -56,45 +57,48 @@ interface NodeHostOptions {
   readonly clock: { readonly nowMs: number; readonly bootCount: number };
   readonly threads: readonly VirtualThread[];
   readonly router: SimulatedRouter;
-  /** The ring that the cluster is founded with. */
+  /** The cluster's initial ring. */
   readonly ring: Ring;
-  /** Chance in what nodes do, and in what disks do. */
+  /** The random number generator for the nodes. Disks use the separate `diskRandom`. */
   readonly random: Prng;
   readonly diskRandom: Prng;
-  /** Mean time of a sync; 0 if a commit is durable at once. */
+  /** The mean duration of an fsync, or 0 if commits are durable immediately. */
   readonly syncMs: number;
   readonly durabilityOf: (nodeId: string) => Durability;
   readonly memory: HostMemory;
   readonly observer: WorldObserver;
   readonly probe: Probe;
   readonly hasher: Fingerprint;
-  /** Calls back at a time. */
+  /** Runs `action` at the virtual time `timeMs`. */
   readonly schedule: (timeMs: number, action: () => void) => void;
-  /** Tells the clients that a node started or stopped. */
+  /** Notifies the clients that a node has started or stopped. */
   readonly onStatus: (member: ActorAddress, status: NodeStatus) => void;
-  /** A node stopped because of a bug. */
+  /** Called when a node stops because of a bug rather than an injected fault. */
   readonly onFailure: (failure: Failure) => void;
 }
 
 export class NodeHost {
-  /** All nodes but those that are gone for good, in the order of their addresses. */
+  /** The addresses of all nodes in ascending order, excluding permanently removed nodes. */
   nodes: readonly ActorAddress[] = [];
   readonly rings = new RingCache();
-  /** `null` if the cluster was founded without disks. */
+  /** The monitor of shared disks, or `null` if the initial ring assigns no node to a disk. */
   readonly diskWatch: DiskWatch | null = null;
   private readonly options: NodeHostOptions;
-  /** Indexed by address, like all lists here. Nodes that are gone for good keep their places. */
+  /**
+   * The machines by node address, which also indexes the other arrays here. Permanently removed
+   * nodes keep their slots.
+   */
   private readonly machines: Machine[] = [];
-  /** `null` for a node that is down. */
+  /** The running nodes by address, with `null` for each node that is down. */
   readonly running: (RunningNode | null)[] = [];
   private readonly names: string[] = [];
   private readonly down = new Set<ActorAddress>();
-  /** The newest that a running node has told the host about the ring. */
+  /** The newest membership state that the host has learned from a running node. */
   private membership: MembershipRecord;
   private startCount = 0;
-  /** All nodes have started once. */
+  /** True once all initial nodes have been started. */
   private isBootstrapped = false;
-  /** Several nodes stop at one instant: see {@link stopTogether}. */
+  /** True while {@link stopTogether} is stopping several nodes at the same instant. */
   private isStoppingMany = false;
 
   constructor(options: NodeHostOptions) {
@@ -116,20 +120,20 @@ export class NodeHost {
     this.diskWatch?.start();
   }
 
-  // ------------------------------------------------------------------------------- what there is
+  // ------------------------------------------------------------------------------- accessors
 
   isUp(node: ActorAddress): boolean {
     return this.running[node] !== null;
   }
 
-  /** The node must be up. */
+  /** Returns the actor, store and cell of a node, which must be up. */
   runningNode(node: ActorAddress): RunningNode {
     const running = this.running[node];
     assert(running !== null && running !== undefined, 'the node is up');
     return running;
   }
 
-  /** Machines that there have ever been. */
+  /** The number of machines ever added, including those of removed nodes. */
   get machineCount(): number {
     return this.machines.length;
   }
@@ -155,7 +159,7 @@ export class NodeHost {
     return { isReadOnly, behindCount, owedCount, hintCount: actor.hints.count, downPeers };
   }
 
-  /** The latest ring that a running node reads by. */
+  /** The newest ring that the host knows or that any running node uses for reads. */
   get latestRing(): Ring {
     let latest = this.membership.state.ring;
     for (const running of this.running) {
@@ -168,7 +172,10 @@ export class NodeHost {
 
   // ------------------------------------------------------------------------------- starting
 
-  /** Adds a machine with an empty disk. @returns the address of the node that will run on it */
+  /**
+   * Adds a machine with an empty disk.
+   * @returns the address of the node that will run on it
+   */
   addMachine(nodeId: string): ActorAddress {
     const { clock, durabilityOf, syncMs, diskRandom, memory, schedule } = this.options;
     const address = nodeAddress(this.machines.length);
@@ -188,9 +195,8 @@ export class NodeHost {
   }
 
   /**
-   * Starts a node from what its disk holds.
-   *
-   * @returns how its store was found; `null` if the store did not open
+   * Starts a node from the data on its disk.
+   * @returns the store's open report, or `null` if the store failed to open
    */
   start(address: ActorAddress): OpenReport | null {
     const { config, threads, router, memory, probe, observer } = this.options;
@@ -249,15 +255,15 @@ export class NodeHost {
   }
 
   /**
-   * Takes over what running nodes know of the ring: a node that stops for good takes its knowledge
-   * with it.
+   * Saves the newest membership state of the running nodes, which would otherwise be lost if the
+   * only node that knows it is removed.
    */
   refreshMembership(): void {
     for (const running of this.running) {
       if (running === null) continue;
       const { state } = running.actor.gossip.record;
       if (state.ring.epoch > this.membership.state.ring.epoch) {
-        // A copy, as a message would bring it: the node goes on changing its own.
+        // The state is copied, as a message would do, because the node keeps modifying its own.
         this.membership = { state: { ...state, progress: new Map(state.progress) }, plan: [] };
       }
     }
@@ -265,13 +271,16 @@ export class NodeHost {
 
   // ------------------------------------------------------------------------------- stopping
 
-  /** Ends a node as the death of its process would. */
+  /** Stops a node as if its process had crashed. */
   crash(node: ActorAddress, reason: string, willRestart = false): void {
     this.options.threads[this.threadOf(node)]!.drop(this.runningNode(node).cell);
     this.onStopped(node, reason, false, willRestart);
   }
 
-  /** Stops several nodes at one instant, so that none of them seems to have gone on without the others. */
+  /**
+   * Stops several nodes at the same instant, so that the disk monitor never sees some of them
+   * running without the others.
+   */
   stopTogether(stopNodes: () => void): void {
     const { isStoppingMany } = this;
     this.isStoppingMany = true;
@@ -280,14 +289,14 @@ export class NodeHost {
     if (!isStoppingMany) this.diskWatch?.look();
   }
 
-  /** Forgets a node that is down and will never return. */
+  /** Removes a node that is down and will never return from the list of nodes. */
   retire(node: ActorAddress): void {
     this.nodes = Object.freeze(this.nodes.filter((other) => other !== node));
   }
 
   /**
-   * A node's handler or its store threw. An error that the simulated disk was told to throw is no
-   * bug.
+   * Handles an error from a node's message handler or store. It is reported as a bug unless it is
+   * an injected disk fault.
    */
   onCellFailed({ self }: NodeCell, error: unknown): void {
     if (!isDiskError(error)) this.options.onFailure({ node: self, error });
@@ -306,9 +315,9 @@ export class NodeHost {
     this.announce(node, 'down', willRestart ? 'returning' : 'down');
   }
 
-  // ------------------------------------------------------------------------------- telling
+  // ------------------------------------------------------------------------------- notifications
 
-  /** Tells all nodes and clients that a node started or stopped. */
+  /** Notifies all nodes and clients that a node has started or stopped. */
   announce(
     member: ActorAddress,
     status: 'up' | 'down',
@@ -322,7 +331,7 @@ export class NodeHost {
     onStatus(member, statusForClients);
   }
 
-  /** An announcement arrived at a thread: its nodes get it as a message. */
+  /** Delivers an announcement that has reached a thread to each of its nodes, as a message. */
   notifyNodes(thread: number, { member, status }: Announcement): void {
     const { threads, router } = this.options;
     for (const { self } of threads[thread]!.runner.all()) {

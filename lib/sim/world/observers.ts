@@ -1,4 +1,6 @@
-/** The events that a world tells its observers, and a way to make several observers one. */
+/**
+ * The events that a world emits to its observers, and a function that combines several observers.
+ */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { VerdictEvent } from '../../core/network/observers.ts';
 import type { OpenReport } from '../../core/store/opening.ts';
@@ -43,8 +45,9 @@ export interface WorldObserver {
 }
 
 /**
- * Calls all observers, in order, as long as `isOpen` returns true. The result has only the methods
- * that one of them has, because the world works more for some of them.
+ * Combines several observers into one, which calls them in order while `isOpen` returns true. It
+ * has only the methods that at least one of them implements, because some methods make the world do
+ * extra work.
  */
 export function joinObservers(
   given: readonly (WorldObserver | undefined)[],

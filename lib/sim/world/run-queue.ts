@@ -1,13 +1,14 @@
 /**
- * The tasks of a world that can run now: a thread that has a turn to run, or a channel whose oldest
- * frame can arrive. The scheduler decides which of them runs next; running one is a step.
+ * The queue of a world's runnable tasks. A task is a thread that has a turn to run, or a channel
+ * that has a frame to deliver. The scheduler picks the next task, and running it is one simulation
+ * step.
  *
  * Invariant: a task is in the queue at most once.
  */
 import type { Scheduler } from './scheduler.ts';
 
 export class RunQueue {
-  /** Numbers of tasks, in the order in which they became ready. */
+  /** The numbers of the runnable tasks, in the order in which they became ready. */
   private readonly ready: number[] = [];
   private readonly scheduler: Scheduler;
 
@@ -19,18 +20,18 @@ export class RunQueue {
     return this.ready.length === 0;
   }
 
-  /** The task must not be in the queue already. */
+  /** Adds a task, which must not already be in the queue. */
   add(task: number): void {
     this.ready.push(task);
   }
 
-  /** Does nothing if the task is not in the queue. */
+  /** Removes a task if it is in the queue. */
   remove(task: number): void {
     const index = this.ready.indexOf(task);
     if (index >= 0) this.removeAt(index);
   }
 
-  /** Takes out the task that runs next. The queue must not be empty. */
+  /** Removes and returns the task that the scheduler picks. The queue must not be empty. */
   take(): number {
     const index = this.ready.length === 1 ? 0 : this.scheduler.choose(this.ready);
     const task = this.ready[index]!;
@@ -38,7 +39,10 @@ export class RunQueue {
     return task;
   }
 
-  /** The queue is short, so a loop is faster than `splice`, which makes a list of what it removes. */
+  /**
+   * Removes the task at an index. The queue is short, so a loop is faster than `splice`, which
+   * allocates an array for its result.
+   */
   private removeAt(index: number): void {
     const { ready } = this;
     for (let next = index + 1; next < ready.length; next++) ready[next - 1] = ready[next]!;

@@ -1,14 +1,14 @@
 /**
- * Decides which task runs next when several can: a thread's turn, or the arrival of a frame. On a
- * real machine that is left to chance. Here it is drawn from the seed, so that an order that shows
- * a bug can be had again.
+ * The simulator's scheduler, which picks the next task when several are ready. A task is a thread's
+ * turn or the delivery of a frame. On a real machine this order is nondeterministic. Here it is
+ * derived from the seed, so an interleaving that exposes a bug can be reproduced.
  *
- * - `ordered`: tasks run in the order in which they became ready.
- * - `random`: each choice is drawn.
- * - `priority`: each task gets a random priority, and the highest runs first. At a few random steps
- *   the task that would run next gets the lowest priority instead. Some bugs need few but exact
- *   changes of order, and this finds them best: one that needs d changes shows in about one of
- *   tasks x steps^(d-1) runs (probabilistic concurrency testing, Burckhardt et al., ASPLOS 2010).
+ * - `ordered` runs tasks in the order in which they became ready.
+ * - `random` picks each task at random.
+ * - `priority` gives each task a random priority and runs the highest first. At a few random steps,
+ *   it demotes the next task to the lowest priority. This is the best strategy for bugs that need a
+ *   few specific reorderings: a bug that needs d of them appears in about one of tasks x
+ *   steps^(d-1) runs (probabilistic concurrency testing, Burckhardt et al., ASPLOS 2010).
  */
 import { unreachable } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -34,8 +34,9 @@ export type SchedulerOptions =
 
 export interface Scheduler {
   /**
-   * @param ready Numbers of the tasks that can run, at least one.
-   * @returns the index in `ready` of the one that does
+   * Picks the task to run next.
+   * @param ready The numbers of the runnable tasks. There is at least one.
+   * @returns the index of the chosen task in `ready`
    */
   choose(ready: readonly number[]): number;
 }
@@ -55,7 +56,9 @@ export function createScheduler(options: SchedulerOptions, random: Prng): Schedu
 
 class PriorityScheduler implements Scheduler {
   private readonly random: Prng;
-  /** By task. The highest runs first. Below 0 are those that were put behind all others. */
+  /**
+   * The priority of each task. The highest runs first, and demoted tasks have negative priorities.
+   */
   private readonly priorities = new Map<number, number>();
   private readonly changeSteps: Set<number>;
   private step = 0;

@@ -1,13 +1,14 @@
 /**
- * Messages under way in a world. The links decide on each message; the codec makes bytes of it and
- * a message again; then it travels in a frame, with all that the same step sends the same way.
+ * The simulator's counterpart of the mailbox router, which holds a world's messages in flight. A
+ * message first passes the simulated links, and is then encoded and decoded. It travels in one
+ * frame with all other messages that the same step sends to the same endpoint.
  *
- * Frames go between endpoints: the threads, the clients and the host. Each pair of endpoints is a
- * channel, and a channel that holds a frame is a task: its oldest frame can arrive. Two nodes of
- * one thread need no frame. Their messages pass the codec all the same, or two nodes could share an
- * object by mistake, which no real cluster allows.
+ * The endpoints are the threads, the clients and the host. Each ordered pair of endpoints has a
+ * FIFO channel. A channel that holds a frame is a runnable task, which delivers its oldest frame.
+ * Messages between two nodes on one thread need no frame. They are still encoded, so that nodes
+ * cannot accidentally share an object, which is impossible in a real cluster.
  *
- * Invariant: the frames of a channel arrive in the order in which they were sent, each as a whole.
+ * Invariant: the frames of a channel arrive whole and in the order in which they were sent.
  */
 import { type ActorAddress, CLIENT_ADDRESS_MIN, isClientAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -38,17 +39,17 @@ export interface ObservedEnvelope extends Envelope {
   readonly encoded: Uint8Array;
 }
 
-/** News from the host for all nodes of a thread. */
+/** The host's notification to all nodes on a thread that a member has started or stopped. */
 export interface Announcement {
   readonly member: ActorAddress;
   readonly status: 'up' | 'down';
 }
 
-/** All that one step sent from one endpoint to another. */
+/** All messages that one step sent from one endpoint to another. */
 interface Frame {
   readonly step: number;
   readonly items: (Envelope | Announcement)[];
-  /** The frame that was sent after it in its channel. */
+  /** The next frame in the same channel, or `null` if this is the newest. */
   next: Frame | null;
 }
 
@@ -56,7 +57,7 @@ interface Channel {
   readonly task: number;
   readonly source: number;
   readonly target: number;
-  /** The oldest and the newest frame; both are `null` if it has none. */
+  /** The head and tail of the channel's linked list of frames. Both are `null` if it is empty. */
   first: Frame | null;
   last: Frame | null;
 }
@@ -64,7 +65,7 @@ interface Channel {
 interface SimulatedRouterOptions {
   readonly threadCount: number;
   readonly clientCount: number;
-  /** The task number of the first channel. The others follow. */
+  /** The task number of the first channel. The other channels are numbered consecutively. */
   readonly firstTask: number;
   readonly clock: { readonly nowMs: number; readonly stepCount: number };
   readonly network: Network;
@@ -85,11 +86,11 @@ export class SimulatedRouter {
   private readonly writer = new ByteWriter();
   private reader = new ByteReader(new Uint8Array(0));
   /**
-   * Messages between nodes of one thread, and from the host to them. They arrive when the present
-   * step ends.
+   * The messages to deliver at the end of the current step: those between nodes on one thread, and
+   * the host's announcements that have reached a thread.
    */
   private local: Envelope[] = [];
-  /** Messages that the links let through. */
+  /** The number of messages that the links have let through. */
   messageCount = 0;
 
   constructor(options: SimulatedRouterOptions) {
@@ -99,13 +100,13 @@ export class SimulatedRouter {
     this.channels = createChannels(this.endpointCount, options.firstTask);
   }
 
-  /** Sends a message over the links, which may lose, delay or repeat it. */
+  /** Sends a message over the simulated links, which may drop, delay or duplicate it. */
   readonly route = (source: ActorAddress, target: ActorAddress, message: Message): void => {
     const { network, clock } = this.options;
     network.admit(clock.nowMs, source, target, message, this.forward);
   };
 
-  /** Sends a message past the links, or one that they have let through. */
+  /** Sends a message that bypasses the links or has already passed them. */
   readonly forward = (source: ActorAddress, target: ActorAddress, message: Message): void => {
     const { hasher, onMessage, clock } = this.options;
     writeMessage(this.writer, message);
@@ -128,19 +129,19 @@ export class SimulatedRouter {
     this.post(this.hostEndpoint, thread, announcement);
   }
 
-  /** Sends a message from the host to a client. No link is between them. */
+  /** Sends a message from the host to a client, bypassing the simulated links. */
   postFromHost(envelope: Envelope): void {
     this.post(this.hostEndpoint, this.endpointOf(envelope.target), envelope);
   }
 
-  /** Lets a message arrive when the present step ends. */
+  /** Queues a message for delivery at the end of the current step. */
   postLocally(envelope: Envelope): void {
     this.local.push(envelope);
   }
 
   /**
-   * The writer puts messages one after the other into large blocks, so one reader serves a whole
-   * block.
+   * Decodes a message. The writer packs consecutive messages into large buffers, so one reader is
+   * reused per buffer.
    */
   private decode(encoded: Uint8Array): Message {
     const { buffer, byteOffset, length } = encoded;
@@ -179,7 +180,7 @@ export class SimulatedRouter {
     return this.channels[source * this.endpointCount + target]!;
   }
 
-  /** Runs a task: the oldest frame of a channel arrives. */
+  /** Runs a channel's task, which delivers its oldest frame. */
   deliverFrame(task: number): void {
     const { firstTask, runQueue, deliver, announce } = this.options;
     const channel = this.channels[task - firstTask]!;
@@ -195,8 +196,8 @@ export class SimulatedRouter {
   }
 
   /**
-   * Delivers messages within threads, and the answers that this causes at once: a full mailbox
-   * refuses with a message.
+   * Delivers the messages within threads, and any immediate replies, such as the rejection from a
+   * full mailbox.
    */
   deliverLocally(): void {
     while (this.local.length > 0) {
@@ -207,8 +208,8 @@ export class SimulatedRouter {
   }
 
   /**
-   * Delivers all announcements to a thread now. A node that starts there next would else get news
-   * older than itself.
+   * Delivers all pending announcements to a thread immediately. Otherwise, a node that starts on
+   * the thread would receive announcements from before its start.
    */
   deliverAnnouncements(thread: number): void {
     const channel = this.channelOf(this.hostEndpoint, thread);
@@ -219,7 +220,7 @@ export class SimulatedRouter {
     }
   }
 
-  /** Loses all messages under way to a thread, but not the host's announcements. */
+  /** Drops all messages in flight to a thread, except the host's announcements. */
   dropSentTo(thread: number): void {
     for (const channel of this.channels) {
       if (channel.target === thread && channel.source !== this.hostEndpoint) this.clear(channel);
@@ -233,7 +234,9 @@ export class SimulatedRouter {
   }
 }
 
-/** Channels from every endpoint to every endpoint, ordered by source, then by target. */
+/**
+ * Creates a channel from every endpoint to every endpoint, ordered by source and then by target.
+ */
 function createChannels(endpointCount: number, firstTask: number): Channel[] {
   return Array.from({ length: endpointCount * endpointCount }, (_, index) => ({
     task: firstTask + index,

@@ -1,4 +1,7 @@
-/** Which keys the nodes of a world hold, and whether their copies are equal. */
+/**
+ * Inspects the stores of a world to find which keys they hold and whether their replicas are
+ * identical.
+ */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
@@ -9,11 +12,11 @@ import type { World } from './world.ts';
 export interface StoredKey {
   readonly partition: PartitionId;
   readonly key: RecordKey;
-  /** How many nodes should hold it. A damaged record does not tell, and counts as 1. */
+  /** The key's replication factor. A corrupt record has no readable factor and counts as 1. */
   readonly n: number;
 }
 
-/** All keys that running nodes hold as records, not as hints. */
+/** Returns all keys that running nodes store as records. Hints are ignored. */
 export function storedKeys(world: World): StoredKey[] {
   const keys = new Map<RecordKey, StoredKey>();
   for (const node of world.nodes) {
@@ -27,8 +30,8 @@ export function storedKeys(world: World): StoredKey[] {
 }
 
 /**
- * Hints that can be delivered now: the holder and a target are up. Damaged ones count too, because
- * nodes have to notice them.
+ * Returns the number of hints whose holder and at least one target are up. Corrupt hints count too,
+ * because nodes must detect them.
  */
 export function deliverableHintCount(world: World): number {
   let count = 0;
@@ -50,8 +53,8 @@ export function isEqualEverywhere(world: World, { partition, key, n }: StoredKey
 }
 
 /**
- * True if all records are the same bytes, or if there is none. Where no node has a sound copy,
- * damaged ones count as none.
+ * Returns true if all replicas have identical bytes, or if none is readable. Corrupt replicas are
+ * ignored only if no node has an intact one.
  */
 export function areReplicasEqual(records: readonly StoredRecord[]): boolean {
   const present = records.filter((record) => record instanceof Uint8Array);

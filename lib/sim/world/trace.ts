@@ -1,16 +1,15 @@
 /**
- * A run as text. There is a line for each message, commit, start and stop of a node, for each
- * message that a link delayed or lost, and for what the nemesis and the workload do. A line has the
- * step, the virtual milliseconds, and what happened:
+ * The debug log of a run. It has a line for each message, commit, node start and stop, delayed or
+ * dropped message, injected fault and workload request. Each line has the step, the virtual time in
+ * milliseconds, and the event:
  *
  *     412       31.250  b > c  ReplicaPut …
  *
- * Most of what happens tells a reader nothing, because nodes never sleep. Such lines are noise, and
- * left out: heartbeats, turns in which nothing else happened, and notes that nodes keep for
- * themselves. Each has a word by which a filter can ask for it: the kind of the message, `turn`, or
- * `noted`.
+ * Nodes are never completely idle, so most events are noise, which is omitted by default:
+ * heartbeats, turns in which nothing else happened, and writes of a node's own metadata. A filter
+ * can enable each kind of noise by its keyword, which is the message kind, `turn` or `noted`.
  *
- * Invariant: equal runs give equal traces, and a run with a trace is the same as one without.
+ * Invariant: identical runs give identical traces, and tracing does not affect a run.
  */
 import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import { messageOf } from '../../core/errors.ts';
@@ -26,25 +25,24 @@ import { kindName, type Message, MessageKind } from '../../core/protocol/message
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { NodeEvent, WorldObserver } from './observers.ts';
 
-/** Where a run is. A `World` has both. */
+/** The current step and virtual time of a run. A `World` implements this interface. */
 interface TraceClock {
   readonly stepCount: number;
   readonly nowMs: number;
 }
 
 /**
- * Decides whether a trace keeps a line.
- *
- * @param noise The word by which to ask for a line that is noise; else `null`
+ * Returns true if a trace should include a line.
+ * @param noise The keyword that enables the line if it is noise, or `null` for a normal line.
  */
 export type TraceFilter = (text: string, noise: string | null) => boolean;
 
 const withoutNoise: TraceFilter = (_, noise) => noise === null;
 
 /**
- * Keeps lines that contain one of several texts, and noise that is asked for by its word.
- *
- * @param filter Texts separated by commas, in upper or lower case. If there is none, all lines but
+ * Creates a filter that keeps the lines that contain any of the given substrings, and the noise
+ * whose keyword does.
+ * @param filter Comma-separated, case-insensitive substrings. If it is empty, all lines except
  * noise are kept.
  */
 export function createTraceFilter(filter: string): TraceFilter {
@@ -61,9 +59,12 @@ export function createTraceFilter(filter: string): TraceFilter {
 }
 
 interface MessageTraceOptions {
-  /** Takes a line, without its end. */
+  /** Receives each line of the trace, without a trailing newline. */
   readonly write: (line: string) => void;
-  /** Is given lines without step and time. @default everything but noise */
+  /**
+   * Selects the lines to write. It sees them without their step and time. @default all lines except
+   * noise
+   */
   readonly filter?: TraceFilter;
 }
 
@@ -73,10 +74,14 @@ export class MessageTrace {
   readonly observer: WorldObserver;
   private readonly write: (line: string) => void;
   private readonly filter: TraceFilter;
-  /** All 0 until {@link follow}: nodes start while their world is still being made. */
+  /**
+   * The source of each line's step and time. Both are 0 until {@link follow} is called, because
+   * nodes start inside the world's constructor.
+   */
   private clock: TraceClock = { stepCount: 0, nowMs: 0 };
   /**
-   * The line of the present turn, which is written only if something else happens in the same step.
+   * The deferred line for the current turn. It is written only if another line follows in the same
+   * step.
    */
   private turn: string | null = null;
   private turnStep = 0;
@@ -101,15 +106,14 @@ export class MessageTrace {
     };
   }
 
-  /** From now on lines have the step and the time of this world. */
+  /** Takes the step and time of all later lines from this world. */
   follow(clock: TraceClock): void {
     this.clock = clock;
   }
 
   /**
-   * Adds a line, such as for a fault or a request.
-   *
-   * @param noise The word by which to ask for it, if it is noise
+   * Adds a line to the trace, for example for a fault or a request.
+   * @param noise The keyword that enables the line if it is noise.
    */
   log(text: string, noise: string | null = null): void {
     if (!this.filter(text, noise)) return;
@@ -133,7 +137,10 @@ export class MessageTrace {
     }
   }
 
-  /** A message that its link delivers at once has a line already. */
+  /**
+   * Logs a link's verdict on a message. Immediate deliveries are skipped, because the message has
+   * its own line.
+   */
   private logVerdict({ source, target, kind, verdict }: VerdictEvent): void {
     if (verdict.type === 'deliver') return;
     const link = `${describeAddress(source)} > ${describeAddress(target)}`;
@@ -142,7 +149,9 @@ export class MessageTrace {
   }
 }
 
-/** A heartbeat, unless it brings news. */
+/**
+ * Returns true if the message is a heartbeat, or an anti-entropy reply that reports no difference.
+ */
 export function isQuiet(message: Message): boolean {
   if (message.kind !== MessageKind.SyncRootsReply) return isHeartbeat(message.kind);
   return message.states.every(({ state }) => state === 'equal');

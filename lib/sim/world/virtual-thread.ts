@@ -1,9 +1,9 @@
 /**
- * A thread of a world. It runs turns and waits for timers as `workers/thread/node-thread.ts` does,
- * but without an event loop.
+ * A simulated worker thread. It runs turns and waits for timers like
+ * `workers/thread/node-thread.ts`, but without an event loop.
  *
- * Invariant: it asks for a turn only where a real thread does. So a bug that lets a real thread
- * sleep although mail waits shows here too.
+ * Invariant: it schedules a turn only when a real thread would. A lost wakeup, which leaves a real
+ * thread asleep while messages are waiting, therefore also occurs here.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { NodeCell } from '../../core/runtime/node-cell.ts';
@@ -11,23 +11,23 @@ import { type TurnEnvironment, type TurnLimits, TurnRunner } from '../../core/ru
 import type { RunQueue } from './run-queue.ts';
 
 interface VirtualThreadOptions {
-  /** Also the number of its task in the run queue. */
+  /** The index of the thread, which is also its task number in the run queue. */
   readonly index: number;
   readonly limits: TurnLimits;
   readonly runQueue: RunQueue;
   readonly clock: { readonly nowMs: number };
   readonly environment: Pick<TurnEnvironment, 'route' | 'onCellFailed'>;
-  /** Milliseconds by which a node's wall clock is ahead. */
+  /** Returns how many milliseconds a node's wall clock is ahead of the world's. */
   readonly skewOf: (node: ActorAddress, wallMs: number) => number;
-  /** Calls back at a time. */
+  /** Runs `action` at the virtual time `timeMs`. */
   readonly at: (timeMs: number, action: () => void) => void;
 }
 
 export class VirtualThread {
   readonly runner: TurnRunner;
-  /** How long a turn takes. The next one begins no earlier. */
+  /** The virtual duration of each turn. The next turn cannot start until it has elapsed. */
   turnMs = 0;
-  /** When the next timer fires; Infinity if a turn comes first. */
+  /** The virtual time at which the next timer fires, or Infinity if a turn is already due. */
   timerDueMs = Number.POSITIVE_INFINITY;
   private readonly options: VirtualThreadOptions;
   private isTurnDue = false;
@@ -55,7 +55,7 @@ export class VirtualThread {
     runQueue.add(index);
   }
 
-  /** Runs the thread's task: one turn of all its nodes. */
+  /** Runs the thread's task, which is one turn for all of its nodes. */
   runTurn(wallMs: number): void {
     const { clock, skewOf } = this.options;
     this.isQueued = false;
@@ -67,7 +67,7 @@ export class VirtualThread {
     else if (!this.isTurnDue) this.timerDueMs = this.runner.dueMs;
   }
 
-  /** Takes a node off the thread and discards its store. */
+  /** Removes a node from the thread and closes its store without committing. */
   drop(cell: NodeCell): void {
     this.runner.remove(cell.self);
     cell.state = 'stopped';

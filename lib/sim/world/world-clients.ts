@@ -1,4 +1,4 @@
-/** The clients of a world. Each has an address of its own, as if it ran in a process of its own. */
+/** The clients of a world. Each has its own address, as if it ran in a separate process. */
 
 import { Client } from '../../api/client/client.ts';
 import type { DirectReads } from '../../api/client/direct-reads.ts';
@@ -11,12 +11,15 @@ import type { Ring } from '../../core/ring/ring.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { Envelope, SimulatedRouter } from './simulated-router.ts';
 
-/** How often a client looks for requests past their deadline while it has any. */
+/** The interval at which a client checks for timeouts while it has requests in flight. */
 const SWEEP_MS = 10;
 
 interface WorldClientsOptions {
   readonly count: number;
-  /** All clients hear of nodes at once. No message says that a node is excused. */
+  /**
+   * True if all clients are notified of node status changes directly. Shared disks need this,
+   * because no message can say that a node is excluded from quorums.
+   */
   readonly notifiesDirectly: boolean;
   readonly config: ClusterConfig;
   readonly ring: Ring;
@@ -26,15 +29,15 @@ interface WorldClientsOptions {
   readonly router: SimulatedRouter;
   readonly clock: { readonly nowMs: number };
   readonly threadOf: (node: ActorAddress) => number;
-  /** Calls back at a time. */
+  /** Runs `action` at the virtual time `timeMs`. */
   readonly schedule: (timeMs: number, action: () => void) => void;
 }
 
 export class WorldClients {
-  /** In the order of their addresses. */
+  /** All clients, in the order of their addresses. */
   readonly all: readonly Client[];
   private readonly options: WorldClientsOptions;
-  /** By client: its next sweep is planned. */
+  /** For each client, true if its next timeout sweep is already scheduled. */
   private readonly isSweepDue: boolean[];
 
   constructor(options: WorldClientsOptions) {
@@ -80,14 +83,14 @@ export class WorldClients {
     });
   }
 
-  /** A message arrived at its client. */
+  /** Delivers a message to the client that it is addressed to. */
   receive({ source, target, message }: Envelope): void {
     this.all[target - CLIENT_ADDRESS_MIN]!.receive(source, message);
   }
 
   /**
-   * The first client runs in the host's process and hears of a node at once, the others by a
-   * message.
+   * Notifies the clients of a node's status. The first client runs in the host process and is
+   * notified directly. The others normally receive a message.
    */
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
     const [first, ...others] = this.all;

@@ -1,26 +1,26 @@
 /**
- * A world: a cluster in one thread with a virtual clock. Nodes, turns, ring, links, client and
- * codec are those of a real cluster. Only threads, clocks and disks are simulated, and they fail
- * when told to.
+ * The engine of the deterministic simulator: a discrete-event simulation of a cluster on one
+ * thread, with a virtual clock. It runs the real code for nodes, turns, the ring, links, clients
+ * and message encoding. Only threads, clocks and disks are simulated, and faults can be injected
+ * into each.
  *
- * Time does not pass by itself. At each instant there may be several tasks that can run: a thread
- * has a turn to run, or a frame can arrive at a thread or a client. The scheduler picks one of
- * them, and running it is a step. When no task is left the clock jumps to the next timer or
- * arrival. So an hour in which little happens costs next to nothing.
+ * Several tasks can be ready at one instant, such as a thread's turn or the delivery of a frame to
+ * a thread or client. The scheduler picks one, and running it is a step. When no task is ready, the
+ * clock jumps to the next timer or message arrival, so idle virtual time costs almost nothing.
  *
  * @example
  * const world = new World({ seed: 7, nodes: 3 });
  * world.at(100, () => world.crash(world.nodes[0]!));
  * world.runUntil(5_000);
- * world.fingerprint; // the same each time
+ * world.fingerprint; // the same in every run
  *
  * Invariants:
- * 1. A run is a function of the world's options and of the calls made to it: the same ones give the
- *    same fingerprint.
- * 2. Between two threads, and between a client or the host and a thread, frames arrive in the order
+ * 1. A run is a function of the world's options and the calls made to it, so the same inputs give
+ *    the same fingerprint.
+ * 2. Frames between two threads, or between a thread and a client or the host, arrive in the order
  *    in which they were sent.
- * 3. While the world runs, its code cannot read a clock or draw a random number that the seed does
- *    not decide: see `lib/sim/world/forbidden-globals.ts`.
+ * 3. While the world runs, its code cannot use real clocks or unseeded random numbers. See
+ *    `lib/sim/world/forbidden-globals.ts`.
  */
 import type { Node } from '../../../actors/node.ts';
 import type { Client } from '../../api/client/client.ts';
@@ -114,12 +114,12 @@ export interface WorldOptions extends ClusterOptions {
 }
 
 /**
- * The smallest table of shared copies that there can be. It fills at once, so that copies are soon
- * overwritten by others.
+ * Requests the smallest possible shared-memory read cache. It fills quickly, so that evictions are
+ * tested.
  */
 const READ_CACHE_BYTES = 0;
 
-/** When the wall clock starts: any fixed time will do. */
+/** The initial wall-clock time, which is an arbitrary fixed Unix time. */
 const WALL_START_MS = 1_767_225_600_000;
 
 /**
@@ -155,13 +155,16 @@ export class World {
   private readonly threads: readonly VirtualThread[];
   private readonly host: NodeHost;
   private readonly memory: HostMemory;
-  /** `null` if all requests of clients are messages. */
+  /**
+   * The clients' access to the shared-memory read cache, or `null` if all reads are sent as
+   * messages.
+   */
   private readonly direct: DirectReads | null;
   private readonly clientHost: WorldClients;
   private readonly events = new DelayQueue<() => void>();
-  /** Events that came through {@link at}. */
+  /** The number of callbacks from {@link at} that have not run yet. */
   private awaitedCount = 0;
-  /** See {@link linkFaults}; `null` if they have changed. */
+  /** The cached result of {@link linkFaults}, or `null` if the faults have changed since. */
   private standingFaults: readonly NetworkCommand[] | null = null;
   private readonly hasher = new Fingerprint();
 
@@ -230,7 +233,7 @@ export class World {
     this.host.bootstrap();
   }
 
-  // ------------------------------------------------------------------------------- what there is
+  // ------------------------------------------------------------------------------- accessors
 
   /** A hash of everything that has happened so far, as 16 hexadecimal digits. */
   get fingerprint(): string {
@@ -385,7 +388,7 @@ export class World {
     withForbiddenGlobals(() => {
       while (!isDone()) {
         if (this.takeStep()) continue;
-        // Timers and events are no steps, but they may have done what `isDone` waits for.
+        // Timers and scheduled callbacks are not steps, but they may have satisfied `isDone`.
         if (isDone()) return;
         const nextMs = this.nextEventMs;
         if (nextMs > endMs) {
@@ -441,7 +444,10 @@ export class World {
     });
   }
 
-  /** {@link at} for what the world itself does by the clock: it may be at rest before. */
+  /**
+   * Schedules an internal action. Unlike with {@link at}, the world can be idle while the action is
+   * pending.
+   */
   private schedule(timeMs: number, action: () => void): void {
     this.events.push(Math.max(timeMs, this.nowMs), action);
   }
@@ -462,7 +468,8 @@ export class World {
     const task = this.runQueue.take();
     this.hasher.word(task);
     this.hasher.number(this.nowMs);
-    // Tasks are numbered: first the turns of all threads, then the arrivals of all channels.
+    // The lowest task numbers are the turns of threads, and the rest are the deliveries of
+    // channels.
     const thread = this.threads[task];
     if (thread === undefined) {
       this.router.deliverFrame(task);
@@ -474,7 +481,10 @@ export class World {
     return true;
   }
 
-  /** Does what the clock alone decides: events, envelopes that links had delayed, timers. */
+  /**
+   * Processes everything that is due at the current time: scheduled callbacks, delayed messages and
+   * timers.
+   */
   private wake(): void {
     while (this.events.dueMs <= this.nowMs) {
       this.events.pop()();
@@ -489,7 +499,7 @@ export class World {
     }
   }
 
-  // ------------------------------------------------------------------------------- parts
+  // ------------------------------------------------------------------------------- components
 
   private createRouter(clientCount: number): SimulatedRouter {
     const threadCount = threadCountOf(this.config);
@@ -558,7 +568,7 @@ export class World {
         if (this.isUp(node)) this.crash(node, 'power loss');
         const machine = this.host.machine(node);
         machine.disk.losePower(this.diskRandom);
-        // The host only remembers in memory that a disk had failed.
+        // The host remembers a disk failure only in memory, so a reboot clears it.
         machine.isSuspect = false;
       }
     });
@@ -593,10 +603,11 @@ export class World {
 
   /** Removes a node permanently, together with all data on its disk. */
   retireNode(node: ActorAddress): void {
-    // The node may be the only one that knows why it goes.
+    // The host saves the membership first, because this node may be the only one that knows about
+    // its own departure.
     this.host.refreshMembership();
     if (this.isUp(node)) this.crash(node, 'gone for good');
-    // Clients may have been told that it will be back.
+    // Clients may have been told that the node will restart, so they need the final status.
     else this.clientHost.onMemberStatus(node, 'down');
     this.memory.forgetNode(node);
     this.tellClients();
@@ -712,16 +723,16 @@ export class World {
     const resolved = resolveCommand(command, this.host.machineCount);
     this.network.apply(resolved, this.nowMs, this.router.forward);
     this.standingFaults = null;
-    // Direct reads bypass the links, so a client would not notice their faults: links with faults
-    // switch such reads off. In some runs the probe leaves them on, to show that they are right
-    // beside faulty links too. An observer is no fault: a trace must change nothing.
+    // Direct reads bypass the links and would hide their faults from clients, so link faults
+    // disable them. In some runs the probe keeps them enabled, to verify that they are still
+    // correct. An observer does not count as a fault, because tracing must not change the run.
     const isOff = !this.network.isSound && !this.probe.buggify('host: read directly beside links');
     this.memory.setWatched(isOff);
     this.router.deliverLocally();
   }
 }
 
-/** True if a node has nothing under way. A paused node is at rest as it is. */
+/** Returns true if a node has no work in progress. A paused node always counts as idle. */
 function isNodeIdle({ actor, store, cell }: RunningNode): boolean {
   if (cell.state !== 'running') return true;
   const { data, requests } = cell.mailbox;
