@@ -1,7 +1,8 @@
 /**
- * The gallery of mutants: bugs that databases of this kind really had, and at least one for each
- * invariant, as changes of the source. The simulator must find each within its number of seeds. A
- * checker that misses the bug that it was made for has a bug itself.
+ * The mutants for mutation testing of the simulator. Each is a source change that introduces a bug:
+ * one that similar databases have had, or one that targets a specific invariant. Every invariant
+ * has at least one. The simulator must detect each mutant within its seed budget, so a surviving
+ * mutant reveals a bug in a checker.
  */
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { deleteMutants } from './gallery/deletes.ts';

@@ -1,6 +1,7 @@
 /**
- * Hunts: the simulator against mutants, each in a fresh thread, as many at a time as there are
- * cores. A thread loads modules once, so one that was used for a mutant is of no use for another.
+ * Runs the simulator against mutants, with one worker thread per core. One such search for a
+ * violation is called a hunt. Each hunt needs a new thread, because a thread caches the mutated
+ * modules that it has loaded.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -16,7 +17,10 @@ interface HuntRun {
   readonly isTwice: boolean;
 }
 
-/** The task of a thread: runs until there is a violation, or a script of `test/scenario/`. */
+/**
+ * The input of a worker thread: the source changes, and the seeds, scenario or power-loss test to
+ * run against them.
+ */
 export interface Hunt {
   readonly changes: readonly Change[];
   readonly runs: readonly HuntRun[];
@@ -24,18 +28,18 @@ export interface Hunt {
   readonly powerCuts: Mutant['powerCuts'] | null;
 }
 
-/** The first violation of a hunt. */
+/** The first violation that was detected in a mutant. */
 export interface Found {
-  /** `null` if a script or cut power found it. */
+  /** The failing seed, or `null` if a scenario or the power-loss test detected the bug. */
   readonly seed: number | null;
   readonly checker: string;
   readonly message: string;
-  /** The step of the run, or the line of the script. */
+  /** The simulation step or the scenario's line number at which the bug was detected. */
   readonly step: number;
 }
 
 export interface HuntResult {
-  /** Seeds that were run, including the one that found the bug. */
+  /** The number of seeds that were run, including the one that detected the bug. */
   readonly seedCount: number;
   readonly found: Found | null;
   readonly wallMs: number;
@@ -43,22 +47,23 @@ export interface HuntResult {
 
 export interface Outcome extends HuntResult {
   readonly mutant: Mutant;
-  /** The mutant was found, and by an invariant that it lists. */
+  /** True if the mutant was detected by one of its expected checkers. */
   readonly isCaught: boolean;
 }
 
-/** Many short runs find more than a few long ones in the same time. */
+/**
+ * The default plan overrides. Many short runs find more bugs than a few long ones in the same time.
+ */
 const short: Partial<Plan> = { rounds: 1, durationMs: 2_000, operationsPerSecond: 300 };
 
-/** `I4` for a finding of `I4 convergence`. */
+/** Returns the number of the violated invariant, such as `I4` for `I4 convergence`. */
 function invariantOf({ checker }: Found): string {
   return checker.split(' ')[0]!;
 }
 
 /**
- * Hunts all mutants.
- *
- * @returns the outcomes in the order of `mutants`; `onOutcome` is called with each as it comes.
+ * Runs the simulator against each mutant, and calls `onOutcome` as each one finishes.
+ * @returns the outcomes in the order of `mutants`
  */
 export async function huntMutants(
   mutants: readonly Mutant[],
@@ -76,10 +81,9 @@ export async function huntMutants(
 }
 
 /**
- * Runs the unchanged code with the seeds that found mutants. A violation there is a real bug, and
- * may be why a mutant was "found".
- *
- * @returns at most one violation for each core
+ * Runs the unmodified code with the seeds that detected mutants. A violation there is a real bug,
+ * and may be the actual reason why a mutant seemed to be detected.
+ * @returns at most one violation per core
  */
 export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> {
   const runs = outcomes.flatMap(({ mutant, found }) =>
@@ -109,7 +113,10 @@ function hunt(workerData: Hunt): Promise<HuntResult> {
   });
 }
 
-/** Runs a hunt for each item. @returns the results, in the order of the items */
+/**
+ * Calls `run` for each item, one per core at a time, and returns the results in the order of the
+ * items.
+ */
 async function huntEach<T, U>(items: readonly T[], run: (item: T) => Promise<U>): Promise<U[]> {
   const results: U[] = [];
   await inParallel(items, availableParallelism(), async (item, index) => {

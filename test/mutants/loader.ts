@@ -1,16 +1,16 @@
 /**
- * Turns a mutant into code: replaces pieces of source text while modules load, so that no line of a
- * bug is ever in the project's own files. Works for the process or worker thread that asks for it,
- * and for modules that it has not loaded yet.
+ * Applies a mutant by replacing source text while modules load, so the bug is never written to the
+ * project's files. It affects only the calling process or worker thread, and only modules that are
+ * not loaded yet.
  *
- * Invariant: each piece occurs exactly once in its file, so a mutant whose place has changed fails
- * instead of doing nothing.
+ * Invariant: the text to replace occurs exactly once in its file, so an outdated mutant fails
+ * instead of silently doing nothing.
  */
 import { registerHooks } from 'node:module';
 
-/** One replacement in one file. */
+/** One text replacement in one source file. */
 export interface Change {
-  /** Relative to the project's folder. */
+  /** The path of the file, relative to the project root. */
   readonly file: string;
   readonly replace: string;
   readonly by: string;
@@ -19,9 +19,8 @@ export interface Change {
 const projectUrl = new URL('../../', import.meta.url);
 
 /**
- * The text of a file with the changes that are meant for it.
- *
- * @throws {Error} if there is no such place, or more than one.
+ * Returns the source of a file after applying the changes that target it.
+ * @throws {Error} if the text of a change does not occur exactly once
  */
 export function applyChanges(file: string, source: string, changes: readonly Change[]): string {
   return changes
@@ -34,7 +33,7 @@ export function applyChanges(file: string, source: string, changes: readonly Cha
     }, source);
 }
 
-/** Changes all modules that are loaded from now on. */
+/** Installs a module hook that applies the changes to all modules loaded from now on. */
 export function installChanges(changes: readonly Change[]): void {
   const fileOfUrl = new Map(changes.map(({ file }) => [new URL(file, projectUrl).href, file]));
   registerHooks({

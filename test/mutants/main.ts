@@ -1,7 +1,7 @@
 /**
- * `npm run verify -- mutants`: hunts every mutant of the gallery and prints which checker found it and how
- * many seeds it took. Ends with status 1 if one survives, is found only by a checker that was made
- * for something else, or if the sound code has a finding.
+ * The mutation test command. It runs the simulator against every mutant, and prints which checker
+ * detected it and after how many seeds. It exits with status 1 if a mutant survives, if only an
+ * unexpected checker detects it, or if the unmodified code violates an invariant.
  */
 import { Command } from 'commander';
 import { formatTable } from '../../lib/terminal/output.ts';
@@ -45,7 +45,7 @@ if (options.json) {
 const isGood = findings.length === 0 && outcomes.every(({ isCaught }) => isCaught);
 process.exitCode = isGood ? 0 : 1;
 
-/** All, or those that are named. */
+/** Returns the mutants with the given IDs, or all mutants if no ID is given. */
 function chooseMutants(names: readonly string[]): readonly Mutant[] {
   for (const name of names) {
     if (!gallery.some(({ id }) => id === name))

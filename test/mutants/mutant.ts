@@ -1,44 +1,42 @@
-/** What a mutant is, and plans that several of them use. */
+/** The definition of a mutant, and plan overrides that several mutants share. */
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
 
 export interface Mutant {
   readonly id: string;
-  /** The bug in one sentence. */
+  /** A one-sentence description of the bug. */
   readonly bug: string;
   /**
-   * Invariants that may find it, such as `I1`: first the one that the mutant was made for, then
-   * others that it breaks as well.
+   * The invariants that may detect the mutant, such as `I1`. The first is the one that it targets,
+   * and the rest are others that it also violates.
    */
   readonly checkers: readonly [string, ...string[]];
   readonly changes: readonly Change[];
-  /** Fields of the plan that let the bug show sooner. */
+  /** Plan overrides that expose the bug sooner. */
   readonly plan?: Partial<Plan>;
-  /** The bug shows only if a seed is run twice and the runs are compared. */
+  /** True if the bug is detected only by running a seed twice and comparing the runs. */
   readonly isRunTwice?: boolean;
   /**
-   * For bugs that no fault within the model brings on: the script of `test/scenario/` whose output
-   * they change.
+   * The script in `test/scenario/` whose output the bug changes. It is for bugs that random faults
+   * within the fault model do not trigger.
    */
   readonly scenario?: string;
   /**
-   * For bugs of the store on real files, which the simulator does not use: the durability with which
-   * cut power finds them. See `test/helpers/store/power-losses.ts`.
+   * The durability level at which the power-loss test detects the bug. It is for bugs in the real
+   * store, which the simulator does not run. See `test/helpers/store/power-losses.ts`.
    */
   readonly powerCuts?: 'full' | 'normal';
-  /** The simulator must find it within so many seeds, from 1 on. */
+  /** The number of seeds, starting at 1, within which the bug must be detected. */
   readonly seedCountMax: number;
 }
 
-/**
- * R + W is not above N, so a read is not promised to see a write. Lost writes show only at rest.
- */
+/** A plan with R + W <= N. Reads may be stale, so lost writes are detected only after recovery. */
 export const weakQuorums: Partial<Plan> = { nodes: 5, n: 3, r: 1, w: 1, lastWriterWins: false };
 
-/** More nodes than copies, so that there are fallbacks. */
+/** A plan with three replicas on five nodes, so that fallback nodes exist. */
 export const threeCopies: Partial<Plan> = { nodes: 5, n: 3, r: 2, w: 2, lastWriterWins: false };
 
-/** Few keys, which are deleted, collected and written again all the time. */
+/** A plan with few keys, which are constantly deleted, garbage collected and written again. */
 export const deletes: Partial<Plan> = {
   ...threeCopies,
   keys: 2,
@@ -49,7 +47,10 @@ export const deletes: Partial<Plan> = {
   operationsPerSecond: 100,
 };
 
-/** The ring changes over and over, and reads must see each acknowledged write. */
+/**
+ * A plan with frequent membership changes and strict quorums, so reads must see every acknowledged
+ * write.
+ */
 export const ringChanges: Partial<Plan> = {
   ...threeCopies,
   strict: true,

@@ -1,5 +1,6 @@
 /**
- * Mutants still fit the sources. Whether the simulator finds them is tested by `npm run verify -- mutants`.
+ * Checks that every mutant still applies to the source. The mutation test in `main.ts` checks that
+ * the simulator detects them.
  */
 import test from 'ava';
 import { messageOf } from '../../lib/core/errors.ts';
@@ -7,14 +8,14 @@ import { readText } from '../helpers/project/project-files.ts';
 import { gallery } from './gallery.ts';
 import { applyChanges } from './loader.ts';
 
-test('a mutant whose place is gone, or is not the only one, does not apply', (t) => {
+test('a mutant is rejected unless its text occurs exactly once', (t) => {
   const change = { file: 'a.ts', replace: 'x', by: 'y' };
   t.is(applyChanges('a.ts', 'x', [change]), 'y');
   t.throws(() => applyChanges('a.ts', 'z', [change]), { message: /there are 0 places/ });
   t.throws(() => applyChanges('a.ts', 'x x', [change]), { message: /there are 2 places/ });
 });
 
-test('each mutant still has its places in the sources', (t) => {
+test('every mutant still applies to the source', (t) => {
   const problems = gallery.flatMap(({ id, changes }) =>
     changes.flatMap((change) => {
       try {
@@ -28,6 +29,6 @@ test('each mutant still has its places in the sources', (t) => {
   t.deepEqual(problems, []);
 });
 
-test('mutants have names of their own', (t) => {
+test('mutant IDs are unique', (t) => {
   t.is(new Set(gallery.map(({ id }) => id)).size, gallery.length);
 });

@@ -1,6 +1,6 @@
 /**
- * A thread of its own for one mutant: changes the sources, loads the simulator and runs seeds, or a
- * script, until the bug is found.
+ * The worker thread for one mutant. It applies the source changes, and then runs seeds, a scenario
+ * or the power-loss test until the bug is detected.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { readText } from '../helpers/project/project-files.ts';
@@ -56,7 +56,8 @@ async function runScenario(name: string): Promise<{ found: Found | null; seedCou
   try {
     now = runScript(file, written.join('\n')).split('\n');
   } catch (error) {
-    // The unchanged code runs the script to its end, as tests show. So the mutant has stopped it.
+    // Other tests show that the unmodified code completes the script, so the mutant caused this
+    // error.
     if (!(error instanceof ScriptError)) throw error;
     const found = { seed: null, checker: `scenario ${name}`, message: error.message, step: 0 };
     return { found, seedCount: 0 };

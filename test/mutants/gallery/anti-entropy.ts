@@ -1,4 +1,4 @@
-/** Mutants of hash trees and of the comparisons that use them. */
+/** Mutants of Merkle trees and anti-entropy. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
 const antiEntropy = 'actors/maintenance/anti-entropy.ts';
@@ -8,7 +8,7 @@ const rangeComparison = 'actors/maintenance/range-comparison.ts';
 export const antiEntropyMutants: readonly Mutant[] = [
   {
     id: 'tree-misses-changes',
-    bug: 'a hash tree does not change when a record is written',
+    bug: 'a Merkle tree is not updated when a record is written',
     checkers: ['I11', 'I4'],
     changes: [
       {
@@ -21,7 +21,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
   },
   {
     id: 'tree-build-races-writes',
-    bug: 'a record that is written while a scan builds the hash tree, at a key that the scan has passed, is not in the tree',
+    bug: 'a Merkle tree misses a record that is written behind the scan that is building the tree',
     checkers: ['I11', 'I4'],
     changes: [
       {
@@ -50,7 +50,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
   },
   {
     id: 'owners-are-not-compared',
-    bug: 'owners find that their trees differ and do nothing',
+    bug: 'replica nodes ignore a difference between their Merkle trees',
     checkers: ['I4'],
     changes: [
       {
@@ -64,7 +64,7 @@ export const antiEntropyMutants: readonly Mutant[] = [
   },
   {
     id: 'differences-count-as-writes',
-    bug: 'leaves that differ are always taken for writes that are under way',
+    bug: 'anti-entropy attributes every differing leaf to a write in flight, and never repairs it',
     checkers: ['I4'],
     changes: [
       {

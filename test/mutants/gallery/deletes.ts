@@ -1,4 +1,4 @@
-/** Mutants of deletes and their collection. */
+/** Mutants of deletes, expiry and tombstone garbage collection. */
 import { deletes, type Mutant } from '../mutant.ts';
 
 const collector = 'actors/maintenance/collector.ts';
@@ -11,7 +11,7 @@ const replica = 'actors/replica/replica.ts';
 export const deleteMutants: readonly Mutant[] = [
   {
     id: 'collected-before-hints',
-    bug: 'a tombstone is collected while a hint still holds what it deleted',
+    bug: 'a tombstone is garbage collected while a hint still holds the deleted value',
     checkers: ['I2', 'I5'],
     changes: [
       {
@@ -25,7 +25,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'collected-by-time',
-    bug: 'a tombstone is collected when it is old, although some replicas have not heard of it',
+    bug: 'a tombstone is garbage collected because of its age, although some replicas have not received it',
     checkers: ['I2', 'I1', 'I5'],
     changes: [
       {
@@ -39,7 +39,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'collected-what-came-since',
-    bug: 'a collection removes a value that was written after the members agreed',
+    bug: 'tombstone garbage collection removes a value that was written after the members agreed',
     checkers: ['I1', 'I2', 'I5'],
     changes: [{ file: collectionMember, replace: 'if (!isSame) continue;', by: '' }],
     plan: { ...deletes, strict: false, sessionShare: 0, faults: ['delay'], latencyMs: 15 },
@@ -47,7 +47,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'collected-in-a-known-epoch',
-    bug: 'a member agrees to a collection although it has sent records in its epoch already',
+    bug: 'a member agrees to a garbage collection although it has already sent records in that epoch',
     checkers: ['scenario'],
     changes: [
       {
@@ -61,7 +61,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'collected-in-doubt',
-    bug: 'a collection begins while stores have forgotten something, and they give up what they have',
+    bug: 'garbage collection starts while stores have lost data, so they discard their remaining records',
     checkers: ['scenario'],
     changes: [
       {
@@ -75,7 +75,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'late-record-is-taken',
-    bug: 'a record that was under way while its tombstone was collected comes back',
+    bug: 'a record that was in flight while its tombstone was garbage collected is resurrected',
     checkers: ['I2', 'I10', 'I5'],
     changes: [
       {
@@ -89,7 +89,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'floor-is-forgotten',
-    bug: 'a key that is written again after its tombstone was collected counts from one again',
+    bug: 'the counter of a key restarts at 1 after its tombstone was garbage collected',
     checkers: ['I6', 'I1', 'I2'],
     changes: [
       {
@@ -103,7 +103,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'read-across-a-collection',
-    bug: 'a read merges a record from before a collection with one from after it',
+    bug: 'a read merges a record from before a garbage collection with one from after it',
     checkers: ['scenario'],
     changes: [
       {
@@ -117,7 +117,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'expired-for-the-leader',
-    bug: 'a value that has expired by the clock of one node is removed everywhere',
+    bug: 'a value is removed from all nodes when it has expired by the clock of only one',
     checkers: ['scenario'],
     changes: [
       {
@@ -131,7 +131,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'expired-with-its-past',
-    bug: 'a write to a key with only expired values begins a new history, and old values come back beside it',
+    bug: 'a write to a key with only expired values starts a new history, so old values return as siblings',
     checkers: ['scenario'],
     changes: [
       {
@@ -147,7 +147,7 @@ export const deleteMutants: readonly Mutant[] = [
   },
   {
     id: 'collected-once',
-    bug: 'a tombstone that could not be collected at the first attempt is never tried again',
+    bug: 'a failed garbage collection of a tombstone is never retried',
     checkers: ['I17', 'I2'],
     changes: [{ file: tombstoneSearch, replace: 'if (!scan.hasRemainder) return;', by: 'return;' }],
     plan: { ...deletes, faults: ['partition', 'loss', 'crash'], loss: 0.3 },

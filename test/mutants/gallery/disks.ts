@@ -1,4 +1,7 @@
-/** Mutants of rings on several disks: the second copy of a write, and disks that are excused. */
+/**
+ * Mutants of clusters on several disks: replication to a second disk, and the exclusion of a failed
+ * disk from quorums.
+ */
 import type { Plan } from '../../../lib/sim/plan/plan.ts';
 import type { Change } from '../loader.ts';
 import type { Mutant } from '../mutant.ts';
@@ -6,7 +9,7 @@ import type { Mutant } from '../mutant.ts';
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
 const diskCover = 'lib/core/runtime/disk-redundancy.ts';
 
-/** Nodes a and c share a disk. Whole disks fail, and little else. */
+/** A plan in which nodes a and c share a disk, and almost all faults affect whole disks. */
 const twoDisks: Partial<Plan> = {
   nodes: 3,
   disks: 2,
@@ -35,7 +38,7 @@ const readsWithoutWholeDisk: Change = {
 export const diskMutants: readonly Mutant[] = [
   {
     id: 'one-disk-is-enough',
-    bug: 'a write is acknowledged with W copies, although all are on one disk',
+    bug: 'a write is acknowledged although all of its W replicas are on one disk',
     checkers: ['I24', 'I1', 'I8', 'I7', 'I19', 'I20', 'I22', 'I23'],
     changes: [
       {
@@ -49,7 +52,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'excused-node-is-not-behind',
-    bug: 'a node that was excused comes back as if it had missed nothing',
+    bug: 'a node that was excluded from quorums returns as if it had missed no writes',
     checkers: ['I8', 'I7', 'I2', 'I19', 'I20', 'I22', 'I23', 'I24'],
     changes: [
       {
@@ -63,7 +66,7 @@ export const diskMutants: readonly Mutant[] = [
   },
   {
     id: 'lone-disk-is-excused',
-    bug: 'a disk is excused although it alone has writes',
+    bug: 'a disk is excluded from quorums although it holds the sole replica of some writes',
     checkers: ['I8', 'I7', 'I2', 'I19', 'I20', 'I22', 'I23'],
     changes: [
       {
@@ -71,16 +74,17 @@ export const diskMutants: readonly Mutant[] = [
         replace: 'const redundant = disks.filter((disk) => this.canLose(disk));',
         by: 'const redundant = disks.filter((disk) => !this.nodes.some((node) => node.disk === disk && acceptsWrites(node)));',
       },
-      // The other disk is mostly behind then, and reads of it alone would fail.
+      // The remaining disk is usually stale, so without this second change, reads would fail
+      // instead of returning stale data.
       readsWithoutWholeDisk,
     ],
-    // With a node on each disk, the second change alone breaks nothing.
+    // With one node on each disk, the second change is harmless on its own.
     plan: { ...twoDisks, nodes: 2 },
     seedCountMax: 50,
   },
   {
     id: 'returned-disk-answers-alone',
-    bug: 'nodes that were excused answer a strict read while the disk with the writes is down',
+    bug: 'nodes that were excluded from quorums serve a strict read while the up-to-date disk is down',
     checkers: ['I8', 'I7', 'I2'],
     changes: [readsWithoutWholeDisk],
     plan: twoDisks,

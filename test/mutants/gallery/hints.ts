@@ -1,4 +1,4 @@
-/** Mutants of fallbacks and hinted handoff. */
+/** Mutants of sloppy quorums, hinted handoff and session reads. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
@@ -11,7 +11,7 @@ const coordinator = 'actors/request/coordinator.ts';
 export const hintMutants: readonly Mutant[] = [
   {
     id: 'strict-is-sloppy',
-    bug: 'a fallback stands in for an owner although the request allows none, so quorums need not meet',
+    bug: 'a fallback node counts toward a strict quorum, so read and write quorums may not overlap',
     checkers: ['I8', 'I7', 'I19', 'I23', 'I20'],
     changes: [
       {
@@ -25,7 +25,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'hint-goes-when-sent',
-    bug: 'a hint is removed when it is sent, not when its owner has it',
+    bug: 'a hint is removed when it is sent, instead of when its target acknowledges it',
     checkers: ['I1'],
     changes: [
       {
@@ -40,7 +40,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'hint-goes-with-old-answer',
-    bug: 'a hint that grew while it was handed over is removed with what was sent first',
+    bug: 'a hint that was updated during its handoff is removed when the older version is acknowledged',
     checkers: ['I1', 'I2', 'I6'],
     changes: [{ file: hintTable, replace: 'if (!isSame) return;', by: '' }],
     plan: {
@@ -59,7 +59,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'hint-waits-for-nobody',
-    bug: 'a hint is given up because the node that it names is down',
+    bug: 'a hint is dropped because its target node is down',
     checkers: ['I1'],
     changes: [
       {
@@ -76,7 +76,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'refused-copy-is-forgotten',
-    bug: 'an owner lacks a copy for which no fallback had room, and no node remembers to repair it',
+    bug: 'no repair is scheduled for a replica that missed a write for which no fallback node had room',
     checkers: ['scenario'],
     changes: [
       {
@@ -90,7 +90,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'lost-hint-is-kept-quiet',
-    bug: 'a node that gives up a damaged hint tells none of the owners',
+    bug: 'a node drops a corrupt hint without notifying the replica nodes',
     checkers: ['scenario'],
     changes: [{ file: handoff, replace: 'this.tellOfDropped(context);', by: '' }],
     scenario: 'files/rot-hint',
@@ -126,7 +126,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'loss-reads-as-deletion',
-    bug: 'a key that no node has any more counts as deleted, although a node has lost its records',
+    bug: 'a key that no node stores counts as deleted, although a node has lost its records',
     checkers: ['scenario'],
     changes: [
       {
@@ -140,7 +140,7 @@ export const hintMutants: readonly Mutant[] = [
   },
   {
     id: 'session-is-not-asked',
-    bug: 'a read does not check whether it is behind its session',
+    bug: 'a read does not check whether its result is older than what its session has seen',
     checkers: ['I7'],
     changes: [
       {
@@ -162,7 +162,7 @@ export const hintMutants: readonly Mutant[] = [
 
   {
     id: 'slow-is-waited-for',
-    bug: 'a read waits for one slow replica although another could answer',
+    bug: 'a read waits for a slow replica instead of sending a hedged request',
     checkers: ['scenario'],
     changes: [{ file: coordinator, replace: 'gets.hedge(context);', by: ';' }],
     scenario: 'quorum/hedged-read',

@@ -1,4 +1,4 @@
-/** Mutants of quorums and of what reads may skip: read repair, and reads from shared memory. */
+/** Mutants of quorums, read repair and direct reads from the shared-memory read cache. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
@@ -18,7 +18,7 @@ export const quorumMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- quorums
   {
     id: 'one-copy-short',
-    bug: 'a write is acknowledged with W - 1 copies',
+    bug: 'a write is acknowledged with only W - 1 replicas',
     checkers: ['I8', 'I7', 'I1', 'I19', 'I20'],
     changes: [
       {
@@ -31,7 +31,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'one-reply-short',
-    bug: 'a read is answered with R - 1 records',
+    bug: 'a read returns after only R - 1 replies',
     checkers: ['I8', 'I7'],
     changes: [
       {
@@ -44,7 +44,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'lost-copies-make-a-quorum',
-    bug: 'nodes that have lost records count for the quorum of a read, although another owner can answer',
+    bug: 'nodes that have lost records count toward a read quorum, although an intact replica is available',
     checkers: ['scenario'],
     changes: [
       {
@@ -59,7 +59,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'lost-pages-make-a-quorum',
-    bug: 'nodes that have lost records count for the quorum of a scan, although another owner can answer',
+    bug: 'nodes that have lost records count toward a scan quorum, although an intact replica is available',
     checkers: ['scenario'],
     changes: [
       {
@@ -73,7 +73,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'reply-counts-twice',
-    bug: 'a reply that the network repeats counts as the copy of one more replica',
+    bug: 'a reply that the network duplicates counts twice toward the quorum',
     checkers: ['I8', 'I7', 'I1', 'I19'],
     changes: [
       {
@@ -100,7 +100,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'repeated-copy-counts-twice',
-    bug: 'a node that is sent a copy once more counts again when it answers that',
+    bug: 'a node that acknowledges a resent write counts twice toward the quorum',
     checkers: ['I8', 'I7', 'I1'],
     changes: [
       {
@@ -109,7 +109,7 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    // Questions are repeated soon, while their first answers are still under way.
+    // Requests are resent early, while the first replies are still in flight.
     plan: {
       nodes: 5,
       n: 5,
@@ -133,7 +133,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'refusal-counts-as-copy',
-    bug: 'a replica that refuses a write counts among those that have it',
+    bug: 'a replica node that rejects a write counts toward the write quorum',
     checkers: ['I8', 'I7', 'I1', 'I17', 'I19'],
     changes: [
       {
@@ -146,7 +146,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'too-few-copies-are-synced',
-    bug: 'a write is acknowledged although fewer than DW of its copies are synced',
+    bug: 'a write is acknowledged although fewer than DW replicas are fsynced',
     checkers: ['scenario'],
     changes: [
       {
@@ -160,7 +160,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'early-answer-is-forgotten',
-    bug: 'a node that answered before a sync takes its store for complete after a loss of power',
+    bug: 'a node that acknowledged writes before their fsync assumes that it lost nothing in a power loss',
     checkers: ['scenario'],
     changes: [
       {
@@ -174,7 +174,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'refusal-counts-as-missing',
-    bug: 'a replica that cannot answer a read counts as one that has no record',
+    bug: 'a replica node that rejects a read counts as having no record',
     checkers: ['scenario'],
     changes: [
       {
@@ -188,7 +188,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'reply-to-an-earlier-round',
-    bug: 'a read that started again counts replies to the questions of its first round',
+    bug: 'a restarted read counts replies from its first attempt',
     checkers: ['scenario'],
     changes: [
       {
@@ -202,7 +202,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'read-returns-first',
-    bug: 'a read returns the first record that came, and repairs with it, instead of merging all',
+    bug: 'a read returns and repairs with the first record that arrives, instead of merging all of them',
     checkers: ['I8', 'I7', 'I4'],
     changes: [
       {
@@ -215,7 +215,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'reply-to-an-earlier-life',
-    bug: 'request ids begin anew with each start: a reply to an earlier life answers a request of this one',
+    bug: 'request IDs are reused after a restart, so a late reply is matched to the wrong request',
     checkers: ['I3', 'I4', 'I8', 'I7', 'assertion'],
     changes: [
       {
@@ -243,7 +243,7 @@ export const quorumMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- read repair
   {
     id: 'repair-reaches-nobody',
-    bug: 'read repair finds replicas that are behind and sends them nothing',
+    bug: 'read repair sends nothing to stale replicas',
     checkers: ['scenario'],
     changes: [
       {
@@ -257,7 +257,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'merge-writes-again',
-    bug: 'a replica stores a record again that it has already',
+    bug: 'a replica node rewrites a record that it already stores',
     checkers: ['I10', 'I12'],
     changes: [
       {
@@ -275,7 +275,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'repair-of-the-sound',
-    bug: 'read repair sends the record to all replicas, and they store it again',
+    bug: 'read repair sends the record to up-to-date replicas too, which rewrite it',
     checkers: ['I12'],
     changes: [
       {
@@ -301,7 +301,7 @@ export const quorumMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- direct reads
   {
     id: 'shared-copy-outlives-write',
-    bug: 'a copy can still be read directly after it was replaced',
+    bug: 'a write does not invalidate the shared-memory read cache',
     checkers: ['I8', 'I7', 'I2'],
     changes: [
       {
@@ -315,7 +315,7 @@ export const quorumMutants: readonly Mutant[] = [
   },
   {
     id: 'direct-read-of-one-copy',
-    bug: 'a direct read does not compare copies',
+    bug: 'a direct read does not compare the cached replicas',
     checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
     changes: [
       {

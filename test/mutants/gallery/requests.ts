@@ -1,7 +1,4 @@
-/**
- * Mutants of how requests end: wrong errors, requests without an end, and runs that depend on more
- * than the seed.
- */
+/** Mutants of request outcomes: wrong errors, requests that never complete, and nondeterminism. */
 import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
 
 const readTargets = 'actors/request/reads/read-targets.ts';
@@ -14,17 +11,17 @@ const clientRequests = 'lib/api/client/requests.ts';
 const nodeChoice = 'lib/api/client/node-choice.ts';
 
 export const requestMutants: readonly Mutant[] = [
-  // ------------------------------------------------------------------------------- honest ends
+  // ------------------------------------------------------------------------------- outcomes
   {
     id: 'unmet-is-definite',
-    bug: 'a write that some replicas hold is reported as one that never happened',
+    bug: 'a write that some replicas stored fails with a definite error',
     checkers: ['I3', 'I18'],
     changes: [{ file: putCore, replace: ": 'quorum-unmet';", by: ": 'unavailable';" }],
     seedCountMax: 200,
   },
   {
     id: 'timeout-is-definite',
-    bug: 'a write that was not answered in time is reported as one that never happened',
+    bug: 'a write that timed out fails with a definite error',
     checkers: ['I18', 'I3'],
     changes: [
       {
@@ -33,8 +30,8 @@ export const requestMutants: readonly Mutant[] = [
         by: 'timeoutMs, timeoutMs);\n    const definite = true;',
       },
     ],
-    // There are no reads, and later writes replace the failed ones. So only the check at rest can
-    // find it.
+    // The plan has no reads, and later writes replace the failed ones, so only the check after
+    // recovery can detect the bug.
     plan: {
       nodes: 1,
       n: 1,
@@ -55,7 +52,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'stop-is-definite',
-    bug: 'a write whose coordinator stopped is reported as one that never happened',
+    bug: 'a write whose coordinator stopped fails with a definite error',
     checkers: ['I3', 'I18'],
     changes: [
       {
@@ -69,7 +66,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'no-deadline',
-    bug: 'a client waits for an answer for ever',
+    bug: 'a client never times out a request',
     checkers: ['I13'],
     changes: [
       {
@@ -83,7 +80,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'cut-off-is-kept-to-itself',
-    bug: 'a coordinator that hears nobody tells its client at the deadline alone',
+    bug: 'an isolated coordinator waits until the deadline before it responds to its client',
     checkers: ['I21'],
     changes: [
       {
@@ -97,7 +94,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'passed-on-under-another-name',
-    bug: 'a write that a coordinator passes on is made a second time',
+    bug: 'a write that moves to another coordinator is applied again under a new dot',
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
@@ -111,7 +108,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'held-for-ever',
-    bug: 'a request that a client holds back waits for ever if no node answers',
+    bug: 'a request that is queued in the client never times out if no node responds',
     checkers: ['I13'],
     changes: [
       {
@@ -125,7 +122,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'write-sent-twice',
-    bug: 'a client sends a write again although a node may have done it',
+    bug: 'a client retries a write that a node may already have applied',
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
@@ -139,7 +136,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'begun-write-asked-elsewhere',
-    bug: 'a client asks another node for a write that has too few copies, although some nodes hold it',
+    bug: 'a client retries a write that missed its quorum on another node, although some replicas stored it',
     checkers: ['I3', 'I2', 'I5', 'I6'],
     changes: [
       {
@@ -153,7 +150,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'joiners-refuse',
-    bug: 'a client gives a request up because all owners of its key have just joined',
+    bug: 'a client fails a request because all replica nodes of its key have just joined',
     checkers: ['scenario'],
     changes: [
       {
@@ -167,7 +164,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'never-forgotten',
-    bug: 'a write that has ended stays in the table of its coordinator, and is answered again and again',
+    bug: 'a coordinator keeps a completed write in its table, and responds to it repeatedly',
     checkers: ['I13', 'I14'],
     changes: [
       {
@@ -184,7 +181,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'mailbox-without-limit',
-    bug: 'a mailbox takes more messages than its limit',
+    bug: 'a mailbox accepts more messages than its limit',
     checkers: ['I14'],
     changes: [
       {
@@ -200,7 +197,7 @@ export const requestMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- liveness
   {
     id: 'waits-for-all',
-    bug: 'a write needs all N replicas',
+    bug: 'a write waits for all N replicas instead of W',
     checkers: ['I17', 'I21'],
     changes: [
       {
@@ -213,7 +210,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'client-wants-all',
-    bug: 'a client refuses a request although its quorum is up',
+    bug: 'a client rejects a request although a quorum of nodes is up',
     checkers: ['I17'],
     changes: [
       {
@@ -226,7 +223,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'down-for-ever',
-    bug: 'a member that came back stays down to a client',
+    bug: 'a client still considers a node down after it has restarted',
     checkers: ['I17', 'I21'],
     changes: [
       {
@@ -240,7 +237,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'awaited-nodes-stop-the-clock',
-    bug: 'while a request waits for nodes that start again, nobody looks at its deadline',
+    bug: 'a request does not time out while it waits for nodes to restart',
     checkers: ['I13'],
     changes: [
       {
@@ -256,7 +253,7 @@ export const requestMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- determinism
   {
     id: 'chance-from-outside',
-    bug: 'an actor draws from a random source that the seed does not decide',
+    bug: 'an actor uses an unseeded random number generator',
     checkers: ['assertion'],
     changes: [
       {
@@ -270,7 +267,7 @@ export const requestMutants: readonly Mutant[] = [
   },
   {
     id: 'memory-of-another-run',
-    bug: 'a module keeps state that outlives the cluster',
+    bug: 'a module keeps global state that outlives the cluster',
     checkers: ['I16'],
     changes: [
       {

@@ -1,4 +1,4 @@
-/** Mutants of the ring: where copies are, and how that changes. */
+/** Mutants of the ring: replica placement and membership changes. */
 import { type Mutant, ringChanges } from '../mutant.ts';
 
 const handoff = 'actors/maintenance/hinted-handoff.ts';
@@ -16,7 +16,7 @@ export const ringMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- placement
   {
     id: 'copies-on-one-node',
-    bug: 'the walk around the ring counts partitions instead of nodes: two copies are on one node',
+    bug: 'the preference list counts partitions instead of distinct nodes, so two replicas share a node',
     checkers: ['I15'],
     changes: [
       {
@@ -32,7 +32,7 @@ export const ringMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- the ring
   {
     id: 'work-is-slept-through',
-    bug: 'a background task that waits for an event sleeps on when there is work',
+    bug: 'a sleeping background task is not woken when it has work',
     checkers: ['I17', 'I4'],
     changes: [
       {
@@ -46,7 +46,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'writes-miss-new-owners',
-    bug: 'while a member joins, writes go to the old owners alone: writes after the copying never reach the new one',
+    bug: 'while a member joins, writes go only to the old replica nodes, so it misses those after its transfer',
     checkers: ['I8', 'I17', 'I7', 'I1'],
     changes: [
       {
@@ -61,16 +61,16 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'owner-without-records',
-    bug: 'a new owner is read from before it has what the old ones hold',
+    bug: 'a new replica node serves reads before its transfer is complete',
     checkers: ['I8', 'I7', 'I1'],
     changes: [{ file: intake, replace: 'return this.lacking.length === 0;', by: 'return true;' }],
-    // With a single copy no other node could notice.
+    // With a single replica, no other node can mask the missing records.
     plan: { ...ringChanges, n: 1, r: 1, w: 1 },
     seedCountMax: 300,
   },
   {
     id: 'change-counted-where-it-was-heard',
-    bug: 'members apply a change that was asked for twice in different orders: their rings differ',
+    bug: 'members apply a resubmitted membership change in different orders, so their rings diverge',
     checkers: ['scenario'],
     changes: [
       {
@@ -84,7 +84,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'records-lost-in-release',
-    bug: 'an old owner deletes its records when the ring has changed, even if the new owners lack them',
+    bug: 'a former replica node deletes its records after a ring change, although the new ones lack them',
     checkers: ['I1', 'I8', 'I7', 'I4', 'I19', 'I22'],
     changes: [
       { file: intake, replace: 'return this.lacking.length === 0;', by: 'return true;' },
@@ -99,7 +99,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'hint-for-departed-node',
-    bug: 'a hint for a node that is no owner any more is thrown away',
+    bug: 'a hint is dropped because its target is no longer a replica node',
     checkers: ['scenario'],
     changes: [
       {
@@ -113,7 +113,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'copy-goes-with-its-hint',
-    bug: 'a node that does not know yet that it is an owner keeps its copy as a hint for the first owner alone, which may have it already',
+    bug: 'a node that does not yet know that it is a replica node keeps a write only as a hint for the first replica node, which may already have it',
     checkers: ['scenario'],
     changes: [{ file: replicaServer, replace: 'copy.hintFor === null', by: 'false' }],
     scenario: 'ring/copy-before-its-ring',
@@ -121,7 +121,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'scan-beyond-the-nearest-end',
-    bug: 'a scan merges pages up to where the furthest replica has looked: it shows old versions, and leaves out keys',
+    bug: 'a scan merges pages up to the end of the longest one, so it returns stale versions and skips keys',
     checkers: ['scenario'],
     changes: [
       {
@@ -135,7 +135,7 @@ export const ringMutants: readonly Mutant[] = [
   },
   {
     id: 'tombstone-without-value',
-    bug: 'a replica that leaves out values for a listing of keys makes values of tombstones too: deleted keys are listed',
+    bug: 'a keys-only scan turns tombstones into empty values, so deleted keys are listed',
     checkers: ['scenario'],
     changes: [
       {

@@ -1,6 +1,6 @@
 /**
- * Mutants of stores: a store that lost something and does not notice, and answers that leave before
- * the commit.
+ * Mutants of storage: undetected data loss, and responses that are sent before their commit is
+ * durable.
  */
 import { deletes, type Mutant } from '../mutant.ts';
 
@@ -20,10 +20,10 @@ const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
 const tableWriter = 'workers/store/table-writer.ts';
 
 export const storeMutants: readonly Mutant[] = [
-  // ------------------------------------------------------------------------------- a store that forgot
+  // ------------------------------------------------------------------------------- data loss
   {
     id: 'incarnation-is-constant',
-    bug: 'a store that begins a new life takes the name of its old one, and makes its dots again',
+    bug: 'a new incarnation of a store has the ID of the old one, so its dots are reused',
     checkers: ['I6'],
     changes: [
       {
@@ -37,7 +37,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'rolled-back-keeps-its-name',
-    bug: 'a store that is known to have lost commits keeps its incarnation, and makes their dots again',
+    bug: 'a store that is known to have lost commits keeps its incarnation, and reuses their dots',
     checkers: ['I6'],
     changes: [
       {
@@ -56,7 +56,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'lost-power-keeps-its-name',
-    bug: 'a store that lost power makes the dot of a write again that it forgot, and of which a copy was on its way',
+    bug: 'after a power loss, a store reuses the dot of a lost write that it had already replicated',
     checkers: ['I6'],
     changes: [
       {
@@ -70,7 +70,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'lost-log-is-not-missed',
-    bug: 'a store whose log was cut off opens as if that had been its end',
+    bug: 'a store does not detect that its write-ahead log was truncated',
     checkers: ['I6'],
     changes: [
       {
@@ -84,7 +84,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'coordinator-trusts-its-memory',
-    bug: 'a coordinator that is shown an own dot it has forgotten goes on counting, and makes forgotten dots again',
+    bug: 'a coordinator that receives one of its own forgotten dots keeps its incarnation, and reuses dots',
     checkers: ['scenario'],
     changes: [
       {
@@ -99,7 +99,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'siblings-without-limit',
-    bug: 'a key takes more siblings than its limit',
+    bug: 'a key accepts more siblings than the limit',
     checkers: ['scenario'],
     changes: [
       {
@@ -113,7 +113,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'replica-trusts-its-memory',
-    bug: 'a replica that is shown an own dot it has forgotten goes on counting, and makes forgotten dots again',
+    bug: 'a replica node that receives one of its own forgotten dots keeps its incarnation, and reuses dots',
     checkers: ['scenario'],
     changes: [
       {
@@ -127,7 +127,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'damaged-is-none',
-    bug: 'a damaged record counts as a missing one, and the next write begins a new history',
+    bug: 'a corrupt record counts as missing, so the next write starts a new history',
     checkers: ['I6', 'I1', 'I8', 'I7'],
     changes: [
       {
@@ -141,7 +141,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'damaged-counts-as-missing',
-    bug: 'a replica whose record is damaged says that it has none',
+    bug: 'a replica node reports a corrupt record as missing',
     checkers: ['scenario'],
     changes: [
       {
@@ -155,7 +155,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'peers-are-not-believed',
-    bug: 'a store that was replaced by an old backup ignores other nodes that know newer commits of it',
+    bug: 'a store that was restored from an old backup ignores peers that know of its newer commits',
     checkers: ['scenario'],
     changes: [
       {
@@ -169,7 +169,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'names-a-commit-it-never-makes',
-    bug: 'a coordinator that stores nothing tells others of its next commit, and later believes that it has lost it',
+    bug: 'a coordinator announces a commit that it never makes, and later concludes that it has lost data',
     checkers: ['scenario'],
     changes: [
       {
@@ -183,7 +183,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'takes-part-at-once',
-    bug: 'a node that has lost records takes part before the others have told it what it lost',
+    bug: 'a node that has lost records serves requests before its peers have told it what it lost',
     checkers: ['scenario'],
     changes: [
       {
@@ -197,7 +197,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'restored-copy-is-kept',
-    bug: 'a store that was replaced by an old backup keeps records that were collected since',
+    bug: 'a store that was restored from an old backup keeps records that have since been garbage collected',
     checkers: ['I2', 'I5'],
     changes: [
       {
@@ -220,7 +220,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'epoch-is-not-told',
-    bug: 'owners that compare do not hear of collections that one of them has forgotten',
+    bug: 'anti-entropy does not tell a replica node about garbage collections that it has forgotten',
     checkers: ['scenario'],
     changes: [
       {
@@ -240,7 +240,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'foreign-store-is-opened',
-    bug: "a node starts on a copy of another one's directory",
+    bug: "a node starts on a copy of another node's directory",
     checkers: ['I6'],
     changes: [{ file: disk, replace: 'if (nodeId !== this.options.nodeId) {', by: 'if (false) {' }],
     plan: { faults: ['clone'] },
@@ -250,7 +250,7 @@ export const storeMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- durability
   {
     id: 'reply-before-commit',
-    bug: 'a turn answers before it commits',
+    bug: 'a turn sends its replies before it commits',
     checkers: ['I3', 'I1', 'I6'],
     changes: [
       {
@@ -276,8 +276,8 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'reply-before-sync',
-    bug: 'a turn answers before its writes are synced',
-    // I2, because the value that the lost write had replaced is back.
+    bug: 'a turn sends its replies before its writes are fsynced',
+    // I2 is included because the value that the lost write replaced is resurrected.
     checkers: ['I1', 'I2', 'I8', 'I7', 'I6'],
     changes: [
       {
@@ -291,7 +291,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'late-answer-before-sync',
-    bug: 'a replica answers to late copies before they are synced',
+    bug: 'a replica node acknowledges deferred writes before they are fsynced',
     checkers: ['scenario'],
     changes: [
       {
@@ -305,7 +305,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'late-copy-is-never-synced',
-    bug: 'a store without requests never syncs its last copies',
+    bug: 'an idle store never fsyncs its last deferred writes',
     checkers: ['scenario'],
     changes: [
       {
@@ -319,7 +319,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'answer-rests-on-less',
-    bug: 'an answer does not wait for the sync of what its own handler has stored',
+    bug: 'a reply does not wait for the fsync of the writes that its own handler made',
     checkers: ['I1', 'I2', 'I8', 'I7', 'I6'],
     changes: [
       {
@@ -333,7 +333,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'older-sync-counts',
-    bug: 'a sync that began before a commit was written counts for it',
+    bug: 'a commit counts as durable after an fsync that started before it was written',
     checkers: ['power-cut'],
     changes: [
       {
@@ -347,7 +347,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'sync-counts-before-it-ends',
-    bug: 'a thread that syncs itself tells of the end before it has begun, so answers leave too early',
+    bug: 'a blocking fsync is reported as complete before it starts, so replies are sent too early',
     checkers: ['power-cut'],
     changes: [
       {
@@ -361,7 +361,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'gathered-sync-is-forgotten',
-    bug: 'of the syncs that a thread has gathered it runs none, and says that they have ended',
+    bug: 'a thread reports its batched fsyncs as complete without running them',
     checkers: ['power-cut'],
     changes: [
       {
@@ -375,7 +375,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'old-rows-of-a-log-count',
-    bug: 'the rows that a log file had before it was used again are taken for new ones',
+    bug: 'stale rows in a recycled write-ahead log file are replayed as new ones',
     checkers: ['power-cut'],
     changes: [
       {
@@ -390,7 +390,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'log-is-used-again-too-soon',
-    bug: 'a log file is used again before its records are durable in the tables',
+    bug: 'a write-ahead log file is recycled before its records are durable in the tables',
     checkers: ['power-cut'],
     changes: [
       {
@@ -405,7 +405,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'tables-are-ahead-of-the-log',
-    bug: 'records go to the tables before the log that has the rest of their commits is synced',
+    bug: 'records are flushed to the tables before the write-ahead log of their commits is fsynced',
     checkers: ['power-cut'],
     changes: [
       {
@@ -419,7 +419,7 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'commit-error-is-ignored',
-    bug: 'a node whose commit failed goes on as if it had not',
+    bug: 'a node continues after a failed commit as if it had succeeded',
     checkers: ['assertion', 'I3'],
     changes: [
       {

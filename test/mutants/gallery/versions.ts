@@ -1,7 +1,4 @@
-/**
- * Mutants of versions and their merging: lost writes, siblings that should not be there, dots that
- * are used twice.
- */
+/** Mutants of versioning and merging: lost writes, spurious siblings and reused dots. */
 import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
 
 const replica = 'actors/replica/replica.ts';
@@ -11,7 +8,7 @@ const hybridClock = 'lib/core/clock/hybrid-clock.ts';
 export const versionMutants: readonly Mutant[] = [
   {
     id: 'write-replaces-unseen',
-    bug: 'a write replaces siblings that its writer has not seen',
+    bug: 'a write replaces siblings that its writer has not read',
     checkers: ['I1', 'I7'],
     changes: [
       {
@@ -25,7 +22,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'set-keeps-siblings',
-    bug: 'a replacing write leaves what its coordinator holds beside it',
+    bug: 'a replacing write keeps the siblings that its coordinator stores',
     checkers: ['I2', 'I5'],
     changes: [
       {
@@ -53,7 +50,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'clock-truncation',
-    bug: 'a version vector is cut to its last entries, so that a descendant looks concurrent',
+    bug: 'a version vector is truncated, so a descendant looks concurrent with its ancestor',
     checkers: ['I5', 'I2', 'I6'],
     changes: [
       {
@@ -70,7 +67,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'merge-takes-incoming',
-    bug: 'a replica overwrites its record with the one that comes instead of merging them',
+    bug: 'a replica node overwrites its record with the incoming one instead of merging them',
     checkers: ['I1', 'I6', 'I8', 'I7', 'I10'],
     changes: [
       {
@@ -83,7 +80,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'merge-keeps-both',
-    bug: 'a merge keeps versions that the other side has replaced',
+    bug: 'a merge keeps versions that the other record has superseded',
     checkers: ['I5', 'I2'],
     changes: [
       {
@@ -96,7 +93,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'merge-drops-concurrent',
-    bug: 'a merge drops siblings that only the other side has',
+    bug: 'a merge drops siblings that only the other record has',
     checkers: ['I1', 'I8', 'I7'],
     changes: [
       {
@@ -109,7 +106,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'tombstone-loses',
-    bug: 'a merge drops a tombstone for the value that it replaced',
+    bug: 'a merge drops a tombstone in favor of the value that it deleted',
     checkers: ['I2', 'I1'],
     changes: [
       {
@@ -129,7 +126,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'tombstone-forgets',
-    bug: 'a key that is written again after its delete begins a new history',
+    bug: 'a write to a deleted key starts a new history',
     checkers: ['I6', 'I1', 'I13', 'I17'],
     changes: [
       {
@@ -143,7 +140,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'reply-hides-siblings',
-    bug: 'the context of a write covers siblings that the writer has not seen, and its next write replaces them',
+    bug: 'the context returned by a write covers unread siblings, which the next write then replaces',
     checkers: ['I1'],
     changes: [
       {
@@ -157,7 +154,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'double-coordination',
-    bug: 'a replica makes a dot of its own for a write that already has one',
+    bug: 'a replica node assigns a new dot to a write that already has one',
     checkers: ['I3', 'I6', 'I5'],
     changes: [
       {
@@ -175,7 +172,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'repeated-write-counts-twice',
-    bug: 'a write that arrives at a replica a second time counts as a new write',
+    bug: 'a replica node treats a redelivered write as a new write',
     checkers: ['I10', 'I3', 'I6', 'I5'],
     changes: [
       {
@@ -201,7 +198,7 @@ export const versionMutants: readonly Mutant[] = [
   },
   {
     id: 'wall-clock-timestamps',
-    bug: 'last writer wins by the wall clock alone: a write is older than the one that it replaces',
+    bug: 'last-writer-wins uses only the wall clock, so a write can be older than the one that it replaces',
     checkers: ['I2', 'I6', 'I8', 'I7'],
     changes: [
       {
