@@ -32,8 +32,8 @@ const ALL = 'all';
 const CLEAR_CONCURRENCY = 4;
 
 /**
- * The package contains this module twice: in the server's bundle, and separately for the web UI of
- * `ringlet serve`. Both copies share their catalogs through this global symbol.
+ * The global symbol under which catalogs are registered. It keeps them shared even if a process
+ * loads this module twice, for example from separate bundles of the server and the web UI.
  */
 const registryName = Symbol.for('ringlet.catalogues');
 
