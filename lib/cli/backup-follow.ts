@@ -1,4 +1,7 @@
-/** `ringlet backup --follow`: lets a follower make a pass each second, and tells what happens. */
+/**
+ * The command `ringlet backup --follow` (continuous backup). It runs one pass of a follower each
+ * second, and prints the resulting events.
+ */
 
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
@@ -25,14 +28,23 @@ import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
 
-/** From the start of a pass to that of the next. Each pass with news syncs a file of each node. */
+/**
+ * The interval between the starts of two passes. Each pass with new commits fsyncs one file for
+ * each node.
+ */
 const PASS_MS = 1000;
 
-/** A pass that has failed may have copied a whole store. The pause after it is this many times as long as it took. */
+/**
+ * The backoff after a failed pass, as a multiple of that pass's duration. The pass may have copied
+ * a whole store.
+ */
 const RETRY_FACTOR = 10;
 const RETRY_MS_MAX = 300_000;
 
-/** A follower that waits says so after this time. Most reasons pass sooner. */
+/**
+ * How long a follower may wait before it reports that the backup is lagging. Most causes clear
+ * sooner.
+ */
 const SILENT_MS_MAX = 4000;
 
 const EVERY_MS = 3_600_000;
@@ -43,7 +55,10 @@ type CommandEvent =
   /** The data directory does not contain a cluster yet. */
   | { readonly type: 'waiting'; readonly folder: string }
   | { readonly type: 'started'; readonly folder: string; readonly path: string }
-  /** The copy is up to date, for the first time or after it was behind. */
+  /**
+   * The backup is up to date, for the first time or after lagging. `moment` is the time of its
+   * snapshot.
+   */
   | { readonly type: 'following'; readonly path: string; readonly moment: string }
   | { readonly type: 'advanced'; readonly moment: string }
   | { readonly type: 'behind'; readonly reason: string }
@@ -51,7 +66,7 @@ type CommandEvent =
   | { readonly type: 'ended'; readonly path: string; readonly moment: string };
 
 interface FollowOptions {
-  /** Earlier states that stay. Without it there are none. */
+  /** The number of restore points to retain. If it is `undefined`, none are saved. */
   readonly keep: number | undefined;
   readonly everyMs: number | undefined;
 }
@@ -74,7 +89,8 @@ export async function follow(
     return ExitStatus.Failed;
   }
   const folder = surveyFolder(dataDir).path;
-  // A pass that fails again and again begins with the same node each time.
+  // A pass that keeps failing starts by copying the same node each time, so the repeated event is
+  // suppressed.
   let lastCopying = '';
   const onEvent = (event: FollowerEvent) => {
     const copying =
@@ -108,7 +124,7 @@ function isAwaitingCluster(dataDir: string): boolean {
     const isCreating = names.every((name) => /^(?:ringlet[.-]|cluster\.json\.new$)/.test(name));
     return isCreating || names.includes(UNFINISHED_FILE);
   } catch (error) {
-    // The survey of the directory explains all other errors.
+    // All other errors are reported later, when the directory is surveyed.
     return codeOf(error) === 'ENOENT';
   }
 }
@@ -117,9 +133,9 @@ class PassLoop {
   private readonly follower: Follower;
   private readonly restorePoints: RestorePoints | null;
   private readonly emit: (event: CommandEvent) => void;
-  /** The user was told that the copy is up to date, and nothing else since. */
+  /** True if the last status reported to the user was that the backup is up to date. */
   private isFollowing = false;
-  /** The reason that the user was last given for a copy that is behind. */
+  /** The last reason reported to the user for a lagging backup. */
   private reportedReason: string | null = null;
   private waitingSinceMs: number | null = null;
 
@@ -148,7 +164,10 @@ class PassLoop {
     return ExitStatus.Ok;
   }
 
-  /** @returns the time as of which the copy is; `null` if it is behind */
+  /**
+   * Runs one pass. The returned `moment` is the time of the backup's snapshot, or `null` if the
+   * backup is lagging.
+   */
   private async pass(silentMsMax: number): Promise<{ moment: string | null; hasFailed: boolean }> {
     try {
       const outcome = await this.follower.pass();
@@ -182,7 +201,7 @@ function printEvent(event: CommandEvent, output: Output): void {
   output.result({ time, ...event });
   const line = lineOf(event);
   if (line === null) return;
-  // With `--json` too, stderr says why the command has ended.
+  // The reason why the command stopped goes to stderr, even with `--json`.
   if (event.type === 'stopped') output.remark(`ringlet: ${line}`);
   else output.say(`${time.slice(0, 19)}Z ${line}`);
 }
@@ -193,7 +212,9 @@ const copyingReasons = {
   missed: ' again, because its log no longer has the commits that the backup needs',
 } as const;
 
-/** @returns `null` for an event that happens too often for people */
+/**
+ * Returns the human-readable line for an event, or `null` if the event is too frequent to print.
+ */
 function lineOf(event: CommandEvent): string | null {
   switch (event.type) {
     case 'waiting':
@@ -238,7 +259,7 @@ function lineOf(event: CommandEvent): string | null {
   }
 }
 
-/** After a failure the next attempt is made after this time, if the interval is longer. */
+/** The delay before a failed restore point is retried, unless the regular interval is shorter. */
 const RETRY_MS = 600_000;
 
 type RestorePointEvent =
@@ -253,18 +274,19 @@ interface RestorePointOptions {
 }
 
 /**
- * The timed folders of `ringlet backup --follow --keep`. Each is made and checked in the background,
- * while the follower goes on.
- *
- * Invariant: a folder gets its timed name when it was found sound, and only then are older ones removed.
+ * Saves a restore point when one is due, and deletes the oldest ones. At most one save is in
+ * flight.
  */
 export class RestorePoints {
   private readonly follower: Follower;
   private readonly options: RestorePointOptions;
   private readonly emit: (event: RestorePointEvent) => void;
-  /** The state that is being made. */
+  /** The temporary directory of the restore point that is being saved. */
   private readonly unfinished: string;
-  /** This file has the name and the content of the last state, for the next follower. */
+  /**
+   * The file that records the name and content of the last restore point, so that a restarted
+   * follower does not save a duplicate.
+   */
   private readonly lastFile: string;
   private readonly ending = new AbortController();
   private work: Promise<void> | null = null;
@@ -282,7 +304,10 @@ export class RestorePoints {
     this.lastFile = path.join(follower.paths.copiesPath, 'last-state');
   }
 
-  /** Call this after a pass that has succeeded. */
+  /**
+   * Starts saving a restore point in the background if one is due. Call this after each successful
+   * pass.
+   */
   saveIfDue(): void {
     if (this.work !== null || this.ending.signal.aborted || performance.now() < this.retryMs)
       return;
@@ -322,7 +347,7 @@ export class RestorePoints {
   }
 
   private isDue(nowMs: number): boolean {
-    // If the clock was set back, earlier states seem to be from the future.
+    // Restore points with future timestamps are ignored, because the clock may have been set back.
     const last = timedNames(this.follower.paths.path).findLast((name) => timeOfName(name) <= nowMs);
     if (last === undefined) return true;
     if (timeOfName(last) > nowMs - this.options.everyMs) return false;
@@ -336,7 +361,8 @@ export class RestorePoints {
 
   private async onFailed(error: unknown): Promise<void> {
     this.retryMs = performance.now() + Math.min(RETRY_MS, this.options.everyMs);
-    // A part of a state would keep a full disk full. If it cannot be removed, the next attempt says so.
+    // A partial restore point would keep a full disk full. If it cannot be removed, the next
+    // attempt reports that.
     await fs.promises.rm(this.unfinished, { recursive: true, force: true }).catch(() => {});
     if (this.ending.signal.aborted) return;
     this.emit({
@@ -345,14 +371,17 @@ export class RestorePoints {
     });
   }
 
-  /** Gives up a state that is being made. */
+  /** Aborts the restore point that is being saved, if any. */
   async close(): Promise<void> {
     this.ending.abort();
     await this.work;
   }
 }
 
-/** Runs `ringlet inspect`. It reads every page of each store without a pause, so in this process no pass would run. */
+/**
+ * Runs `ringlet inspect` in a child process. Inspection reads every page of each store
+ * synchronously, so it would block the passes in this process.
+ */
 function inspect(folder: string, signal: AbortSignal): Promise<Pick<DirectoryReport, 'problems'>> {
   const words = [process.argv[1]!, 'inspect', folder, '--json'];
   const options = { signal, maxBuffer: Number.POSITIVE_INFINITY };

@@ -1,9 +1,11 @@
 /**
- * Lets a cluster open again after losses that it does not accept by itself, once the user has agreed.
+ * Disaster recovery for `ringlet recover`. After the user has confirmed a loss of data that
+ * prevents the cluster from opening, this file updates the data directories so that the cluster
+ * opens with the remaining data.
  *
  * Invariants:
- * 1. No store is deleted: it is kept in use, renamed, or copied before it goes.
- * 2. The cluster gets a new generation, so a folder that was given up is never used again.
+ * 1. No store is lost. Each one stays in use, is renamed, or is copied before it is deleted.
+ * 2. The cluster gets a new generation, so an abandoned directory is never used again.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -31,17 +33,19 @@ import { awaitOwnerExits } from './hold-cluster.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
 interface Acceptance {
-  /** As it was found before the user was asked. */
+  /** The content of `cluster.json` from before the user was asked to confirm. */
   readonly cluster: ClusterFile;
   readonly lost: readonly string[];
-  /** Those of them whose files belong to another node or cluster. */
+  /** The lost nodes whose files belong to another node or cluster. */
   readonly foreign: readonly string[];
-  /** New folders for nodes, lost or not. */
+  /** The new directory for each node that moves, by node ID. The node need not be lost. */
   readonly moves: ReadonlyMap<string, string>;
 }
 
 /**
- * @param name A folder of the cluster that is there.
+ * Moves and resets nodes as the user has confirmed, so that the cluster can be opened again.
+ *
+ * @param name Any existing data directory of the cluster.
  * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL
  */
 export async function acceptLosses(name: string, acceptance: Acceptance): Promise<void> {
@@ -71,7 +75,8 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
       await directories.recreateDirectoryOf(id, moves.has(id));
       progressRegistry.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
-      // Without its mark a store opens with what it has left.
+      // Without its high-water mark, a store cannot detect the loss and opens with its remaining
+      // data.
       const folder = directories.pathOf(id);
       attempt(folder, () => fs.rmSync(markPathIn(folder, id), { force: true }));
     }
@@ -94,7 +99,10 @@ async function whileHeld(name: string, work: (directory: string) => void): Promi
   }
 }
 
-/** Renames what an earlier state of this cluster has left in a folder. Its deleted keys would come back. */
+/**
+ * Renames the files that an older generation of this cluster left in a directory. Using them would
+ * resurrect deleted keys.
+ */
 async function setDirectoryAside(name: string, clusterId: string): Promise<void> {
   const old = findCluster(name);
   if (old?.clusterId !== clusterId) {
@@ -112,7 +120,10 @@ async function setDirectoryAside(name: string, clusterId: string): Promise<void>
   });
 }
 
-/** The node stays where it is until its files are durable in the new folder. */
+/**
+ * Moves a node's files. `cluster.json` lists the old directory until the files are durable in the
+ * new one.
+ */
 async function moveNode(directory: DataDirectory, id: string, folder: string): Promise<void> {
   const { directories } = directory;
   const source = directories.pathOf(id);

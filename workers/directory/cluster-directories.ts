@@ -1,11 +1,12 @@
 /**
- * The folders of an open cluster, and the `cluster.json` that each of them has.
+ * Manages the data directories of an open cluster, and replicates `cluster.json` to each of them.
  *
- * A single folder is written to at once. Several are written to in the background, each by itself,
- * because the cluster goes on without a disk that is gone or hangs: see `node-directory.ts`.
+ * With a single directory, the file is written synchronously. With several, each directory is
+ * written independently in the background, because the cluster must keep running when a disk is
+ * missing or hangs (see `node-directory.ts`).
  *
- * Invariant: a folder of a cluster that has been open is made only when a node joins in it, or when the
- * user empties one of its nodes.
+ * Invariant: once a cluster has been opened, a directory is created only when a node joins in it,
+ * or when the user wipes one of its nodes.
  */
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import type { FolderReport, FolderTrouble } from '../../lib/core/runtime/host.ts';
@@ -41,31 +42,38 @@ import { createMarksDirectory, prepareDirectory } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
 import { type DirectoryContext, NodeDirectory } from './node-directory.ts';
 
-/** A cluster with its folders, as it was found and locked. */
+/** A cluster whose data directories have been found and locked. */
 export interface HeldCluster {
   readonly cluster: ClusterFile;
-  /** The folder by which the cluster was opened. */
+  /** The directory through which the cluster was opened. */
   readonly home: HeldDirectory;
-  /** One for each of `cluster.folders`. */
+  /** For each entry of `cluster.folders`, the locked directory or the reason why it is unusable. */
   readonly folders: readonly (HeldDirectory | FolderTrouble)[];
   readonly isNew: boolean;
-  /** See `FoundCluster`. @default none */
+  /** The IDs of the directories that have diverged (see `FoundCluster`). @default none */
   readonly diverged?: readonly string[];
 }
 
 export class ClusterDirectories implements DirectoryContext {
   cluster: ClusterFile;
   lockOptions: LockOptions;
-  /** Resolves if another process has one of the folders although this one has not closed it. */
+  /**
+   * Resolves if another process takes over one of the directories while this process has it open.
+   */
   readonly lost: Promise<void>;
   readonly onLost: () => void;
-  /** See {@link DirectoryContext.onTrouble}. The host sets it. */
+  /**
+   * Called when the status of a directory changes (see {@link DirectoryContext.onTrouble}). The
+   * host sets it.
+   */
   listener: (report: FolderReport) => Promise<void> = async () => {};
   readonly diverged: Set<string>;
   private readonly home: HeldDirectory;
-  /** Empty while the cluster has only {@link home}. */
+  /** The cluster's directories. The array is empty while {@link home} is the only one. */
   private folders: readonly NodeDirectory[];
-  /** The revision that {@link home} has, while it is the only folder. */
+  /**
+   * The revision of `cluster.json` that is saved in {@link home}, while that is the only directory.
+   */
   private savedRevision: number;
 
   constructor({ cluster, home, folders, diverged }: HeldCluster, { sharing = 'no' }: LockOptions) {
@@ -87,7 +95,7 @@ export class ClusterDirectories implements DirectoryContext {
     return this.folders.length > 0;
   }
 
-  /** The real paths of the folders that can be used now. */
+  /** The real paths of the directories that are currently usable. */
   get paths(): string[] {
     if (!this.areSeveral) return [this.home.path];
     return this.folders.filter(({ isUsable }) => isUsable).map(({ path }) => path);
@@ -99,7 +107,10 @@ export class ClusterDirectories implements DirectoryContext {
     return [{ path: this.home.path, disk: FIRST_DISK, nodes, status: 'ok', detail: '' }];
   }
 
-  /** For each folder with nodes the first one that counts as another disk, but is on the same device. */
+  /**
+   * Maps each directory with nodes to the first directory that counts as a different disk although
+   * it is on the same device. Disks that the user has named are ignored.
+   */
   get onSameDevice(): Map<string, string> {
     const used = this.folders.filter(({ nodes }) => nodes.length > 0);
     const numbered = used.filter(({ entry }) => isNumberedDisk(entry.disk));
@@ -116,12 +127,12 @@ export class ClusterDirectories implements DirectoryContext {
     return directoryOfNode(this.folders, nodeId)?.path ?? this.home.path;
   }
 
-  /** True if the node's folder is there, and may be written to unless it is full. */
+  /** True if the node's directory is present and writable. A full disk counts as usable. */
   isUsable(nodeId: string): boolean {
     return directoryOfNode(this.folders, nodeId)?.isUsable ?? true;
   }
 
-  /** True if the node's files can be copied, though perhaps not written to. */
+  /** True if the node's files can be read, even if its directory is read-only. */
   isReadable(nodeId: string): boolean {
     return (
       this.isUsable(nodeId) ||
@@ -129,17 +140,20 @@ export class ClusterDirectories implements DirectoryContext {
     );
   }
 
-  /** True if the node's folder has no trouble of any kind. */
+  /** True if the node's directory has no problem at all, not even a full disk. */
   isHealthy(nodeId: string): boolean {
     return (directoryOfNode(this.folders, nodeId)?.trouble ?? null) === null;
   }
 
-  /** True once for a folder that has come back with writes that it took alone, while others did too. */
+  /**
+   * True if the node's directory has diverged: it and another disk each accepted writes while the
+   * other was unavailable. The call clears the flag, so that each divergence is reported once.
+   */
   takeDiverged(nodeId: string): boolean {
     return this.diverged.delete(directoryOfNode(this.folders, nodeId)?.id ?? '');
   }
 
-  /** The error for a node that cannot start because of its folder. */
+  /** Returns the error for a node that cannot start because its directory is unusable. */
   errorOf(nodeId: string): Error {
     const { entry, trouble } = directoryOfNode(this.folders, nodeId)!;
     return troubleError(entry.path, trouble ?? MISSING);
@@ -153,9 +167,10 @@ export class ClusterDirectories implements DirectoryContext {
   // -------------------------------------------------------------------------------- cluster.json
 
   /**
-   * Changes `cluster.json`. Several folders have the change after {@link saved}.
+   * Changes `cluster.json`. With several directories, the change is durable only after
+   * {@link saved} resolves.
    *
-   * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next change tries again
+   * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next change retries the write
    */
   change(change: Partial<ClusterFile>): void {
     const revision = this.cluster.revision + 1;
@@ -170,7 +185,10 @@ export class ClusterDirectories implements DirectoryContext {
     writeSpare(this.home.path, this.cluster);
   }
 
-  /** Call this when the nodes have started. A cluster that is refused keeps the file that it has. */
+  /**
+   * Upgrades and refreshes `cluster.json` and its spare. Call this only after the nodes have
+   * started, so that a cluster that fails to open keeps its original file.
+   */
   renewFile(): void {
     const { format, revision } = this.cluster;
     if (this.areSeveral || format < CLUSTER_FORMAT_VERSION) {
@@ -184,26 +202,30 @@ export class ClusterDirectories implements DirectoryContext {
     try {
       this.change(change);
     } catch {
-      // The disk is full.
+      // The write fails if the disk is full. The next change of the file retries it.
     }
   }
 
   /**
-   * Looks at all folders. Resolves when each has all changes so far, or has trouble.
+   * Checks and updates all directories. Resolves when each one has saved all changes so far, or has
+   * a problem.
    *
-   * @param without A disk that is not waited for.
+   * @param without The name of a disk to skip.
    */
   async saved(without: string | null = null): Promise<void> {
     const awaited = this.folders.filter(({ entry }) => entry.disk !== without);
     await Promise.all(awaited.map((directory) => directory.update()));
   }
 
-  /** True if the node's folder has this revision of `cluster.json`, or a later one. */
+  /** True if the node's directory has saved this revision of `cluster.json`, or a later one. */
   hasRevision(nodeId: string, revision: number): boolean {
     return (directoryOfNode(this.folders, nodeId)?.savedRevision ?? this.savedRevision) >= revision;
   }
 
-  /** A folder whose nodes have left stays while it is there, because programs may open the cluster by it. */
+  /**
+   * Removes the directories that have no nodes and are unavailable. An available directory stays
+   * even without nodes, because applications may open the cluster through it.
+   */
   private dropAbandoned(): void {
     const gone = this.folders.filter(
       ({ nodes, trouble }) => nodes.length === 0 && trouble !== null,
@@ -214,10 +236,11 @@ export class ClusterDirectories implements DirectoryContext {
     this.cluster = { ...this.cluster, folders };
   }
 
-  // -------------------------------------------------------------------------------- nodes come and go
+  // ------------------------------------------------------------------- adding and removing nodes
 
   /**
-   * The folders as they would be with these nodes; `null` if all would be in the only one.
+   * Returns the directories that the cluster would have after adding these nodes, or `null` if it
+   * would still have only one.
    *
    * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
    */
@@ -237,9 +260,10 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * Gives a node its folder, and makes that if it is new.
+   * Assigns a node to a directory, and creates the directory if it is new.
    *
-   * @param prepare Is called with the real path of the folder before `cluster.json` has the node there.
+   * @param prepare Called with the directory's real path before `cluster.json` lists the node
+   * there.
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_STORE_*, RINGLET_DISK_FULL
    */
   async addNode(node: NodeConfig, prepare?: (directory: string) => Promise<void>): Promise<void> {
@@ -259,14 +283,14 @@ export class ClusterDirectories implements DirectoryContext {
     await this.saved();
   }
 
-  /** Makes a folder that has no nodes yet. */
+  /** Creates and locks a new directory, and adds it to `cluster.json` without any nodes. */
   private addDirectory(entry: DirectoryInfo): NodeDirectory {
     const held = this.holdEmpty(entry.path);
     if (!this.areSeveral) {
       const members = this.cluster.members.map(({ id }) => id);
       const { trouble: _, ...first } = newDirectoryInfo(this.home.path, FIRST_DISK, members);
       try {
-        // Once the new folder names the first one, that must be known by its id.
+        // The first directory must have saved its ID before the new directory refers to that ID.
         this.change({ folders: [first], folderId: first.id });
       } catch (error) {
         this.cluster = { ...this.cluster, folders: [], folderId: null };
@@ -290,10 +314,12 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * Makes the folder of a node anew if it is missing. Should the old one come back, it is not used.
+   * Recreates a node's directory if it is missing. The old directory is not used if it reappears.
    *
-   * @param mayChangeDisk The user has confirmed the path, so its disk need not be mounted.
-   * @throws {RingletError} RINGLET_DATADIR* if its disk is not mounted, or if it has another problem
+   * @param mayChangeDisk True if the user has confirmed the path, so its former disk need not be
+   * mounted.
+   * @throws {RingletError} RINGLET_DATADIR* if its disk is not mounted, or if it has another
+   * problem
    */
   async recreateDirectoryOf(nodeId: string, mayChangeDisk = false): Promise<void> {
     await directoryOfNode(this.folders, nodeId)?.update();
@@ -337,7 +363,7 @@ export class ClusterDirectories implements DirectoryContext {
     return holdDirectory(directory, this.lockOptions);
   }
 
-  /** Tells others that they cannot share the folders. */
+  /** Records in the lock files that other processes cannot share the directories. */
   stopSharing(): void {
     this.lockOptions = { sharing: 'impossible' };
     if (!this.areSeveral) this.home.stopSharing();

@@ -1,6 +1,7 @@
 /**
- * Reads and writes `cluster.json`: the fixed shape of a cluster, its present members, how far they
- * had got, and their folders.
+ * Reads and writes `cluster.json`, the metadata of a cluster: its fixed shape, its current members,
+ * the progress of their stores, and its data directories. The file is replaced atomically. Its
+ * field names are a stored format, in which `folder` means a data directory.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -25,61 +26,67 @@ import { listWithoutSystemEntries } from './system-entries.ts';
 export const CLUSTER_FORMAT_VERSION = 4;
 
 /**
- * The part of a cluster that is fixed when its folder is created. It determines on which node each
- * record lies.
+ * The settings that are fixed when a cluster is created. They determine which nodes store each
+ * record.
  */
 export interface ClusterShape {
   readonly seed: number;
   readonly partitions: number;
-  /** The nodes with which the cluster was founded, in the order of their addresses. */
+  /** The cluster's initial nodes, ordered by address. */
   readonly nodes: readonly NodeConfig[];
-  /** How many successive partitions the ring places on distinct nodes. */
+  /** The number of consecutive partitions that the ring places on distinct nodes. */
   readonly replicationFactor: number;
 }
 
 /** The part of `cluster.json` that changes with the ring. */
 export interface ClusterMembers {
-  /** The nodes that have files in the folder, in the order of their addresses. */
+  /** The nodes that have files in the cluster's directories, ordered by address. */
   readonly members: readonly RingMember[];
-  /** The lowest address that no node has ever had. */
+  /** The lowest address that has never been assigned to a node. */
   readonly nextAddress: number;
-  /** The membership that the host last heard of; `null` while the ring is still the first one. */
+  /** The latest membership that the host has seen, or `null` if the ring has never changed. */
   readonly membership: MembershipState | null;
 }
 
-/** A node that has started. If its files are missing, it is lost and not new. */
+/**
+ * Records that a node has started, and how far its store has progressed. If the files of such a
+ * node are missing, the node has lost its data and is not new.
+ */
 export interface ProgressEntry extends StoreNote {
   readonly id: string;
 }
 
-/** One of several folders of a cluster. */
+/** The entry in `cluster.json` for one of a cluster's several data directories. */
 export interface DirectoryInfo {
-  /** Random. A folder that is made in the place of a lost one gets another. */
+  /** A random ID. A directory that is created to replace a lost one gets a new ID. */
   readonly id: string;
-  /** Absolute. */
+  /** The absolute path of the directory. */
   readonly path: string;
   /**
-   * The mount point of its file system when it was last opened, which reveals an unmounted disk. It is
-   * `null` until the directory has been opened with format 4 or later.
+   * The mount point of the directory's file system when it was last opened, which reveals an
+   * unmounted disk. It is `null` until the directory has been opened with format 4 or later.
    */
   readonly mountPoint: string | null;
-  /** The rack of its nodes. */
+  /** The name of the directory's disk, which is also the rack of its nodes. */
   readonly disk: string;
   readonly nodes: readonly string[];
 }
 
-/** The part of `cluster.json` by which losses are noticed. Formats before 3 lack it. */
+/** The part of `cluster.json` that is used to detect lost data. Formats before 3 lack it. */
 interface ClusterHistory {
-  /** Grows when a lost folder is replaced. A file of an earlier generation is outdated whatever its revision. */
+  /**
+   * Incremented when a lost directory is replaced. A file with an older generation is outdated,
+   * whatever its revision.
+   */
   readonly generation: number;
-  /** Grows with each change of the file. 0 until the nodes have started. */
+  /** Incremented with each change of the file. It is 0 until the nodes have started. */
   readonly revision: number;
-  /** The time of that change; 0 if it is not known. */
+  /** The Unix time of the last change of the file, or 0 if it is unknown. */
   readonly savedMs: number;
   readonly started: readonly ProgressEntry[];
-  /** Empty if all nodes are in the folder of this file. */
+  /** The cluster's data directories. The array is empty if the cluster has only one. */
   readonly folders: readonly DirectoryInfo[];
-  /** The one of {@link folders} that has this file. */
+  /** The ID of the entry in {@link folders} whose directory contains this copy of the file. */
   readonly folderId: string | null;
   readonly cover: RedundancyState;
 }
@@ -101,7 +108,7 @@ export interface ClusterFile extends ClusterShape, ClusterMembers, ClusterHistor
 }
 
 /**
- * Reads `cluster.json`; `null` if there is none.
+ * Reads `cluster.json`. Returns `null` if the file does not exist.
  *
  * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_FORMAT_NEWER, RINGLET_DATADIR
  */
@@ -115,40 +122,46 @@ function exists(file: string): boolean {
   try {
     return fs.statSync(file, { throwIfNoEntry: false }) !== undefined;
   } catch (error) {
-    // The checks of the directory's name explain these better.
+    // These errors mean an invalid path, which the validation of the directory name reports more
+    // clearly.
     if (['ENOTDIR', 'ERR_INVALID_ARG_VALUE'].includes(codeOf(error) ?? '')) return false;
     throw error;
   }
 }
 
 /**
- * The only folder of a cluster has a second `cluster.json` among its marks, for `ringlet recover`. The
- * stores alone could not be opened.
+ * Reads the spare `cluster.json` that a single-directory cluster keeps next to its high-water
+ * marks. `ringlet recover` needs the spare if the original is lost, because the stores alone cannot
+ * be opened.
  */
 export function findSpare(directory: string): ClusterFile | null {
   try {
     const spare = findCluster(path.join(directory, MARKS_DIRECTORY));
-    // Once there are several folders it is kept up to date no more: each of them has the file.
+    // The spare is no longer updated once a cluster has several directories, because each has the
+    // file.
     return spare?.folders.length === 0 ? spare : null;
   } catch {
     return null;
   }
 }
 
-/** It is not synced: the cluster opens without it, and writes it again then. */
+/**
+ * Writes the spare `cluster.json` without an fsync. If the spare is lost, the next open rewrites
+ * it.
+ */
 export function writeSpare(directory: string, cluster: ClusterFile): void {
   const file = path.join(directory, MARKS_DIRECTORY, CLUSTER_FILE);
   try {
     fs.rmSync(file, { force: true });
     createPrivateFile(file, textOfCluster(cluster));
   } catch {
-    // The disk is full.
+    // The write fails if the disk is full, and the cluster works without the spare.
   }
 }
 
 /**
- * Call this before a folder gets a new `cluster.json`, which would take what nodes have left there
- * for another cluster's.
+ * Checks that a directory has no files of nodes. Call this before writing a new `cluster.json`,
+ * after which such files would appear to belong to another cluster.
  *
  * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_STORE_ROLLED_BACK
  */
@@ -169,7 +182,7 @@ export function checkUnused(directory: string): void {
   }
 }
 
-/** What `cluster.json` says of a new cluster. */
+/** Returns the content of `cluster.json` for a new cluster. */
 export function newCluster(shape: ClusterShape): ClusterFile {
   return {
     format: CLUSTER_FORMAT_VERSION,
@@ -180,30 +193,34 @@ export function newCluster(shape: ClusterShape): ClusterFile {
   };
 }
 
-/** The `cluster.json` of a copy, which has all nodes in one folder and may be older than their notes. */
+/**
+ * Returns the `cluster.json` for a copy of a cluster, such as a backup. The copy has all nodes in
+ * one directory. Their progress is reset, because the copied stores may be older than the recorded
+ * progress.
+ */
 export function asCopy(cluster: ClusterFile): ClusterFile {
   const started = cluster.started.map(({ id }) => newProgressEntry(id));
   return { ...cluster, started, folders: [], folderId: null };
 }
 
-/** `null` if the node has never started. */
+/** Returns the progress entry of a node, or `null` if the node has never started. */
 export function progressEntryOf({ started }: ClusterFile, nodeId: string): ProgressEntry | null {
   return started.find(({ id }) => id === nodeId) ?? null;
 }
 
-/** The note of a node of which only the start is known. */
+/** Returns a progress entry that records only that the node has started. */
 export function newProgressEntry(id: string): ProgressEntry {
   return { id, commitNumber: 0, incarnations: [] };
 }
 
-/** The first ring of a cluster, before any change. */
+/** Returns the initial ring of a cluster, before any membership change. */
 export function foundingRing({ nodes, partitions, replicationFactor, seed }: ClusterShape): Ring {
   const members = createMembers(nodes);
   const hashSeed = createHashSeed(seed);
   return createRing({ members, partitionCount: partitions, replicationFactor, hashSeed });
 }
 
-/** The ring in force, as far as `cluster.json` knows it. */
+/** Returns the current ring according to `cluster.json`. */
 export function ringOf(cluster: ClusterFile): Ring {
   return cluster.membership?.ring ?? foundingRing(cluster);
 }
@@ -258,7 +275,7 @@ function readCluster(file: string): ClusterFile {
     const advice = 'Upgrade to the release of Ringlet that wrote the file, or a later one.';
     throw directoryError('RINGLET_FORMAT_NEWER', file, problem, advice);
   }
-  // Files from before nodes had racks lack the field.
+  // Files that were written before racks were introduced have no `rack` field.
   const nodes = cluster.nodes.map((node) => ({ ...node, rack: node.rack ?? null }));
   const { members, nextAddress } = cluster.format === 1 ? foundingMembers(nodes) : cluster;
   const membership = cluster.format === 1 ? null : readMembership(cluster);
@@ -268,7 +285,8 @@ function readCluster(file: string): ClusterFile {
     const folders = cluster.folders.map((one) => ({ ...one, mountPoint: one.mountPoint ?? null }));
     return { ...read, folders };
   }
-  // Earlier formats do not say who has started. Only a cluster in memory has left no file at all.
+  // Formats before 3 do not record which nodes have started. Any node file shows that they all
+  // have, because only an in-memory cluster leaves none.
   const directory = path.dirname(file);
   const hasRun = hasStores(directory) || hasMarks(directory);
   return {
@@ -278,7 +296,10 @@ function readCluster(file: string): ClusterFile {
   };
 }
 
-/** @returns `undefined` if the membership is damaged or belongs to another cluster */
+/**
+ * Decodes the stored membership. Returns `undefined` if it is corrupt or belongs to another
+ * cluster.
+ */
 function readMembership(cluster: ClusterFile): MembershipState | null | undefined {
   const encoded: unknown = cluster.membership;
   if (encoded === null) return null;
@@ -295,8 +316,8 @@ function readMembership(cluster: ClusterFile): MembershipState | null | undefine
 }
 
 /**
- * Checks the fields of a known format. Of a newer format only the number is used, because its
- * fields may differ.
+ * Parses and validates `cluster.json`, or returns `null` if it is corrupt. In a file with a newer
+ * format, only the version is checked, because the other fields may differ.
  */
 function parseCluster(text: string): ClusterFile | null {
   let parsed: unknown;

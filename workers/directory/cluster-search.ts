@@ -1,12 +1,11 @@
 /**
- * Finds a cluster and all its folders, beginning with any of them. Each folder has the whole
- * `cluster.json`, and the latest one counts. Also checks that the cluster is the one that the options of
- * a program ask for.
+ * Finds a cluster and all its data directories, starting from any one of them. Each directory has a
+ * complete `cluster.json`, and the one with the highest generation and revision wins.
  *
  * Invariants:
- * 1. Nothing is changed, and no folder is made.
- * 2. A folder is known by the id in its `cluster.json`, not by its path or its device.
- * 3. A copy of one folder is never put together with the originals of the others.
+ * 1. The search changes nothing and creates no directory.
+ * 2. A directory is identified by the ID in its `cluster.json`, not by its path or device.
+ * 3. A copy of one directory is never combined with the originals of the others.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -25,25 +24,34 @@ import { directoryError, noClusterError, troubleError } from './directory-error.
 import { CLUSTER_FILE, storePathIn } from './directory-names.ts';
 import { HANGING, hangsOnReads, probeReads, untilReadable } from './disk-probes.ts';
 
-/** A folder at the path where it was found, or where it was last. */
+/**
+ * A data directory at the path where it was found. If it is unavailable, the path is the last known
+ * one.
+ */
 export interface FoundDirectory extends DirectoryInfo {
   readonly trouble: FolderTrouble | null;
 }
 
 export interface FoundCluster {
   readonly cluster: ClusterFile;
-  /** Empty if the cluster has only {@link home}. */
+  /** The cluster's directories. The array is empty if {@link home} is the only one. */
   readonly folders: readonly FoundDirectory[];
-  /** The first of the given folders that is the cluster's, or another one if none is. */
+  /**
+   * The first of the given directories that belongs to the cluster, or else another of its
+   * directories.
+   */
   readonly home: string;
-  /** The ids of folders that have gone on alone while the latest one did too. */
+  /**
+   * The IDs of the directories that accepted writes on their own while the directory with the
+   * latest `cluster.json` did too (split brain).
+   */
   readonly diverged: readonly string[];
 }
 
-/** The content of a path. */
+/** The result of reading `cluster.json` at a path. */
 interface ExaminedDirectory {
   readonly path: string;
-  /** `null` if `cluster.json` is missing, or cannot be read. */
+  /** The content of `cluster.json`, or `null` if the file is missing or unreadable. */
   readonly file: ClusterFile | null;
   readonly error: unknown;
 }
@@ -51,8 +59,9 @@ interface ExaminedDirectory {
 type ExaminedCluster = ExaminedDirectory & { readonly file: ClusterFile };
 
 /**
- * Call this before {@link searchCluster}, which reads synchronously, so that it skips the directories
- * whose disks hang. If only such a directory could contain the cluster, this waits until one responds.
+ * Finds the directories whose disks hang. Call this before {@link searchCluster}, which reads
+ * synchronously, so that it skips them. If only a hanging directory could contain the cluster, this
+ * waits until one responds.
  */
 export async function probeCluster(names: readonly string[]): Promise<void> {
   const given = names.map((name) => path.resolve(name));
@@ -75,7 +84,10 @@ export async function probeCluster(names: readonly string[]): Promise<void> {
 }
 
 /**
- * @returns `null` if none of the folders has a cluster
+ * Finds the cluster in the given directories, and follows its `cluster.json` to its other
+ * directories.
+ *
+ * @returns `null` if none of the directories contains a cluster
  * @throws {RingletError} as `findCluster`; RINGLET_DATADIR_FOREIGN
  */
 export function searchCluster(names: readonly string[]): FoundCluster | null {
@@ -85,10 +97,11 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   const isOwn = (examined: ExaminedDirectory): examined is ExaminedCluster =>
     examined.file?.clusterId === clusterId;
   const candidates = new Map(given.map((examined) => [examined.path, examined]));
-  // If all folders are given they may be copies, whose originals are none of their business.
+  // If all directories were given, the recorded paths are ignored, because the given ones may be
+  // copies.
   const isGiven = ({ id }: DirectoryInfo) => given.some(({ file }) => file?.folderId === id);
   if (!latestOf(given.filter(isOwn)).file.folders.every(isGiven)) {
-    // The loop also reaches the looks that it adds.
+    // This loop also visits the entries that it adds to the map.
     for (const examined of candidates.values()) {
       for (const other of isOwn(examined) ? examined.file.folders : []) {
         if (!candidates.has(other.path)) candidates.set(other.path, examineDirectory(other.path));
@@ -123,7 +136,7 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   return { cluster: mergeSoleReplicaDisks(latest.file, apart), folders, home, diverged };
 }
 
-/** The one of several folders that has a node's files. */
+/** Returns the directory in the list that has a node's files. */
 export function directoryOfNode<Folder extends Pick<DirectoryInfo, 'nodes'>>(
   folders: readonly Folder[],
   nodeId: string,
@@ -131,7 +144,10 @@ export function directoryOfNode<Folder extends Pick<DirectoryInfo, 'nodes'>>(
   return folders.find(({ nodes }) => nodes.includes(nodeId));
 }
 
-/** The path of a node's folder, and why that cannot be read, if so. A disk that was given up has old files. */
+/**
+ * Returns the path of a node's directory, and the reason if it is unavailable. An abandoned
+ * directory must not be read, because its files are outdated.
+ */
 export function locateNode(
   { folders, home }: Pick<FoundCluster, 'folders' | 'home'>,
   nodeId: string,
@@ -150,7 +166,10 @@ export function examineDirectory(directory: string): ExaminedDirectory {
   }
 }
 
-/** Returns the id of the cluster that lists most of the given folders; `null` if none has a cluster. */
+/**
+ * Returns the ID of the cluster that lists most of the given directories, or `null` if none
+ * contains a cluster.
+ */
 function chooseCluster(given: readonly ExaminedDirectory[]): string | null {
   const newer = given.find(({ error }) => isRingletError(error, 'RINGLET_FORMAT_NEWER'));
   const ranked = given
@@ -183,7 +202,10 @@ function latestOf(candidates: readonly ExaminedCluster[]): ExaminedCluster {
   });
 }
 
-/** A user who names only a disk that was given up wants its files, and must not silently get those of the others. */
+/**
+ * Rejects a search that was given only abandoned directories. The user wants the files in them, and
+ * must not silently get the data of the other directories.
+ */
 function checkNotAbandoned(given: readonly ExaminedCluster[], latest: ExaminedCluster): void {
   const isAbandoned = ({ path: name, file }: ExaminedCluster) =>
     file.folders.some(({ id, nodes }) => id === file.folderId && nodes.length > 0) &&
@@ -195,7 +217,10 @@ function checkNotAbandoned(given: readonly ExaminedCluster[], latest: ExaminedCl
   throw directoryError('RINGLET_DATADIR_FOREIGN', given[0]!.path, problem, advice);
 }
 
-/** True if the folder with this file has gone on alone, and `latest` does not know how far. */
+/**
+ * True if the directory that contains `file` has accepted writes as the only available disk, and
+ * `latest` does not record those writes.
+ */
 export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
   const { disk, nodes = [] } = file.folders.find(({ id }) => id === file.folderId) ?? {};
   const commitOf = (cluster: ClusterFile, id: string) =>
@@ -205,7 +230,10 @@ export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
   return alone !== undefined && nodes.some((id) => commitOf(file, id) >= commitOf(latest, id));
 }
 
-/** Each of two disks may have gone on without the other, and then only its own file says so. */
+/**
+ * Returns `latest` with the sole-replica disks (`cover.alone`) of the diverged directories added.
+ * If two disks each ran without the other, each records that only in its own file.
+ */
 function mergeSoleReplicaDisks(
   latest: ClusterFile,
   diverged: readonly ExaminedCluster[],
@@ -214,7 +242,10 @@ function mergeSoleReplicaDisks(
   return { ...latest, cover: { alone: [...new Map(all.map((one) => [one.disk, one])).values()] } };
 }
 
-/** @returns why the folder is not at that path; `null` if it is there */
+/**
+ * Returns why the examined path does not hold the expected directory of the cluster, or `null` if
+ * it does.
+ */
 export function troubleOf(
   { path: name, file, error }: ExaminedDirectory,
   { clusterId, generation }: ClusterFile,
@@ -232,7 +263,8 @@ export function troubleOf(
   if (error !== null && !isRingletError(error, 'RINGLET_STORE_CORRUPT')) {
     return { status: 'failing', detail: problemOf(error) };
   }
-  // Only `cluster.json` is gone or damaged. The stores say themselves whose they are.
+  // If stores exist, only `cluster.json` is missing or corrupt. Each store records its own cluster
+  // and node.
   if (nodes.some((node) => fs.existsSync(storePathIn(name, node)))) return null;
   return MISSING;
 }
@@ -247,12 +279,12 @@ export const MISSING: FolderTrouble = {
   detail: 'the directory is missing or empty (its disk may not be mounted)',
 };
 
-/** True for two names of one folder, also if that is yet to be made. */
+/** True if two paths refer to the same directory, which need not exist yet. */
 export function isSameDirectory(one: string, other: string): boolean {
   return realPathOf(one) === realPathOf(other);
 }
 
-/** The real path that a folder has, or would have if it was made. */
+/** Returns the real path that a directory has, or would have if it were created. */
 export function realPathOf(name: string): string {
   const directory = path.resolve(name);
   if (hangsOnReads(directory)) return directory;
@@ -266,30 +298,31 @@ export function realPathOf(name: string): string {
   }
 }
 
-/** The shape that the user wants the opened cluster to have. */
+/** The requirements that the user's options place on the cluster that is being opened. */
 export interface ShapeOptions {
-  /** The shape for a new folder. */
+  /** The shape to use if a new cluster is created. */
   readonly shape: ClusterShape;
   /**
-   * The settings that the user gave explicitly. An existing folder with other values for them is
-   * refused. For the remaining settings its own values are taken.
+   * The settings that the user gave explicitly. An existing cluster with different values for them
+   * is rejected. For the remaining settings, its stored values are used.
    */
   readonly asked: readonly (keyof ClusterShape)[];
-  /** Whether a new cluster is created where there is none. @default true */
+  /** Whether to create a cluster if the directory has none. @default true */
   readonly create?: boolean;
-  /** The cluster that has to be in the folder. */
+  /** The ID of the cluster that the directory must contain, or `null` to accept any cluster. */
   readonly clusterId?: string | null;
 }
 
-/** All folders that the user has named. @param name The `dataDir`. */
+/** Returns all directories that the user has specified. @param name The `dataDir` option. */
 export function givenDirectories(name: string, { shape }: ShapeOptions): string[] {
   return [name, ...shape.nodes.flatMap(({ folder: directory }) => directory ?? [])];
 }
 
 /**
- * As {@link searchCluster}.
+ * Finds a cluster like {@link searchCluster}, and checks that it matches the options.
  *
- * @throws {RingletError} also RINGLET_DATADIR, RINGLET_DATADIR_FOREIGN, RINGLET_RING_SIZE
+ * @throws {RingletError} as `searchCluster`; RINGLET_DATADIR, RINGLET_DATADIR_FOREIGN,
+ * RINGLET_RING_SIZE
  */
 export function findMatchingCluster(name: string, options: ShapeOptions): FoundCluster | null {
   const found = searchCluster(givenDirectories(name, options));
@@ -311,11 +344,12 @@ export function findMatchingCluster(name: string, options: ShapeOptions): FoundC
 }
 
 /**
- * Refuses settings that differ from those of the folder. For `nodes` the present nodes are accepted
- * as well as the founding ones.
+ * Rejects options that differ from the cluster's stored settings. The option `nodes` may list
+ * either the current members or the initial ones.
  */
 function checkShape({ cluster, home }: FoundCluster, options: ShapeOptions): void {
-  // With several folders the racks are their disks, and the order of the nodes is up to the user.
+  // With several directories, racks are derived from disks and the user may list the nodes in any
+  // order, so neither is compared.
   const hasDisks = [...cluster.nodes, ...cluster.members].some((node) => diskOf(node) !== null);
   const describe = (setting: ClusterShape[keyof ClusterShape]) =>
     typeof setting === 'number' ? String(setting) : describeNodes(setting, hasDisks);
@@ -344,7 +378,10 @@ function describeNodes(nodes: readonly NodeConfig[], hasDisks: boolean): string 
   return (hasDisks ? texts.sort() : texts).join(', ');
 }
 
-/** An option moves no files. Without this check the user would rely on a disk that has nothing. */
+/**
+ * Rejects a `folder` option that differs from the node's actual directory. Changing the option
+ * moves no files, so the user would rely on a disk that holds no data.
+ */
 function checkNodeDirectory(found: FoundCluster, { id, folder: directory }: NodeConfig): void {
   if (directory === undefined || found.cluster.members.every((member) => member.id !== id)) return;
   const present = locateNode(found, id);

@@ -1,12 +1,10 @@
 /**
- * The data folder of a cluster: `cluster.json`, the files of the nodes, and the lock. A cluster may have
- * several, on different disks: see `cluster-directories.ts`.
+ * Opens the data directory of a cluster, which holds `cluster.json`, the nodes' files and the lock.
+ * A cluster may have several data directories on different disks (see `cluster-directories.ts`).
  *
  * Invariants:
- * 1. A folder has one owner at a time: see `workers/directory/directory-lock.ts`.
- * 2. `cluster.json` names a node from before the node has files until after they are gone.
- * 3. A node is noted as started before it acknowledges anything, and until the user empties it.
- * 4. A note is never ahead of what the node's store has durably.
+ * 1. A directory has one owner at a time (see `directory-lock.ts`).
+ * 2. `cluster.json` lists a node from before its files are created until after they are removed.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -49,73 +47,78 @@ import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
 
-/** Incarnations that are remembered of each node. */
+/** The number of recent incarnations that `cluster.json` records for each node. */
 const INCARNATION_COUNT_MAX = 8;
 
-/** A data folder that this process has open and locked. */
+/** A data directory that this process has opened and locked. */
 export interface DataDirectory {
-  /** The real path of the folder; of several, that by which the cluster was opened. */
+  /** The real path of the directory through which the cluster was opened. */
   readonly path: string;
   readonly clusterId: string;
   readonly shape: ClusterShape;
-  /** The members at the time of opening. */
+  /** The cluster's members at the time when the directory was opened. */
   readonly found: ClusterMembers;
-  /** The folder was created just now, and no node has written to it. */
+  /** True if the cluster was just created, so that no node has written to the directory yet. */
   readonly isNew: boolean;
-  /** Identifies the boot of the machine: see {@link readBootId}. */
+  /** Identifies the current boot of the machine (see {@link readBootId}). */
   readonly bootId: string;
   readonly directories: ClusterDirectories;
   readonly progressRegistry: ProgressRegistry;
-  /** @throws {RingletError} RINGLET_NODE_ID */
+  /** Returns the paths of a node's files. @throws {RingletError} RINGLET_NODE_ID */
   filesOf(nodeId: string): StoreFiles;
   /**
-   * Replaces the members in `cluster.json`, atomically, and durably after `folders.saved()`.
+   * Atomically replaces the members in `cluster.json`. The change is durable once
+   * `directories.saved()` resolves.
    *
    * @throws {RingletError} RINGLET_DATADIR
    */
   saveMembers(members: ClusterMembers): void;
   /**
-   * Prepares another folder for a copy of this one.
+   * Prepares an empty directory to receive a backup of this cluster.
    *
-   * @throws {RingletError} RINGLET_DATADIR*, also if the folder is not empty
+   * @throws {RingletError} RINGLET_DATADIR*, also if the directory is not empty
    */
   createBackupDirectory(name: string): BackupDirectory;
   /**
-   * Deletes the files of a node that does not run.
+   * Deletes the files of a node. The node must not be running.
    *
    * @throws {RingletError} RINGLET_DATADIR
    */
   removeFiles(nodeId: string): void;
   /**
-   * Renames the files of a node, if there are any. They may hold records that no other node has.
+   * Renames a node's files, if it has any. They are kept because they may hold records that no
+   * other node has.
    */
   setAside(nodeId: string): void;
-  /** Releases the lock. Call this after all stores are closed. A temporary folder is removed. */
+  /**
+   * Releases the lock, and removes the directory if it is temporary. Call this after all stores are
+   * closed.
+   */
   close(): void;
 }
 
 /**
- * A copy of a data folder that is being made. Until it is finished nobody can open it, because it
- * has stores but no `cluster.json`.
+ * A directory that is receiving a backup. It cannot be opened as a cluster until the backup is
+ * finished, because it has stores but no `cluster.json`.
  */
 export interface BackupDirectory {
-  /** The real path of the folder. */
+  /** The real path of the backup directory. */
   readonly path: string;
   filesOf(nodeId: string): StoreFiles;
   /**
-   * Completes the copy. All files of nodes must be durable by then.
+   * Completes the backup by writing `cluster.json`. All files of the nodes must already be durable.
    *
    * @throws {RingletError} RINGLET_DATADIR
    */
   finish(members: ClusterMembers): void;
-  /** Deletes the files of these nodes and everything else in the copy. */
+  /** Deletes the incomplete backup: the files of these nodes and the cluster's metadata. */
   discard(nodeIds: readonly string[]): void;
 }
 
 /**
- * Opens a data folder. If it is missing it is created, with its parents. `null` stands for a new
- * temporary folder.
+ * Opens and locks a data directory, and creates it with its parents if it is missing.
  *
+ * @param name The path of the directory, or `null` for a new temporary directory.
  * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME, RINGLET_DATADIR_LINK,
  * RINGLET_DATADIR_LOCKED, RINGLET_DATADIR_FOREIGN, RINGLET_RING_SIZE, RINGLET_FORMAT_NEWER,
  * RINGLET_STORE_CORRUPT
@@ -140,7 +143,12 @@ export function openDataDirectory(
   }
 }
 
-/** @param isTemporary Nobody opens the folder again, so its `cluster.json` needs no notes. */
+/**
+ * Builds the `DataDirectory` of a locked cluster.
+ *
+ * @param isTemporary True if the directory is never reopened, so the nodes' progress need not be
+ * saved.
+ */
 function directoryOf(
   { cluster, home, isNew }: HeldCluster,
   directories: ClusterDirectories,
@@ -175,8 +183,8 @@ function directoryOf(
 }
 
 /**
- * Refuses links, and stores of a newer format. This must happen before any store is opened, because opening
- * one changes its file.
+ * Rejects node files that are links or have a newer format. This must run before any store is
+ * opened, because opening a store modifies its file.
  *
  * @throws {RingletError} RINGLET_DATADIR_LINK, RINGLET_FORMAT_NEWER
  */
@@ -185,7 +193,7 @@ function checkFiles(directory: string, id: string): void {
   try {
     checkHeader(storePathIn(directory, id));
   } catch (error) {
-    // Other problems are dealt with when the store is opened.
+    // All other problems with the file are handled when the store is opened.
     if (isRingletError(error, 'RINGLET_FORMAT_NEWER')) throw error;
   }
 }
@@ -205,13 +213,13 @@ function createBackupDirectory(name: string, cluster: () => ClusterFile): Backup
   try {
     fs.writeFileSync(unfinished, JSON.stringify({ clusterId: cluster().clusterId }));
   } catch {
-    // Retention needs the ID only to delete a backup whose process was killed.
+    // Retention needs the cluster ID in this file only to delete a backup whose process was killed.
   }
   return {
     path: directory,
     filesOf: (nodeId) => storeFilesIn(directory, nodeId),
     finish(members) {
-      // Before there is a `cluster.json`, with which the copy counts as whole.
+      // The directory entries must be durable before `cluster.json` marks the backup as complete.
       attempt(name, () => syncDirectoryEntries(directory));
       writeCluster(directory, { ...cluster(), ...members });
       fs.rmSync(unfinished);
@@ -226,8 +234,8 @@ function createBackupDirectory(name: string, cluster: () => ClusterFile): Backup
 }
 
 /**
- * With this variable set, SQLite would read a file name that begins with `file:` as a URI with
- * options.
+ * Rejects `SQLITE_USE_URI=1`, with which SQLite would parse a file name that begins with `file:` as
+ * a URI with options.
  */
 function checkEnvironment(): void {
   if (process.env.SQLITE_USE_URI === '1') {
@@ -250,19 +258,20 @@ export function setAsideFiles(directory: string, nodeId: string): void {
   const { storePath, markPath } = storeFilesIn(directory, nodeId);
   if (!fs.existsSync(storePath) && !hasCompanion(storePath)) return;
   const target = setAside(storePath, 'removed');
-  // The high-water mark describes the old file. Beside a new one it would report lost commits.
+  // The high-water mark belongs to the old store file. Next to a new store, it would report lost
+  // commits.
   if (fs.existsSync(markPath)) renameFile(markPath, `${target}.mark`);
   syncDirectoryEntries(directory);
 }
 
 /**
- * Stands for the data folder of a cluster that keeps everything in memory, where the system has no
- * folder that can be written to. Its path does not exist, and nothing is written there.
+ * Returns a stub data directory for an in-memory cluster on a system that has no writable
+ * directory. The stub's path does not exist, and nothing is written there.
  */
 export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   const cluster = newCluster(shape);
   const directory = path.join(os.tmpdir(), `${TEMPORARY_PREFIX}${cluster.clusterId}`);
-  // Nobody else can take what is not there.
+  // This promise never resolves, because no other process can lock a directory that does not exist.
   const lost = new Promise<void>(() => {});
   const home = { path: directory, lost, stopSharing: () => {}, close: () => {} };
   const held = { cluster, home, folders: [], isNew: true };
@@ -281,33 +290,39 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   };
 }
 
-/** A node that has started. */
+/** A node that has started, with the latest commit of its store. */
 interface NodeProgress {
   readonly id: string;
-  /** `null` if the store's file may not have its incarnation yet, as on a full disk. */
+  /**
+   * The store's latest commit, or `null` if its incarnation may not be saved yet, as on a full
+   * disk.
+   */
   readonly progress: HighWaterMark | null;
 }
 
 /**
- * The notes in `cluster.json` of which nodes have started. With several folders they also say how
- * far each node had got, so that the other folders show when one was set back as a whole.
+ * Records in `cluster.json` which nodes have started. With several directories it also records each
+ * node's latest commit, so that the other directories reveal when one was rolled back as a whole.
  */
 class ProgressRegistry {
   private readonly directories: ClusterDirectories;
   private readonly isTemporary: boolean;
 
-  /** @param isTemporary The notes stay in memory. */
+  /** @param isTemporary True if the entries are kept only in memory. */
   constructor(directories: ClusterDirectories, isTemporary: boolean) {
     this.directories = directories;
     this.isTemporary = isTemporary;
   }
 
-  /** `null` if the node has never started. */
+  /** Returns the entry of a node, or `null` if the node has never started. */
   of(nodeId: string): ProgressEntry | null {
     return progressEntryOf(this.directories.cluster, nodeId);
   }
 
-  /** Nothing is written if there is nothing new. On a full disk the next change of the file saves it. */
+  /**
+   * Saves the progress of these nodes if it has changed. On a full disk, the next change of
+   * `cluster.json` saves it.
+   */
   note(nodes: readonly NodeProgress[]): void {
     const { started } = this.directories.cluster;
     const notes = new Map(started.map((note) => [note.id, note]));
@@ -318,7 +333,8 @@ class ProgressRegistry {
 
   private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
     const note = this.of(id) ?? newProgressEntry(id);
-    // A single folder would be set back together with its notes.
+    // Progress is useless with a single directory, because `cluster.json` would be rolled back with
+    // the stores.
     if (progress === null || !this.directories.areSeveral) return note;
     const { incarnation, commitNumber } = progress;
     if (note.incarnations[0] === incarnation && note.commitNumber >= commitNumber) return note;

@@ -19,8 +19,8 @@ interface Mount {
 }
 
 /**
- * Identifiers of the devices that store a path, or that would store it if it were created. They are
- * valid only until a device is detached, so they must not be saved.
+ * Returns identifiers of the devices that store a path, or that would store it if it were created.
+ * They are valid only until a device is detached, so they must not be saved.
  *
  * @param root The directory that contains `proc` and `sys`.
  */
@@ -39,12 +39,14 @@ export function shareDevice(one: readonly string[], other: readonly string[]): b
   return one.some((device) => other.includes(device));
 }
 
-/** The number of the device that a path is on, or would be on if it were created. */
+/** Returns the number of the device that a path is on, or would be on if it were created. */
 export function deviceNumberOf(name: string): number | null {
   return orElse(null, () => fs.statSync(nearestExisting(name)).dev);
 }
 
-/** The mount point of the file system that a path is on, or would be on if it were created. */
+/**
+ * Returns the mount point of the file system that a path is on, or would be on if it were created.
+ */
 export function mountPointOf(name: string): string {
   const existing = nearestExisting(name);
   return findMount(existing, '/')?.point ?? topOfDevice(existing);
@@ -65,7 +67,7 @@ function topOfDevice(directory: string): string {
   return isTop ? directory : topOfDevice(parent);
 }
 
-/** The real path of `name`, or of its closest ancestor that exists. */
+/** Returns the real path of `name`, or of its closest ancestor that exists. */
 function nearestExisting(name: string): string {
   const absolute = path.resolve(name);
   const parent = path.dirname(absolute);
@@ -77,7 +79,10 @@ function contains(outer: string, inner: string): boolean {
   return path.join(inner, path.sep).startsWith(path.join(outer, path.sep));
 }
 
-/** The innermost mount that contains a real path. Of several at one mount point, the last is visible. */
+/**
+ * Returns the innermost mount that contains a real path. If several share a mount point, the last
+ * one is visible.
+ */
 function findMount(realPath: string, root: string): Mount | null {
   const mounts = readText(path.join(root, 'proc/self/mountinfo')).split('\n').flatMap(parseMount);
   const outer = mounts.filter(({ point }) => contains(point, realPath));
@@ -90,17 +95,18 @@ function parseMount(line: string): Mount[] {
     field.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)));
   const fields = line.split(' ').map(decode);
   const [, , device, , point] = fields;
-  // A variable number of optional fields ends with a hyphen.
+  // The line has a variable number of optional fields, which a hyphen terminates.
   const [type = '', source = ''] = fields.slice(fields.indexOf('-', 6) + 1);
   return device === undefined || point === undefined ? [] : [{ device, point, type, source }];
 }
 
-/** The sysfs directories of the block devices of a file system. */
+/** Returns the sysfs directories of the block devices of a file system. */
 function blockDevicesOf({ device, type, source }: Mount, sys: string): string[] {
   if (type !== 'btrfs') return [path.join(sys, 'dev/block', device)];
   // btrfs has a virtual device number, and its source is only one of its devices.
   const name = path.basename(orElse(source, () => fs.realpathSync(source)));
-  // A container has no `/dev/mapper` whose links could be resolved.
+  // The device-mapper name is compared too, because a container has no `/dev/mapper` links to
+  // resolve.
   const isSource = (member: string) =>
     path.basename(member) === name || readText(path.join(member, 'dm/name')).trim() === name;
   const systems = entriesOf(path.join(sys, 'fs/btrfs'));
@@ -108,7 +114,10 @@ function blockDevicesOf({ device, type, source }: Mount, sys: string): string[] 
   return members.find((devices) => devices.some(isSource)) ?? [];
 }
 
-/** The names of the whole disks below a partition, a device-mapper volume or a RAID array. */
+/**
+ * Returns the names of the physical disks below a partition, a device-mapper volume or a RAID
+ * array.
+ */
 function disksBelow(blockDevice: string): string[] {
   const directory = orElse(null, () => fs.realpathSync(blockDevice));
   if (directory === null) return [];

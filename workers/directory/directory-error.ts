@@ -1,4 +1,7 @@
-/** Errors about data folders and the files in them. */
+/**
+ * Builds the errors about data directories and their files, and converts file system errors to
+ * them.
+ */
 import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import { DISK_FULL_ADVICE, fileError, isFileLimit } from '../store/store-errors.ts';
@@ -17,22 +20,30 @@ export function attempt<T>(file: string, work: () => T): T {
   }
 }
 
-/** The error that {@link attempt} throws for one of the file system. */
+/** Converts a file system error to a `RingletError` that names the file. */
 export function explainError(file: string, error: unknown): RingletError {
-  // Another folder would not help then.
+  // Running out of file descriptors is not the directory's fault, so it gets a different error
+  // code.
   const code = isFileLimit(error) ? 'RINGLET_STORE_FAILED' : 'RINGLET_DATADIR';
   return fileError(error, code, `Cannot use ${quote(file)}: ${reasonOf(error)}`, {
     definite: true,
   });
 }
 
-/** The system's words without code, call and path, such as `permission denied`. */
+/**
+ * Returns the description in a system error without the code, call and path, such as `permission
+ * denied`.
+ */
 function reasonOf(error: unknown): string {
   const message = messageOf(error);
   return /^E[A-Z0-9]+: (.+), \w+(?: '.*)?$/s.exec(message)?.[1] ?? message;
 }
 
-/** @param reason Why the path cannot be used, as a clause that starts in lower case. */
+/**
+ * Returns the error for a path that cannot be used.
+ *
+ * @param reason Why the path cannot be used, as a clause that starts in lower case.
+ */
 export function directoryError(
   code: ErrorCode,
   file: string,
@@ -51,12 +62,12 @@ const troubleAdvice: Readonly<Record<FolderTrouble['status'], string>> = {
   'read-only': 'Check its permissions, and that its disk is mounted with write access.',
 };
 
-/** The error for one of a cluster's several data directories that is unusable. */
+/** Returns the error for an unusable directory of a cluster that has several. */
 export function troubleError(directory: string, { status, detail }: FolderTrouble): RingletError {
   return directoryError('RINGLET_DATADIR', directory, detail, troubleAdvice[status]);
 }
 
-/** The error for a directory that must contain a cluster, but does not. */
+/** Returns the error for a directory that must contain a cluster, but does not. */
 export function noClusterError(directory: string): RingletError {
   const advice = 'Check that the path is correct and that its disk is mounted.';
   return directoryError(
@@ -67,7 +78,10 @@ export function noClusterError(directory: string): RingletError {
   );
 }
 
-/** The error for a missing directory that must not be recreated, because it would be on the wrong disk. */
+/**
+ * Returns the error for a missing directory that must not be recreated, because it would be on the
+ * wrong disk.
+ */
 export function unmountedError(directory: string, mountPoint: string): RingletError {
   const reason = `its disk was mounted at ${quote(mountPoint)}, but nothing is mounted there now`;
   const advice =

@@ -1,8 +1,8 @@
 /**
- * Decides in which folder a new node keeps its files, and on which disk a new folder is.
+ * Assigns new nodes to data directories, and new directories to disks.
  *
- * A folder's device decides its disk only when the folder is made. Later it keeps the name of that
- * disk, because the numbers of devices change from one boot to the next.
+ * A directory's device determines its disk only when the directory is created. After that it keeps
+ * the disk's name, because device numbers can change between boots.
  */
 import path from 'node:path';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
@@ -16,7 +16,7 @@ import { directoryError, unmountedError } from './directory-error.ts';
 import { checkName } from './directory-names.ts';
 import { hangsOnReads } from './disk-probes.ts';
 
-/** The disk of a cluster's first folder. */
+/** The name of the disk of a cluster's first directory. */
 export const FIRST_DISK = `${DISK_PREFIX}1`;
 
 export function newDirectoryInfo(
@@ -30,9 +30,9 @@ export function newDirectoryInfo(
 }
 
 /**
- * Call this before a missing directory is recreated.
+ * Checks that a directory's disk is mounted. Call this before a missing directory is recreated.
  *
- * @throws {RingletError} RINGLET_DATADIR if its disk is not mounted
+ * @throws {RingletError} RINGLET_DATADIR if the disk is not mounted
  */
 export function checkMounted({ path: name, mountPoint }: DirectoryInfo): void {
   if (mountPoint !== null && isUnmounted(name, mountPoint)) throw unmountedError(name, mountPoint);
@@ -43,8 +43,8 @@ export function newDirectoryId(): string {
 }
 
 /**
- * Adds nodes to the folders of a cluster. One without a folder joins that with the fewest nodes, on its
- * disk if it names one.
+ * Returns the directories of a cluster with these nodes added. A node without the `folder` option
+ * joins the directory with the fewest nodes, preferably on the disk that its rack names.
  *
  * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
  */
@@ -56,7 +56,8 @@ export function withNodes(
     .filter(({ trouble }) => trouble === null)
     .map((directory) => directory.path);
   const names = [...present, ...nodes.flatMap(({ folder: directory }) => directory ?? [])];
-  // If all directories are on one disk, the cluster is an experiment in which each stands for a disk.
+  // If all directories are on one device, the cluster is treated as an experiment in which each
+  // directory simulates a disk.
   const devices = names.flatMap((name) => (hangsOnReads(name) ? [] : [devicesOf(name)]));
   const hasDevices = devices.some((one) => devices.some((other) => !shareDevice(one, other)));
   let folders = [...known];
@@ -106,12 +107,17 @@ function chooseDirectory(
   return newDirectoryInfo(name, disk ?? near?.disk ?? freeDisk(folders));
 }
 
-/** The rack of a node with a folder is its disk. */
+/**
+ * Returns the disk name that a node's `rack` option specifies, or `null` if the node has no rack.
+ */
 function diskNamedBy({ rack }: NodeConfig): string | null {
   return rack === null || rack.startsWith(DISK_PREFIX) ? rack : DISK_PREFIX + rack;
 }
 
-/** False for a disk whose name is the user's. That counts more than the system's word. */
+/**
+ * True if a disk's name was generated. A name that the user chose overrides the device that the
+ * system reports.
+ */
 export function isNumberedDisk(disk: string): boolean {
   return /^\d+$/.test(disk.slice(DISK_PREFIX.length));
 }

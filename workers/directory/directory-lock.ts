@@ -1,22 +1,22 @@
 /**
- * Locks a data folder, so that it has one owner at a time. No single mechanism keeps everybody out,
- * so there are four:
+ * The exclusive lock of a data directory, which gives the directory one owner process at a time. No
+ * single mechanism covers all cases, so the lock combines four:
  *
- * 1. A lock of the operating system on `ringlet.lock`, taken through SQLite. It disappears with the
- *    process that held it, whatever its pid or container. But a process loses all its locks on a
- *    file when it closes any descriptor of that file, which happens to a program that copies the
- *    folder.
- * 2. The owner's pid and fingerprint in that file. They count as long as that very process runs and
- *    has the file open.
- * 3. The list of folders that are open in this thread (see {@link registerOpen}), and the descriptors of
- *    this process, which cover its other threads.
- * 4. The owner takes the system's lock again soon after it was lost. Nobody sees whether a process of
- *    another container runs, so whoever finds the name of one watches for longer than that takes
- *    (see `workers/directory/owner-exit.ts`, also for a lock file that was deleted).
+ * 1. An operating system lock on `ringlet.lock`, taken through SQLite. It is released when its
+ *    process exits, whatever the pid or container. However, a process loses all its locks on a file
+ *    when it closes any descriptor of that file, which happens if the application copies the
+ *    directory.
+ * 2. The owner record in that file, which has the owner's pid and fingerprint. It is valid as long
+ *    as that same process is running and has the file open.
+ * 3. A registry of the directories that are open in this thread (see {@link registerOpen}), and the
+ *    open descriptors of this process, which cover its other threads.
+ * 4. Renewal: the owner retakes the operating system lock soon after losing it. A process in
+ *    another container is invisible, so a process that finds its record waits for longer than a
+ *    renewal takes (see `owner-exit.ts`, which also handles a deleted lock file).
  *
  * Invariants:
- * 1. A process that was killed leaves nothing behind that somebody would have to remove.
- * 2. Locking a folder needs no new space on its disk, so a folder on a full disk can be opened.
+ * 1. A killed process leaves no stale lock that would have to be removed manually.
+ * 2. Locking needs no new disk space, so a directory on a full disk can be opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -47,40 +47,46 @@ export interface Lock {
 }
 
 /**
- * How long to wait for a process that holds the lock only briefly, to inspect the folder or to find
- * out that the folder is taken.
+ * How long to wait for a process that holds the lock only briefly, to inspect the directory or to
+ * test whether it is locked.
  */
 const BRIEF_LOCK_MS = 100;
 
-/** The owner looks this often whether it still has the system's lock. */
+/** The interval at which the owner checks that it still holds the operating system lock. */
 export const CHECK_MS = 500;
 
-/** How a folder is locked. */
+/** Options for locking a data directory. */
 export interface LockOptions {
-  /** What `awaitOwnerExit` has found. */
+  /** The previous owner, if `awaitOwnerExit` has found that it exited. */
   readonly exitedOwner?: Owner | null;
-  /** What others find with {@link findSharing}. @default 'no' */
+  /**
+   * Whether other processes may share the directory. They read this with {@link findSharing}.
+   * @default 'no'
+   */
   readonly sharing?: Sharing;
 }
 
-/** A folder that this process has locked as its owner. */
+/** A directory that this process has locked as its owner. */
 export interface HeldDirectory extends Lock {
   readonly path: string;
-  /** Resolves if another process has the folder nevertheless. Then nothing in it may be touched any more. */
+  /**
+   * Resolves if another process has taken over the directory despite the lock. After that, this
+   * process must not touch its files.
+   */
   readonly lost: Promise<void>;
-  /** Tells others that they cannot share the folder. */
+  /** Records in the lock file that other processes cannot share the directory. */
   stopSharing(): void;
 }
 
 /**
- * The open locks. They are kept here because a lock would be lost if its database were
- * garbage-collected.
+ * The locks that are currently held. This set keeps them reachable, because a lock would be
+ * released if its database were garbage-collected.
  */
 const openLocks = new Set<RenewedLock>();
 
 /**
- * Takes the lock by a write transaction that stays open. Other processes can still read the owner's
- * name.
+ * Locks a directory by leaving a write transaction open on its lock file. Other processes can still
+ * read the owner record.
  *
  * @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR
  */
@@ -101,8 +107,9 @@ export function lockDirectory(directory: string, options: LockOptions = {}): Hel
 }
 
 /**
- * Sees to it that the system's lock stays: a program that copies its own data folder ends it, and one that
- * cleans up may delete the lock file.
+ * A directory lock that periodically checks and renews itself. An application releases the
+ * operating system lock by accident if it copies its own data directory, and a cleanup script may
+ * delete the lock file.
  */
 class RenewedLock implements HeldDirectory {
   readonly lost: Promise<void>;
@@ -137,12 +144,13 @@ class RenewedLock implements HeldDirectory {
 
   private check(): void {
     try {
-      // A folder that was moved keeps its lock. Another one may be in its place, also of another disk.
+      // A directory that was moved keeps its lock. A different directory now at this path, possibly
+      // on another disk, must not be locked.
       const folder = fs.statSync(this.path, { bigint: true, throwIfNoEntry: false });
       const { ino, dev } = this.directoryId;
       if (folder?.ino === ino && folder.dev === dev) this.checkFile();
     } catch (error) {
-      // A disk that gives trouble now is looked at again.
+      // Any other error may be a transient disk problem, so the next check retries.
       if (isRingletError(error, 'RINGLET_DATADIR_LOCKED')) this.isLost = true;
     }
     if (this.isLost) this.onLost();
@@ -155,7 +163,7 @@ class RenewedLock implements HeldDirectory {
     else if (!isLocked(this.identity)) this.lockAgain();
   }
 
-  /** Somebody has deleted the lock file. */
+  /** Creates and locks a new lock file after the old one was deleted or replaced. */
   private replace(): void {
     const database = takeLock(this.path, this.file, this.options);
     this.database.close();
@@ -172,12 +180,12 @@ class RenewedLock implements HeldDirectory {
   private lockAgain(): void {
     const { database } = this;
     database.pragma('busy_timeout = 0');
-    // SQLite does not know that its lock has gone.
+    // SQLite does not know that its lock was released, so the old transaction must be ended first.
     if (database.inTransaction) database.exec('COMMIT');
     try {
       database.exec('BEGIN IMMEDIATE');
     } catch (error) {
-      // Perhaps a process that only looks at the folder.
+      // The file may be locked only briefly, by a process that inspects the directory.
       if (sqliteCodeOf(error) !== 'SQLITE_BUSY') throw error;
     }
     const owner = readOwner(database);
@@ -193,7 +201,10 @@ class RenewedLock implements HeldDirectory {
   }
 }
 
-/** True if this process has the system's lock on a file, and where the system does not tell. */
+/**
+ * True if this process holds the operating system lock on a file, or if the system cannot report
+ * locks.
+ */
 function isLocked(identity: FileIdentity): boolean {
   try {
     const self = Number(fs.readlinkSync('/proc/self'));
@@ -206,13 +217,13 @@ function isLocked(identity: FileIdentity): boolean {
 function takeLock(directory: string, file: string, options: LockOptions): Database.Database {
   createPrivately(file);
   const identity = fs.statSync(file, { bigint: true });
-  // This check must come before the file is opened here. If another thread or another copy of
-  // SQLite in this process holds the lock, it would lose it when this code closes the file.
+  // This check must precede opening the file. If another thread or another SQLite instance in this
+  // process holds the lock, closing the file here would release that lock.
   if (hasOpen(process.pid, identity) === true) throw lockedBySelf(directory);
   const database = openRepaired(file, () => openLocked(directory, file, identity, options));
   const present = fs.statSync(file, { bigint: true, throwIfNoEntry: false });
   if (present?.ino === identity.ino) return database;
-  // Another process is removing the folder, and has removed the file that was just locked.
+  // Another process is removing the directory, and has deleted the file that was just locked.
   database.close();
   throw directoryError(
     'RINGLET_DATADIR_LOCKED',
@@ -234,8 +245,8 @@ function createPrivately(file: string): void {
 }
 
 /**
- * Opens the lock file, and empties it first if it is damaged. It holds nothing but the owner's
- * name, and a process that has locked it keeps its lock.
+ * Opens the lock file, and truncates it first if it is corrupt. That is safe because the file holds
+ * only the owner record, and truncation does not release another process's lock.
  */
 function openRepaired(file: string, open: () => Database.Database): Database.Database {
   try {
@@ -256,7 +267,7 @@ function openLocked(
   const { exitedOwner = null, sharing = 'no' } = options;
   const database = new Database(file, { fileMustExist: true, timeout: BRIEF_LOCK_MS });
   try {
-    // The content need not survive the process, and a journal would need space on the disk.
+    // The content need not outlive the process, and a rollback journal would need disk space.
     database.pragma('synchronous = OFF');
     database.pragma('journal_mode = MEMORY');
     begin(database, directory, identity);
@@ -273,7 +284,10 @@ function openLocked(
   }
 }
 
-/** True if the named process has the folder, or may have it in another container. */
+/**
+ * True if the recorded owner still has the directory open, or may have it open in another
+ * container.
+ */
 function mayStillOwn(last: Owner, identity: FileIdentity, exitedOwner: Owner | null): boolean {
   if (isOwner(last, identity)) return true;
   return mayBeInOtherContainer(last, identity) && !isSameOwner(last, exitedOwner);
@@ -320,13 +334,13 @@ export function lockedError(directory: string, who: string): RingletError {
   );
 }
 
-// ------------------------------------------------------------------------------------------- looking at it
+// ------------------------------------------------------------------------------- inspecting a lock
 
 /**
- * Takes the lock of a folder that this process does not have open, without writing a name. `null`
- * if it cannot be had.
+ * Locks a directory that this process does not have open, without writing an owner record. Returns
+ * `null` if the lock cannot be taken.
  *
- * @param exitedOwner What `awaitOwnerExit` has found.
+ * @param exitedOwner The result of `awaitOwnerExit`.
  */
 export function tryLock(directory: string, exitedOwner: Owner | null): Lock | null {
   const file = path.join(directory, LOCK_FILE);
@@ -338,15 +352,16 @@ export function tryLock(directory: string, exitedOwner: Owner | null): Lock | nu
   return null;
 }
 
-/** The owner of a data folder. */
+/** The process that has a data directory open. */
 interface DirectoryOwner {
-  /** `null` if the process is in another container. */
+  /** The owner's process ID, or `null` if the process is in another container. */
   readonly pid: number | null;
 }
 
 /**
- * Finds the process that has a folder open; `null` if there is none. Where the system does not show
- * it, the lock is taken for a moment. A process that opens the folder meanwhile waits for that.
+ * Returns the process that has a directory open, or `null` if there is none. If the system cannot
+ * list locks, this briefly takes the lock, and a process that opens the directory concurrently
+ * waits for it.
  */
 export function findOwner(directory: string): DirectoryOwner | null {
   const file = path.join(directory, LOCK_FILE);
@@ -357,25 +372,26 @@ export function findOwner(directory: string): DirectoryOwner | null {
   if (last !== null && isOwner(last, identity)) return { pid: last.pid };
   const pid = holderOf(identity);
   if (pid !== null) return { pid };
-  // Opening the file would make SQLite roll back to its journal, and nothing may be changed here.
+  // Opening the file would make SQLite apply its rollback journal, and this function must not
+  // change anything.
   if (fs.existsSync(`${file}-journal`)) return null;
   const { lock, isBusy } = tryFile(file);
   lock?.close();
   if (!isBusy) return null;
-  // Windows can confirm neither the name nor a container, so the recorded pid is the best answer.
+  // Windows can verify neither the owner record nor its container, so the recorded pid is the best
+  // guess.
   return { pid: process.platform === 'win32' ? (last?.pid ?? null) : null };
 }
 
 /**
- * Call this if another process has the folder locked.
- *
- * @returns whether that process lets others use the folder; `null` if it has not said so yet
+ * Returns whether the process that has locked a directory shares it, or `null` if that process has
+ * not recorded its choice yet. Call this only if the directory is locked.
  */
 export function findSharing(directory: string): Sharing | null {
   const file = path.join(directory, LOCK_FILE);
   try {
     const identity = fs.statSync(file, { bigint: true });
-    // Reading the file would end a lock of this process.
+    // Reading and closing the file would release the lock that this process holds on it.
     if (hasOpen(process.pid, identity) === true) return 'no';
     return readOwnerFromBytes(fs.readFileSync(file))?.sharing ?? null;
   } catch {
@@ -384,14 +400,14 @@ export function findSharing(directory: string): Sharing | null {
 }
 
 /**
- * The byte that SQLite locks in a file for a process that is about to write. It lies far behind the
- * content.
+ * The offset of the byte that SQLite locks for a process that is about to write (its RESERVED
+ * lock). The offset is far beyond the end of the file.
  */
 const RESERVED_BYTE = 0x4000_0001;
 
 /**
- * Finds the holder of the lock in the system's list of locks; `null` if it is not there, or if
- * there is no such list.
+ * Returns the pid of the lock's holder according to `/proc/locks`, or `null` if the lock is not
+ * listed or the system has no such list.
  */
 function holderOf(identity: FileIdentity): number | null {
   try {
@@ -402,14 +418,20 @@ function holderOf(identity: FileIdentity): number | null {
   }
 }
 
-/** The processes in the system's list that have locked a file with this inode number. @throws if there is no list */
+/**
+ * Returns the pids that hold a lock on a file with this inode number. @throws if `/proc/locks`
+ * cannot be read
+ */
 function lockersOf({ ino }: FileIdentity): number[] {
   const pattern = new RegExp(` WRITE (\\d+) \\S+:${ino} ${RESERVED_BYTE} `, 'g');
   const locks = fs.readFileSync('/proc/locks', 'utf8');
   return [...locks.matchAll(pattern)].map((match) => Number(match[1]));
 }
 
-/** All versions of the package share this set of strings under this name, so neither may change. */
+/**
+ * The global key of the registry of open directories. All versions of the package share that set of
+ * strings, so neither the key nor the format may change.
+ */
 const registryName = Symbol.for('ringlet.openDirectories');
 
 function registry(): Set<string> {
@@ -419,19 +441,17 @@ function registry(): Set<string> {
 }
 
 /**
- * Lists the folders that are open in this thread, across all copies of this package that are loaded
- * in it. Each copy may bring its own SQLite. File locks do not help here, because they keep out
- * other processes only.
+ * Registers a directory as open in this thread. The registry is shared by all loaded instances of
+ * this package, each of which may have its own SQLite. File locks cannot do this job, because they
+ * exclude only other processes.
  *
- * Records that a folder is open.
- *
- * @param directory Its real path.
- * @returns a function that removes the record; `null` if the folder is open already
+ * @param directory The real path of the directory.
+ * @returns a function that removes the registration, or `null` if the directory is already open
  */
 export function registerOpen(directory: string): (() => void) | null {
   const { dev, ino } = fs.statSync(directory, { bigint: true });
-  // A folder that is mounted more than once has several real paths, so its device and inode are
-  // recorded too.
+  // A directory that is mounted more than once has several real paths, so its device and inode are
+  // registered too.
   const names = [directory, `${dev} ${ino}`];
   const open = registry();
   if (names.some((name) => open.has(name))) return null;

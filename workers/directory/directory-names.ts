@@ -1,8 +1,8 @@
 /**
- * Names and paths of the files in a data folder.
+ * The names and paths of the files in a data directory, and the validation of directory paths.
  *
- * Invariant: no file name is made of a user's key, and no file in the folder is reached through a
- * link.
+ * Invariant: no file name is derived from a user's key, and no file in the directory is accessed
+ * through a link.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -22,20 +22,20 @@ export const CLUSTER_FILE = 'cluster.json';
  */
 export const UNFINISHED_FILE = '_unfinished.db';
 
-/** The file in each data folder that is locked while the folder is open. */
+/** The file in each data directory that is locked while the directory is open. */
 export const LOCK_FILE = 'ringlet.lock';
 
 /**
- * The folder of the high-water marks. They are kept apart from the stores. If somebody restores an
- * older copy of a node's files, the newer mark stays, and shows that the copy is old.
+ * The subdirectory of the high-water marks, which are kept apart from the stores. If an older copy
+ * of a node's files is restored, the newer mark remains and reveals the rollback.
  */
 export const MARKS_DIRECTORY = 'marks';
 
 /**
- * Checks a name, creates the directory if it is missing, and returns its real path.
+ * Validates a path, creates the directory if it is missing, and returns its real path.
  *
- * @param model Another directory of the same cluster. If this process is root, the new directories
- * get its owner. Without it they belong to this process.
+ * @param model Another directory of the same cluster. If this process runs as root, new directories
+ * get the owner of `model`. By default they belong to the user of this process.
  */
 export function prepareDirectory(name: string, model?: string): string {
   checkName(name);
@@ -45,9 +45,10 @@ export function prepareDirectory(name: string, model?: string): string {
 }
 
 /**
- * The real path of an existing folder. The name may lead to it through links.
+ * Checks that a directory exists and is accessible, and returns its real path. The name may contain
+ * links.
  *
- * @param access What the process must be allowed to do in it, as `fs.access` takes it.
+ * @param access The required permissions, as a mode for `fs.access`.
  * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
  */
 export function checkDirectory(name: string, access: number): string {
@@ -67,8 +68,8 @@ export function checkDirectory(name: string, access: number): string {
 }
 
 /**
- * Creates a folder with its parents. `mkdirSync` with `recursive` is no alternative: it never
- * returns where the system denies a folder's parent, as in /proc.
+ * Creates a directory and its parents. `mkdirSync` with `recursive` cannot be used, because it
+ * never returns if the system refuses to create a parent, as in /proc.
  */
 function createDirectories(directory: string, model?: string): void {
   if (fs.lstatSync(directory, { throwIfNoEntry: false }) !== undefined) return;
@@ -78,13 +79,16 @@ function createDirectories(directory: string, model?: string): void {
     if (model === undefined) fs.mkdirSync(directory, { mode: 0o700 });
     else createPrivateDirectory(directory, model);
   } catch (error) {
-    // Processes that share a new folder start together, and another one was first.
+    // Another process that shares the new directory may have created it concurrently.
     if (codeOf(error) !== 'EEXIST') throw error;
   }
   syncDirectory(parent);
 }
 
-/** @throws {RingletError} RINGLET_DATADIR_NAME */
+/**
+ * Rejects a string that is not a valid path for a data directory. @throws {RingletError}
+ * RINGLET_DATADIR_NAME
+ */
 export function checkName(name: string): void {
   const found = findNameProblem(name);
   if (found !== null) throw directoryError('RINGLET_DATADIR_NAME', name, ...found);
@@ -110,17 +114,22 @@ function findNameProblem(name: string): [reason: string, advice: string] | null 
   return findRemoteProblem(name);
 }
 
-/** @throws {RingletError} RINGLET_DATADIR_LINK */
+/**
+ * Rejects a `cluster.json` or lock file that is a link. @throws {RingletError} RINGLET_DATADIR_LINK
+ */
 export function checkClusterLinks(directory: string): void {
   checkLinks(directory, [CLUSTER_FILE, LOCK_FILE, `${LOCK_FILE}-journal`]);
 }
 
-/** @throws {RingletError} RINGLET_DATADIR_LINK */
+/** Rejects node files that are links. @throws {RingletError} RINGLET_DATADIR_LINK */
 export function checkNodeLinks(directory: string, nodeIds: readonly string[]): void {
   checkLinks(directory, nodeIds.flatMap(storeFiles));
 }
 
-/** Refuses links. Through a link two clusters, or two nodes, could write to the same file. */
+/**
+ * Rejects symbolic and hard links, through which two clusters or two nodes could write to the same
+ * file.
+ */
 function checkLinks(directory: string, names: readonly string[]): void {
   for (const name of names) {
     const file = path.join(directory, name);
@@ -145,25 +154,28 @@ function checkLinks(directory: string, names: readonly string[]): void {
   }
 }
 
-/** The names of all files that a node may have in the folder. */
+/** Returns the names of all files that a node may have, relative to its directory. */
 export function storeFiles(nodeId: string): string[] {
   const ends = ['', ...companionSuffixes, '.new'];
   return [...ends.map((end) => `${nodeId}.db${end}`), markFile(nodeId)];
 }
 
-/** The path of a node's store file. @throws {RingletError} RINGLET_NODE_ID */
+/** Returns the path of a node's store file. @throws {RingletError} RINGLET_NODE_ID */
 export function storePathIn(directory: string, nodeId: string): string {
   checkNodeId(nodeId);
   return path.join(directory, `${nodeId}.db`);
 }
 
-/** The path of a node's high-water mark. @throws {RingletError} RINGLET_NODE_ID */
+/** Returns the path of a node's high-water mark. @throws {RingletError} RINGLET_NODE_ID */
 export function markPathIn(directory: string, nodeId: string): string {
   checkNodeId(nodeId);
   return path.join(directory, markFile(nodeId));
 }
 
-/** The paths of a node's store file and of its mark. @throws {RingletError} RINGLET_NODE_ID */
+/**
+ * Returns the paths of a node's store file and high-water mark. @throws {RingletError}
+ * RINGLET_NODE_ID
+ */
 export function storeFilesIn(directory: string, nodeId: string): StoreFiles {
   return { storePath: storePathIn(directory, nodeId), markPath: markPathIn(directory, nodeId) };
 }
@@ -173,7 +185,7 @@ function markFile(nodeId: string): string {
 }
 
 /**
- * Creates the folder of the high-water marks if it is missing.
+ * Creates the subdirectory of the high-water marks if it is missing.
  *
  * @throws {RingletError} RINGLET_DATADIR_LINK
  */
@@ -193,7 +205,10 @@ export function createMarksDirectory(directory: string): void {
   }
 }
 
-/** Makes durable which files there are. */
+/**
+ * Fsyncs a data directory and its `marks` subdirectory, so that created, renamed and deleted files
+ * are durable.
+ */
 export function syncDirectoryEntries(directory: string): void {
   syncDirectory(path.join(directory, MARKS_DIRECTORY));
   syncDirectory(directory);

@@ -13,13 +13,13 @@ import { CLUSTER_FILE } from './directory-names.ts';
 export const HANGING: FolderTrouble = { status: 'hanging', detail: 'the disk is not responding' };
 
 /**
- * A disk hangs if it has not responded after this many pauses. They are counted, because one long
- * timeout would also expire while the process was busy or suspended.
+ * A disk counts as hanging if it has not responded after this many intervals. Intervals are counted
+ * because a single long timeout would also expire while the process is busy or suspended.
  */
 const HANGING_COUNT = 5;
 const HANGING_INTERVAL_MS = 1000;
 
-/** No directory has an entry with this name. */
+/** A name that no directory contains. The write probe tries to remove it. */
 const ABSENT_NAME = '.ringlet-absent';
 
 /** The probes in flight, by the absolute paths of their directories. */
@@ -47,7 +47,10 @@ export function untilReadable(directory: string): Promise<void> {
   );
 }
 
-/** Probes a directory. If the read times out, {@link hangsOnReads} is true until it returns. */
+/**
+ * Probes a directory with a read. If the probe times out, {@link hangsOnReads} is true until the
+ * read returns.
+ */
 export async function probeReads(directory: string): Promise<void> {
   if (unreadable.has(directory)) return;
   const read = untilReadable(directory);
@@ -71,8 +74,9 @@ function probe(
 }
 
 /**
- * @param work Waits for a disk, and never rejects.
- * @returns `true` if it takes too long
+ * Resolves to `true` if a disk operation takes so long that the disk counts as hanging.
+ *
+ * @param work The pending operation. It must never reject.
  */
 export function isHanging(work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {

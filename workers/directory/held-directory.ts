@@ -1,15 +1,16 @@
 /**
- * Opens and locks a folder: a named one, or a temporary one that is removed when it is closed. A
- * process that is killed cannot remove its temporary folder. So that has a label with the process
- * that made it, which tells other processes that they may do so.
+ * Opens and locks a directory, which is either named by the user or temporary. A temporary
+ * directory is removed when it is closed. A killed process cannot do that, so each temporary
+ * directory has a label file that identifies its creator. Other processes remove the directory once
+ * the creator has exited.
  *
  * Invariants:
- * 1. A folder has the label exactly while it may be removed. One that was opened by its name has
- *    none, whoever created it.
- * 2. An abandoned folder is removed only while this process holds its lock. So no process has it
- *    open, in whatever container, and one that opens it as soon as it is free keeps what it writes.
- * 3. Its label is removed last. If this process ends before that, another one can complete the
- *    removal.
+ * 1. A directory has the label exactly while it may be removed. A directory that was opened by name
+ *    has no label, whoever created it.
+ * 2. An abandoned directory is removed only while this process holds its lock. Therefore no process
+ *    in any container has it open, and a process that opens it right afterward keeps what it
+ *    writes.
+ * 3. The label is removed last, so another process can complete an interrupted removal.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -22,24 +23,32 @@ import { checkClusterLinks, LOCK_FILE, prepareDirectory } from './directory-name
 import { awaitOwnerExit } from './owner-exit.ts';
 import { removeSocket } from './socket-path.ts';
 
-/** The prefix of the names of temporary folders. */
+/** The prefix of the names of temporary directories. */
 export const TEMPORARY_PREFIX = 'ringlet-';
 
-/** Systems delete temporary files that nobody has used for some days. */
+/**
+ * The interval at which temporary files are touched, because systems delete those that are unused
+ * for some days.
+ */
 const TOUCH_MS = 3_600_000;
 
-/** The file that is the label. */
+/**
+ * The label file, which marks a directory as temporary and identifies the process that created it.
+ */
 export const LABEL_FILE = 'ringlet.temporary';
 
-/** Abandoned folders that one call removes at most, so that it does not keep the disk busy for long. */
+/**
+ * The maximum number of abandoned directories that one call removes, which limits the load on the
+ * disk.
+ */
 const REMOVED_COUNT_MAX = 10;
 
-/** The names that `mkdtemp` makes of the prefix. */
+/** Matches the names that `mkdtemp` generates from the prefix. */
 const TEMPORARY_NAME = new RegExp(`^${TEMPORARY_PREFIX}[A-Za-z0-9]{6}$`);
 
 /**
- * Creates a temporary folder for any files. If this process is killed, another one removes the
- * folder.
+ * Creates and locks a temporary directory for arbitrary files. If this process is killed, another
+ * process removes the directory later.
  *
  * @throws {RingletError} RINGLET_DATADIR
  */
@@ -49,11 +58,11 @@ export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
   const endTouching = touchPeriodically(directory);
   const close = () => {
     endTouching();
-    // Without the label no other process starts to remove the folder at the same time.
+    // Removing the label first keeps other processes from removing the directory concurrently.
     try {
       removeLabel(directory);
     } catch {
-      // The lock must be released anyway.
+      // The lock must be released even if the label cannot be removed.
     }
     lock.close();
     removeTemporaryDirectory(directory);
@@ -62,7 +71,10 @@ export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
   return withLabel({ path: directory, lost: lock.lost, stopSharing, close }, labelTemporary);
 }
 
-/** @returns a function that ends it */
+/**
+ * Touches the files in a directory at regular intervals, and returns a function that stops the
+ * timer.
+ */
 function touchPeriodically(directory: string): () => void {
   const touch = () => {
     touchFiles(directory);
@@ -72,29 +84,33 @@ function touchPeriodically(directory: string): () => void {
   return () => clearTimeout(timer);
 }
 
-/** Marks all files in a folder as used just now. */
+/** Sets the access and modification times of all files in a directory to the current time. */
 export function touchFiles(directory: string): void {
   const now = hostTime.wallMs / 1000;
   try {
     const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' });
     for (const name of ['', ...names]) fs.utimesSync(path.join(directory, name), now, now);
   } catch {
-    // A file has gone meanwhile. The next time comes soon enough.
+    // A file was deleted concurrently. The remaining files are touched in the next round.
   }
 }
 
-/** Opens a folder by its name. If it was a temporary one, it is no longer. */
+/** Opens and locks a directory by name. If the directory was temporary, it becomes permanent. */
 export function holdDirectory(name: string, options: LockOptions): HeldDirectory {
   const directory = prepareDirectory(name);
   checkClusterLinks(directory);
   return withLabel(lockDirectory(directory, options), () => {
     removeLabel(directory);
-    // One that a killed process has left would say that this one has gone too.
+    // A stale socket of a killed process would refuse connections, which suggests that this owner
+    // has exited too.
     removeSocket(directory);
   });
 }
 
-/** Changes the label of a folder, and closes the folder if that fails. */
+/**
+ * Adds or removes the label of a directory through `change`, and closes the directory if that
+ * fails.
+ */
 function withLabel(held: HeldDirectory, change: (directory: string) => void): HeldDirectory {
   try {
     attempt(held.path, () => change(held.path));
@@ -106,8 +122,8 @@ function withLabel(held: HeldDirectory, change: (directory: string) => void): He
 }
 
 /**
- * The temporary folders of this process. Each is removed when its cluster is closed, or when the
- * process exits before that.
+ * The temporary directories of this process. Each is removed when it is closed, or else when the
+ * process exits.
  */
 const temporaryDirectories = new Set<string>();
 
@@ -131,31 +147,37 @@ function removeTemporaryDirectory(directory: string): void {
   if (temporaryDirectories.size === 0) process.off('exit', removeTemporaryDirectories);
 }
 
-/** Removal may fail, because threads may still be writing to the folder. */
+/**
+ * Removes all temporary directories at exit. That may fail, because threads may still be writing to
+ * them.
+ */
 function removeTemporaryDirectories(): void {
   for (const directory of temporaryDirectories) {
     try {
       fs.rmSync(directory, { recursive: true, force: true, maxRetries: 3, retryDelay: 10 });
     } catch {
-      // The folder stays. Another process removes it later, or the system does.
+      // The directory remains until another process or the operating system removes it.
     }
   }
 }
 
-/** Labels a folder. The caller must hold its lock, as for every change in a data folder. */
+/**
+ * Marks a directory as temporary. The caller must hold its lock, as for every change in a data
+ * directory.
+ */
 export function labelTemporary(directory: string): void {
   const text = `${path.basename(directory)} ${describeProcess(process.pid)}`;
   fs.writeFileSync(path.join(directory, LABEL_FILE), text, { mode: 0o600, flag: 'wx' });
 }
 
-/** Removes the label, so that no other process removes the folder. */
+/** Removes the label, so that no other process removes the directory. */
 function removeLabel(directory: string): void {
   fs.rmSync(path.join(directory, LABEL_FILE), { force: true });
 }
 
 /**
- * True if a folder has a label, and the process that made it does not seem to run. A process in
- * another container cannot be seen, so only the folder's lock is certain.
+ * True if a directory has a label whose creator does not appear to be running. A process in another
+ * container is invisible, so only the directory's lock gives certainty.
  */
 function seemsAbandoned(directory: string): boolean {
   let text: string;
@@ -165,14 +187,15 @@ function seemsAbandoned(directory: string): boolean {
     return false;
   }
   const [name, pid, ...rest] = text.split(' ');
-  // A copy of a temporary folder has the label too, but under another name. It must not be removed.
+  // A copy of a temporary directory also has the label, but a different name. It must not be
+  // removed.
   if (name !== path.basename(directory) || !/^[1-9]\d*$/.test(pid ?? '')) return false;
   return describeProcess(Number(pid)) !== [pid, ...rest].join(' ');
 }
 
 /**
- * A process by its pid and, where the system tells it, its start time. Pids are reused, in a new
- * container at once. `null` if there is no such process.
+ * Identifies a process by its pid and, if available, its start time. The pid alone is not enough,
+ * because a new container reuses pids immediately. Returns `null` if there is no such process.
  */
 function describeProcess(pid: number): string | null {
   if (!isRunning(pid)) return null;
@@ -181,8 +204,8 @@ function describeProcess(pid: number): string | null {
 }
 
 /**
- * Removes a few abandoned folders, if there are any. It never fails: a folder that cannot be
- * removed stays.
+ * Removes a limited number of abandoned temporary directories. It never fails, and skips any
+ * directory that cannot be removed.
  */
 export async function removeAbandonedDirectories(parent = os.tmpdir()): Promise<void> {
   const names = await fs.promises.readdir(parent).catch(() => []);
@@ -198,13 +221,14 @@ export async function removeAbandonedDirectories(parent = os.tmpdir()): Promise<
 async function removeIfAbandoned(directory: string): Promise<boolean> {
   if (!isOwnDirectory(directory) || !seemsAbandoned(directory)) return false;
   const lockFile = path.join(directory, LOCK_FILE);
-  // Windows does not remove a file that is open, so there the lock file has to go after the lock.
+  // Windows cannot delete an open file, so there the lock file is deleted after the lock is
+  // released.
   const isWindows = process.platform === 'win32';
   const lock = tryLock(directory, await awaitOwnerExit(directory, true));
   if (lock === null) return false;
   try {
-    // A process may have opened the folder by its name and closed it again, which removes the
-    // label.
+    // In the meantime, a process may have opened the directory by name and closed it, which removes
+    // the label.
     if (!seemsAbandoned(directory)) return false;
     for (const name of await fs.promises.readdir(directory)) {
       if (name === LOCK_FILE || name === LABEL_FILE) continue;
@@ -215,14 +239,17 @@ async function removeIfAbandoned(directory: string): Promise<boolean> {
   } finally {
     lock.close();
   }
-  // Without the lock, a process may have opened the folder by its name and made a new lock file.
-  // `rmdir` removes only an empty folder.
+  // Now that the lock is released, a process may have opened the directory by name and created a
+  // new lock file. That is safe, because `rmdir` removes only an empty directory.
   if (isWindows) fs.rmSync(lockFile);
   fs.rmdirSync(directory);
   return true;
 }
 
-/** In a folder that all users share, another user may have made a link that leads elsewhere. */
+/**
+ * True for a real directory of this user. In a shared temporary directory, another user could have
+ * planted a link.
+ */
 function isOwnDirectory(directory: string): boolean {
   const status = fs.lstatSync(directory);
   const userId = process.getuid?.();

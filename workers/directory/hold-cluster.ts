@@ -1,9 +1,10 @@
 /**
- * Finds and locks the folders of a cluster, or makes those of a new one.
+ * Finds and locks the data directories of an existing cluster, or creates those of a new cluster.
  *
  * Invariants:
- * 1. Nothing is made or written before all folders have been looked into.
- * 2. A missing folder of a cluster that has been open is not made: its disk may not be mounted.
+ * 1. Nothing is created or written before all directories have been examined.
+ * 2. A missing directory of a previously opened cluster is not recreated, because its disk may be
+ *    unmounted.
  */
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
@@ -31,15 +32,18 @@ import { troubleBy } from './node-directory.ts';
 import type { Owner } from './owner.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
-/** The owners that have gone, by the paths of their folders. A folder whose disk hangs is not locked. */
+/**
+ * The previous owner that has exited, for each directory path. A directory whose disk hangs is not
+ * locked.
+ */
 type ExitedOwners = ReadonlyMap<string, Owner | null | 'hanging'>;
 
 export interface HoldOptions extends LockOptions {
-  /** The result of {@link awaitOwnerExits}, in the place of `exitedOwner`. */
+  /** The result of {@link awaitOwnerExits}. It takes precedence over `exitedOwner`. */
   readonly exitedOwners?: ExitedOwners;
 }
 
-/** `awaitOwnerExit` for all folders of a cluster. */
+/** Runs `awaitOwnerExit` for all directories of a cluster, and detects those whose disks hang. */
 export async function awaitOwnerExits(name: string, options: ShapeOptions): Promise<ExitedOwners> {
   const given = givenDirectories(name, options).map((directory) => path.resolve(directory));
   await probeCluster(given);
@@ -53,7 +57,10 @@ export async function awaitOwnerExits(name: string, options: ShapeOptions): Prom
   return new Map(await Promise.all(waits));
 }
 
-/** @returns `null` also after an error, which the search under the lock reports */
+/**
+ * Like `searchCluster`, but returns `null` after an error. The later search under the lock reports
+ * that error.
+ */
 export function searchQuietly(names: readonly string[]): FoundCluster | null {
   try {
     return searchCluster(names);
@@ -63,8 +70,10 @@ export function searchQuietly(names: readonly string[]): FoundCluster | null {
 }
 
 /**
- * @param name `null` stands for a new temporary folder.
- * @throws {RingletError} as `openDataDirectory`; nothing is left locked then
+ * Locks all available directories of a cluster, and creates the cluster if there is none.
+ *
+ * @param name The path of a data directory, or `null` for a new temporary directory.
+ * @throws {RingletError} as `openDataDirectory`, after releasing all locks
  */
 export function holdCluster(
   name: string | null,
@@ -79,7 +88,8 @@ export function holdCluster(
       ({ folder: directory }) => directory !== undefined,
     );
     const isSeveral = hasNodeDirectories || (searchQuietly(given)?.folders.length ?? 0) > 0;
-    // A folder that has to be there is not created in the place of one that has gone.
+    // If the cluster must already exist, the search runs before locking, which would recreate a
+    // missing directory.
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
       name !== null && (isSeveral || isExpected) ? findMatchingCluster(name, options) : null;
@@ -106,7 +116,7 @@ function holdSeveral(
   options: ShapeOptions,
   locks: Locks,
 ): HeldCluster {
-  // The process that founded the cluster died before it had made all folders.
+  // A directory was never created if the process that created the cluster died before finishing.
   const isNotCreated = ({ path, mountPoint, trouble }: FoundDirectory) =>
     seen.cluster.revision === 0 &&
     trouble?.status === 'missing' &&
@@ -136,7 +146,8 @@ function holdSeveral(
 
 function createSeveral(name: string, options: ShapeOptions, locks: Locks): HeldCluster {
   const placed = options.shape.nodes.map((node) => ({ ...node, folder: node.folder ?? name }));
-  // `dataDir` gets a `cluster.json` even if it has no nodes, so that the cluster opens by it.
+  // A placeholder node gives `dataDir` a `cluster.json` even if it has no nodes, so that the
+  // cluster can be opened through it.
   const layout = withNodes([], [...placed, { id: '', weight: 0, rack: null, folder: name }]);
   const entries = layout.map(({ trouble: _, nodes, ...entry }) => ({
     ...entry,
@@ -166,7 +177,9 @@ function changedError(name: string): Error {
   );
 }
 
-/** The locks that were taken so far. */
+/**
+ * Tracks the directory locks that were taken so far, so that all can be released after an error.
+ */
 class Locks {
   private readonly options: HoldOptions;
   private readonly held: HeldDirectory[] = [];
@@ -188,7 +201,11 @@ class Locks {
     return this.held.at(-1)!;
   }
 
-  /** @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR_LINK */
+  /**
+   * Locks a directory, or returns the problem with its disk.
+   *
+   * @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR_LINK
+   */
   tryToTake(name: string): HeldDirectory | FolderTrouble {
     if (this.options.exitedOwners?.get(name) === 'hanging') return HANGING;
     try {

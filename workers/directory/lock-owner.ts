@@ -1,6 +1,6 @@
 /**
- * The name of the process that has a data folder locked, or had it last. It is in the lock file, and counts as long as
- * that very process runs and has the file open.
+ * The owner record in a lock file, which identifies the process that holds the lock or held it
+ * last. The record is valid as long as that same process is running and has the file open.
  */
 import Database from 'better-sqlite3';
 import { isWriteRefused, sqliteCodeOf } from '../store/store-errors.ts';
@@ -9,16 +9,22 @@ import { containerName, type FileIdentity, hasOpen, startOf } from '../system/pr
 import { sha256 } from '../system/sha256.ts';
 import type { Owner, Sharing } from './owner.ts';
 
-/** By the numbers that the file has for them. */
+/** The sharing modes, indexed by the number that the lock file stores for each. */
 const sharings: readonly Sharing[] = ['no', 'yes', 'impossible'];
 
-/** Stands for a part of the name that the system does not provide. No hash is negative. */
+/**
+ * The stored value for a field of the owner record that the system does not provide. No hash is
+ * negative.
+ */
 const UNKNOWN = -1;
 
-/** How long to wait for processes that are reading the owner's name. */
+/** How long a write of the owner record waits for processes that are reading it. */
 const OWNER_READ_MS = 1000;
 
-/** Writes this process's name and commits. On a full disk the name may be missing. */
+/**
+ * Writes the owner record of this process and commits. On a full disk, the record may be left
+ * unwritten.
+ */
 export function writeOwner(
   database: Database.Database,
   identity: FileIdentity,
@@ -26,8 +32,8 @@ export function writeOwner(
 ): void {
   try {
     database.pragma(`busy_timeout = ${OWNER_READ_MS}`);
-    // Each part of the name has a row of its own, because earlier versions could not write to a
-    // table with more columns.
+    // Each field has its own row, because earlier releases could not write to a table with more
+    // columns.
     database.exec('CREATE TABLE IF NOT EXISTS owner (pid INTEGER NOT NULL) STRICT');
     database.exec('DELETE FROM owner');
     const insert = database.prepare('INSERT INTO owner VALUES (?)');
@@ -49,17 +55,17 @@ function partsOf(identity: FileIdentity, sharing: Sharing): number[] {
   return [process.pid, ...details, sharings.indexOf(sharing)];
 }
 
-/** Removes the name, and ends the transaction that is the lock. */
+/** Deletes the owner record and commits, which releases the lock. */
 export function removeOwner(database: Database.Database): void {
   try {
     database.exec('DELETE FROM owner');
     database.exec('COMMIT');
   } catch {
-    // It does no harm if the name stays: it counts only while its process has the file open.
+    // A stale record is harmless, because it is valid only while its process has the file open.
   }
 }
 
-/** `null` if there is no name, or while one is being written. */
+/** Reads the owner record. Returns `null` if there is none, or while it is being written. */
 export function readOwner(database: Database.Database): Owner | null {
   try {
     const rows = database.prepare<[], number>('SELECT pid FROM owner ORDER BY rowid').pluck().all();
@@ -75,7 +81,7 @@ export function readOwner(database: Database.Database): Owner | null {
   }
 }
 
-/** Reads the owner's name from a copy of the lock file. */
+/** Reads the owner record from the bytes of a lock file. */
 export function readOwnerFromBytes(file: Buffer): Owner | null {
   if (file.length === 0) return null;
   const database = new Database(file, { readonly: true });
@@ -86,7 +92,10 @@ export function readOwnerFromBytes(file: Buffer): Owner | null {
   }
 }
 
-/** Takes the system's lock on the file if it is free, without waiting and without writing a name. */
+/**
+ * Takes the operating system lock on the file if it is free, without waiting or writing an owner
+ * record.
+ */
 export function tryFile(file: string): { lock: Database.Database | null; isBusy: boolean } {
   let database: Database.Database | null = null;
   try {
@@ -99,31 +108,34 @@ export function tryFile(file: string): { lock: Database.Database | null; isBusy:
   }
 }
 
-/** True if the named process is running, is the one that wrote its name, and has the file open. */
+/** True if the process that wrote this owner record is still running and has the lock file open. */
 export function isOwner({ pid, fingerprint }: Owner, identity: FileIdentity): boolean {
-  // This process has checked before that it does not have the file open. In a container it may have
-  // the same pid as the last owner.
+  // The caller has already checked that this process does not have the file open. In a container,
+  // this process may have the same pid as the last owner.
   if (pid === process.pid) return false;
   if (fingerprint !== null && fingerprint !== fingerprintOf(pid, identity)) return false;
   return hasOpen(pid, identity) ?? fingerprint !== null;
 }
 
 /**
- * Distinguishes a process from others with the same pid: from another time, another boot of the
- * machine, or another container. It also distinguishes the lock file from copies of it. `null`
- * where the system does not tell when a process started.
+ * Returns a hash that distinguishes a process from others with the same pid at another time, in
+ * another boot or in another container. It also distinguishes the lock file from its copies.
+ * Returns `null` if the system does not report the start times of processes.
  */
 function fingerprintOf(pid: number, { dev, ino }: FileIdentity): number | null {
   const start = startOf(pid);
   return start === null ? null : hashOf(start, systemBootId(), containerName(), dev, ino);
 }
 
-/** The container of this process, in this boot of the machine. */
+/**
+ * Returns a hash that identifies the container of this process within the current boot of the
+ * machine.
+ */
 function containerOf(): number {
   return hashOf(systemBootId(), containerName());
 }
 
-/** Tells a lock file from its copies. */
+/** Returns a hash that distinguishes a lock file from its copies. */
 function fileHashOf({ dev, ino }: FileIdentity): number {
   return hashOf(dev, ino);
 }
@@ -133,8 +145,8 @@ function hashOf(...parts: readonly unknown[]): number {
 }
 
 /**
- * True if the named process may run in another container, or on another machine, where nobody sees it from here. One
- * of this container would be seen.
+ * True if the recorded owner may be running in another container or on another machine, where this
+ * process cannot see it.
  */
 export function mayBeInOtherContainer(owner: Owner, identity: FileIdentity): boolean {
   const { container, file } = owner;
@@ -145,7 +157,7 @@ export function isSameOwner(one: Owner, other: Owner | null): boolean {
   return one.pid === other?.pid && one.fingerprint === other.fingerprint;
 }
 
-/** True if the name is that of this process. */
+/** True if the owner record identifies this process. */
 export function isThisProcess(owner: Owner, identity: FileIdentity): boolean {
   return owner.pid === process.pid && owner.fingerprint === fingerprintOf(process.pid, identity);
 }

@@ -1,13 +1,16 @@
 /**
- * One of several folders of an open cluster: its lock, its `cluster.json`, and whether it can be used.
- * Its disk may go and come back at any time.
+ * One of several data directories of an open cluster. This class holds the directory's lock,
+ * updates its `cluster.json` and tracks its health. The disk may disappear and return at any time:
+ * an update releases the lock of an unusable directory, and retakes it when the directory is back.
  *
  * Invariants:
- * 1. Nothing is written to a path at which the folder is not: a disk that was unmounted leaves one.
- * 2. The lock is given up only after the folder's nodes have stopped.
- * 3. The program's thread writes to the folder only after its disk has just answered.
- * 4. A folder occupies one thread of Node.js's pool at most to find out whether its disk hangs, however
- *    often it is asked about. The program's thread never waits for that.
+ * 1. Nothing is written to the path unless the directory is still there. An unmounted disk leaves
+ *    an empty mount point behind.
+ * 2. The lock is released only after the directory's nodes have stopped.
+ * 3. The application's thread writes to the directory only right after its disk has responded to a
+ *    probe.
+ * 4. Probing a hanging disk occupies at most one thread of the Node.js pool for each directory,
+ *    however often it is checked. The application's thread never blocks on a probe.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -29,33 +32,39 @@ import { HANGING, isHanging, untilReadable, untilResponsive } from './disk-probe
 import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
-/** A disk with less room counts as full: a node's log grows by as much. */
+/**
+ * A disk with less free space counts as full, because a node's write-ahead log grows in steps of
+ * this size.
+ */
 const FREE_BYTES_MIN = 1024 * 1024;
 
-/** The cluster that a folder belongs to. */
+/** The state and callbacks that a directory needs from its cluster. */
 export interface DirectoryContext {
   readonly cluster: ClusterFile;
   readonly lockOptions: LockOptions;
-  /** The ids of folders for which `hasDiverged` held when they were locked. */
+  /** The IDs of the directories for which `hasDiverged` was true when they were locked. */
   readonly diverged: Set<string>;
-  /** Called when the trouble of a folder has changed. Resolves when nodes that cannot stay have stopped. */
+  /**
+   * Called when a directory's status has changed. Resolves when the nodes that can no longer run
+   * there have stopped.
+   */
   onTrouble(directory: NodeDirectory): Promise<void>;
-  /** Called if another process has taken a folder. */
+  /** Called if another process has taken over a directory's lock. */
   onLost(): void;
 }
 
 export class NodeDirectory {
   readonly id: string;
   trouble: FolderTrouble | null;
-  /** The revision of `cluster.json` that is durable here; -1 if that is not known. */
+  /** The revision of `cluster.json` that is durable in this directory, or -1 if it is unknown. */
   savedRevision = -1;
   /** The devices that stored the directory when it was last locked. */
   devices: readonly string[] = [];
   private readonly owner: DirectoryContext;
   private held: HeldDirectory | null = null;
-  /** The folder as it was when it was locked last. */
+  /** The directory's device and inode when it was last locked. */
   private identity: fs.Stats | null = null;
-  /** The inode of the `cluster.json` that was written last. */
+  /** The inode of the `cluster.json` that this process wrote last. */
   private fileId: number | null = null;
   private updating: Promise<void> | null = null;
   private isClosed = false;
@@ -75,12 +84,12 @@ export class NodeDirectory {
     return this.entry.nodes;
   }
 
-  /** The real path while the folder is locked. */
+  /** The directory's real path while it is locked, and otherwise its recorded path. */
   get path(): string {
     return this.held?.path ?? this.entry.path;
   }
 
-  /** True if nodes may run in it. On a full disk they still serve reads. */
+  /** True if nodes may run in this directory. On a full disk they still serve reads. */
   get isUsable(): boolean {
     return this.held !== null && (this.trouble === null || this.trouble.status === 'full');
   }
@@ -95,8 +104,8 @@ export class NodeDirectory {
   }
 
   /**
-   * Looks whether the folder is there, and brings its `cluster.json` up to date. Never rejects, and does
-   * not wait for a disk that hangs.
+   * Checks the directory's health and brings its `cluster.json` up to date. It never rejects, and
+   * stops waiting once the disk counts as hanging.
    */
   update(): Promise<void> {
     this.updating ??= this.untilHanging(this.work());
@@ -104,7 +113,8 @@ export class NodeDirectory {
   }
 
   private async untilHanging(work: Promise<void>): Promise<void> {
-    // A disk that hung when the cluster was opened is not waited for a second time.
+    // If the disk is already known to hang, as after opening the cluster, the timeout is not
+    // awaited again.
     if (this.trouble === HANGING || (await isHanging(work))) void this.setTrouble(HANGING);
   }
 
@@ -125,7 +135,8 @@ export class NodeDirectory {
       const text = textOfCluster({ ...cluster, folderId: this.id });
       const mayContinue = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
       const name = path.join(this.path, CLUSTER_FILE);
-      // The folder may be a mount point, which stays if the disk goes now. That of the marks goes with the disk.
+      // The temporary file goes into `marks`, which disappears with the disk. The directory itself
+      // may be a mount point, which would remain.
       const unfinished = path.join(this.path, MARKS_DIRECTORY, `${CLUSTER_FILE}.new`);
       const written = await publishInBackground({ name, unfinished }, text, mayContinue);
       if (written === null) return MISSING;
@@ -141,11 +152,11 @@ export class NodeDirectory {
       if (codeOf(error) !== 'ENOENT') throw error;
       return null;
     });
-    // If somebody has put another state there, the nodes have to open their files anew.
+    // A different inode means that the files were replaced, so the nodes must reopen them.
     return this.fileId === null || file?.ino === this.fileId ? null : MISSING;
   }
 
-  /** Locks the folder if it is back. */
+  /** Locks the directory if it is available again, and otherwise returns its problem. */
   private async attach(): Promise<FolderTrouble | null> {
     const { entry, owner } = this;
     const identity = await fs.promises.stat(entry.path);
@@ -153,11 +164,13 @@ export class NodeDirectory {
     const examined = examineDirectory(entry.path);
     const trouble = troubleOf(examined, owner.cluster, entry);
     if (trouble !== null) return trouble;
-    // Stores without a `cluster.json` may be anybody's, unless this very folder has held ours.
+    // Stores without a `cluster.json` could belong to any cluster, unless this is the directory
+    // that was locked before.
     if (examined.file === null && !isSameFile(identity, this.identity)) return MISSING;
     await fs.promises.access(entry.path, fs.constants.W_OK);
     const exitedOwner = await awaitOwnerExit(entry.path, true);
-    // The disk may have been unmounted meanwhile, and a folder that is locked is made if it is missing.
+    // The disk may have been unmounted during the wait, and locking would recreate the missing
+    // directory.
     if (this.isClosed || !isSameFile(fs.statSync(entry.path), identity)) return MISSING;
     this.take(holdDirectory(entry.path, { ...owner.lockOptions, exitedOwner }));
     if (examined.file !== null && hasDiverged(examined.file, owner.cluster))
@@ -183,20 +196,24 @@ export class NodeDirectory {
     try {
       held?.close();
     } catch {
-      // The disk is dead, and the lock with it.
+      // The disk has failed, so its lock no longer matters.
     }
   }
 
   close(): void {
     this.isClosed = true;
-    // To give up a lock is a write. The update that waits for the disk does it then.
+    // Releasing the lock is a write, which would block on a hanging disk. The pending update
+    // releases it later.
     if (this.trouble !== HANGING) this.release();
   }
 }
 
 const FULL: FolderTrouble = { status: 'full', detail: 'the disk is full' };
 
-/** False if the file system does not report its size. The nodes then notice a full disk when they write. */
+/**
+ * True if the disk is full. If the file system does not report its size, this is false, and the
+ * nodes detect a full disk when they write.
+ */
 async function isFull(directory: string): Promise<boolean> {
   try {
     const { bavail, bsize, blocks } = await fs.promises.statfs(directory);
@@ -207,7 +224,7 @@ async function isFull(directory: string): Promise<boolean> {
   }
 }
 
-/** The meaning of an error of the file system for a folder. */
+/** Classifies a file system error as a status of the directory. */
 export function troubleBy(error: unknown): FolderTrouble {
   const reason = error instanceof Error && error.cause !== undefined ? error.cause : error;
   if (isWriteRefused(reason)) return FULL;

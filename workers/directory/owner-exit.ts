@@ -1,8 +1,9 @@
 /**
- * Watches for an owner of a data folder that the lock does not show, because it runs in another container, or
- * because somebody has deleted the lock file.
+ * Detects an owner of a data directory that the file lock does not reveal, either because the owner
+ * runs in another container or because the lock file was deleted. The check watches the directory
+ * for signs of activity, and otherwise concludes that the owner has exited.
  *
- * Invariant: nothing in the folder is changed.
+ * Invariant: nothing in the directory is changed.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -15,19 +16,23 @@ import type { Owner } from './owner.ts';
 import { probeSocket } from './socket-path.ts';
 
 /**
- * How long to watch for signs of an owner in another container. It is longer than the owner needs to
- * lock the folder again; a program that is opened after its container was killed waits for so long.
+ * How long to watch for signs of an owner in another container. A live owner needs less time to
+ * renew its lock. An application that starts after its container was killed is delayed by this
+ * long.
  */
 const WATCH_MS = 3 * CHECK_MS;
 const POLL_INTERVAL_MS = 100;
 
 /**
- * Call this before `lockDirectory`. If the last owner of a folder was in another container and has not closed it,
- * this watches for signs that it is still there: it answers at its socket, locks the folder again, or writes to it.
+ * Waits until the last owner of a directory can be assumed to have exited. Call this before
+ * `lockDirectory`. It waits only if that owner ran in another container and did not close the
+ * directory. The owner counts as alive if its socket accepts a connection, it renews the lock, or
+ * it writes to the directory.
  *
- * @param isIdle The process may end meanwhile.
- * @returns the owner, if it has gone; `null` if the lock itself tells who has the folder
- * @throws {RingletError} RINGLET_DATADIR_LOCKED if a process has the folder whose lock file was deleted
+ * @param isIdle True if the wait must not keep the process alive.
+ * @returns the owner that has exited, or `null` if the lock alone decides who owns the directory
+ * @throws {RingletError} RINGLET_DATADIR_LOCKED if the lock file was deleted while a process has
+ * the directory open
  */
 export async function awaitOwnerExit(directory: string, isIdle = false): Promise<Owner | null> {
   const endMs = hostTime.nowMs + WATCH_MS;
@@ -45,24 +50,29 @@ export async function awaitOwnerExit(directory: string, isIdle = false): Promise
 }
 
 /**
- * An owner makes a deleted lock file anew, but only after a while, and not while it is suspended.
+ * Rejects a directory that is in use although its lock file was deleted. The owner recreates the
+ * file, but only after a delay, and not while it is suspended.
  *
  * @throws {RingletError} RINGLET_DATADIR_LOCKED
  */
 async function checkWithoutLock(directory: string): Promise<void> {
   const files = findUnlockedStores(directory);
   if (files === null) return;
-  // A process that has one store open has the folder.
+  // A process that has any store open owns the directory, so checking one store is enough.
   const pid = files[0] === undefined ? null : findOpener(files[0]);
   if (pid !== null) throw lockedError(directory, `process ${pid}`);
   if ((await probeSocket(directory)) === 'accepted')
     throw lockedError(directory, 'another process');
 }
 
-/** @returns the files that only open stores have; `null` if there is a lock file */
+/**
+ * Returns the SQLite WAL files, which only open stores have, or `null` if the directory has a lock
+ * file.
+ */
 function findUnlockedStores(directory: string): FileIdentity[] | null {
   try {
-    // A new lock file is empty until its owner has locked it.
+    // An empty lock file counts as missing, because a new one is empty until its owner has locked
+    // it.
     const lock = fs.statSync(path.join(directory, LOCK_FILE), { throwIfNoEntry: false });
     if (lock !== undefined && lock.size > 0) return null;
     const names = fs.readdirSync(directory).filter((name) => name.endsWith('.db-wal'));
@@ -71,12 +81,14 @@ function findUnlockedStores(directory: string): FileIdentity[] | null {
         fs.statSync(path.join(directory, name), { bigint: true, throwIfNoEntry: false }) ?? [],
     );
   } catch {
-    // There is no folder yet, or the attempt to lock it reports what is wrong.
+    // Either the directory does not exist yet, or the attempt to lock it will report the error.
     return null;
   }
 }
 
-/** @returns the last owner if it may be in another container, and has no lock of the system now */
+/**
+ * Returns the last owner if it may be running in another container and the file is not locked now.
+ */
 function findOwnerInOtherContainer(directory: string): Owner | null {
   const file = path.join(directory, LOCK_FILE);
   try {
@@ -88,12 +100,15 @@ function findOwnerInOtherContainer(directory: string): Owner | null {
     lock?.close();
     return isBusy ? null : owner;
   } catch {
-    // There is no folder yet, or whoever locks it reports what is wrong.
+    // Either the directory does not exist yet, or the attempt to lock it will report the error.
     return null;
   }
 }
 
-/** The sizes and times of the files of nodes, which change with every write. */
+/**
+ * Returns the sizes and modification times of the nodes' files, as a string that changes with every
+ * write.
+ */
 function describeFiles(directory: string): string {
   const names = [directory, path.join(directory, MARKS_DIRECTORY)].flatMap((folder) =>
     fs.existsSync(folder) ? fs.readdirSync(folder).map((name) => path.join(folder, name)) : [],

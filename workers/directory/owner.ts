@@ -1,20 +1,27 @@
-/** The owner of a data folder, as others find it. These types are apart because declarations of the package lead here, and must not name SQLite. */
+/**
+ * The types that describe the owner of a data directory. They have their own file because the
+ * package's type declarations import them, and must not depend on SQLite.
+ */
 
 /** The process that holds the lock, or held it last. */
 export interface Owner {
   readonly pid: number;
   /**
-   * Tells it from later processes with the same number; `null` if the system does not tell it, or if an older Ringlet wrote
-   * the name.
+   * A hash that distinguishes the process from later ones with the same pid. It is `null` if the
+   * system does not report start times, or if an older release wrote the record.
    */
   readonly fingerprint: number | null;
-  /** Its namespace of process numbers, and the lock file as it has it; `null` as the fingerprint, and in the names of earlier releases. */
+  /**
+   * Hashes of the owner's pid namespace (`container`) and of the lock file's identity (`file`).
+   * Both are `null` if there is no fingerprint, and in the records of older releases.
+   */
   readonly container: number | null;
   readonly file: number | null;
   readonly sharing: Sharing;
 }
 
 /**
- * Whether an owner lets other processes use the folder. `impossible`: it would, but they cannot reach it there.
+ * Whether an owner lets other processes share its directory. `impossible` means that it would, but
+ * cannot create a socket there.
  */
 export type Sharing = 'no' | 'yes' | 'impossible';

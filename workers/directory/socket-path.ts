@@ -1,11 +1,13 @@
 /**
- * Where the process that has a data folder listens for others: a socket in that folder, which nobody else can open. On
- * Windows it is a pipe with a name made of the folder's.
+ * The socket on which the owner of a shared data directory listens for client processes. It is a
+ * Unix domain socket in that directory, which only the same user can open. On Windows it is a named
+ * pipe whose name is derived from the directory's path.
  *
- * The socket has a second name in the folder of the marks. People delete the lock and the socket of a program that
- * hangs, and then this name is all that shows to another container that the program is still there.
+ * The socket has a second hard link in the `marks` subdirectory. Users sometimes delete the lock
+ * file and the socket of a hung application. The second link is then the only evidence for another
+ * container that the application is still running.
  *
- * Invariant: a socket that can be reached belongs to a process that has, or had, the folder's lock.
+ * Invariant: a reachable socket belongs to a process that holds, or held, the directory's lock.
  */
 import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';
@@ -19,7 +21,10 @@ import { MARKS_DIRECTORY } from './directory-names.ts';
 export const SOCKET_FILE = 'ringlet.sock';
 const SPARE_FILE = path.join(MARKS_DIRECTORY, SOCKET_FILE);
 
-/** Systems take no longer path for a socket; some have room for 108 bytes, others for 104. */
+/**
+ * The maximum length of a socket path. The system's limit is 108 or 104 bytes, depending on the
+ * platform.
+ */
 const PATH_BYTES_MAX = 100;
 
 type SocketProbeResult = 'accepted' | 'refused' | 'none';
@@ -27,11 +32,11 @@ type SocketProbeResult = 'accepted' | 'refused' | 'none';
 const isWindows = process.platform === 'win32';
 
 /**
- * Call this while the folder is locked.
+ * Makes a server listen on the socket of a directory. Call this while the directory is locked.
  *
- * @param directory Its real path, as everywhere here.
- * @param isWanted Whether the folder is still locked when the server listens.
- * @returns the inode of the socket; `null` if it has none
+ * @param directory The directory's real path, as in all functions of this file.
+ * @param isWanted Returns whether the directory is still locked once the server is listening.
+ * @returns the socket's inode, or `null` on Windows and if the socket is no longer wanted
  */
 export async function listenIn(
   directory: string,
@@ -42,16 +47,18 @@ export async function listenIn(
     await listen(server, pipeName(directory));
     return null;
   }
-  // A process that was killed here has left its folder.
+  // A process that was killed in this function leaves its temporary directory behind.
   for (const name of fs.readdirSync(directory)) {
     if (!name.startsWith(`${SOCKET_FILE}-`)) continue;
     try {
       fs.rmSync(path.join(directory, name), { recursive: true, force: true });
     } catch {
-      // It belongs to another user, such as root. The new directory has a different name.
+      // The leftover belongs to another user, such as root. It does no harm, because the new
+      // directory has a different name.
     }
   }
-  // It is made in a folder of its own, where nobody can reach it before it is private.
+  // The socket is created in a private temporary directory, so that nobody can connect before its
+  // mode is restricted.
   const hidden = fs.mkdtempSync(path.join(directory, `${SOCKET_FILE}-`));
   try {
     const name = path.join(path.basename(hidden), 's');
@@ -68,28 +75,31 @@ export async function listenIn(
 
 function linkSpare(directory: string, socket: string): void {
   try {
-    // A rename replaces the name of a former socket in one step.
+    // The rename atomically replaces the link to a previous socket.
     fs.linkSync(socket, `${socket}2`);
     renameFile(`${socket}2`, path.join(directory, SPARE_FILE));
   } catch {
-    // Some disks have no second names. The first one does all but that.
+    // Some file systems have no hard links. The primary socket works without the spare link.
   }
 }
 
-/** @returns the socket's inode; `null` if there is none, and on Windows */
+/** Returns the inode of a directory's socket, or `null` if there is none, as on Windows. */
 export function findSocket(directory: string): bigint | null {
   const file = path.join(directory, SOCKET_FILE);
   return fs.lstatSync(file, { bigint: true, throwIfNoEntry: false })?.ino ?? null;
 }
 
-/** @returns the user who has made the socket; `null` if there is none, and on Windows */
+/**
+ * Returns the ID of the user who created a directory's socket, or `null` if there is none, as on
+ * Windows.
+ */
 export function findSocketUser(directory: string): number | null {
   const [name] = socketNames(directory);
   if (name === undefined) return null;
   return fs.lstatSync(path.join(directory, name), { throwIfNoEntry: false })?.uid ?? null;
 }
 
-/** The names of the socket that are there. */
+/** Returns those of the socket's two names that exist in the directory. */
 function socketNames(directory: string): string[] {
   return [SOCKET_FILE, SPARE_FILE].filter((name) => fs.existsSync(path.join(directory, name)));
 }
@@ -97,7 +107,8 @@ function socketNames(directory: string): string[] {
 function listen(server: Server, address: string): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    // In a worker of `node:cluster` the first process would listen otherwise, and go on after the worker's end.
+    // Without `exclusive`, a `node:cluster` worker lets the primary process listen, and the socket
+    // would outlive the worker.
     server.listen({ path: address, exclusive: true }, () => {
       server.off('error', reject);
       resolve();
@@ -105,20 +116,23 @@ function listen(server: Server, address: string): Promise<void> {
   });
 }
 
-/** Nobody new finds the server from now on. Call this while the folder is locked. */
+/**
+ * Deletes the socket, so that no new client can connect. Call this while the directory is locked.
+ */
 export function removeSocket(directory: string): void {
   if (isWindows) return;
   fs.rmSync(path.join(directory, SOCKET_FILE), { force: true });
-  // A link would lead to the socket of another folder.
+  // If `marks` is a symbolic link, it could lead to the socket of another directory.
   const marks = fs.lstatSync(path.join(directory, MARKS_DIRECTORY), { throwIfNoEntry: false });
   if (marks?.isDirectory() === true) fs.rmSync(path.join(directory, SPARE_FILE), { force: true });
 }
 
-/** @returns `null` if nobody listens */
+/** Connects to the socket of a directory. Returns `null` if no process is listening. */
 export async function connectIn(directory: string): Promise<Socket | null> {
   if (isWindows) return connect(pipeName(directory)).catch(() => null);
   for (const name of socketNames(directory)) {
-    // Without a folder for the link nobody can listen here either.
+    // Any error means that no host is listening. If the short link cannot be created, a host could
+    // not create it either.
     const socket = await withShortPath(directory, name, connect).catch(() => null);
     if (socket !== null) return socket;
   }
@@ -127,7 +141,7 @@ export async function connectIn(directory: string): Promise<Socket | null> {
 
 function connect(address: string): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    // Most programs never need the module, which costs memory.
+    // `node:net` is loaded on demand, because it costs memory and most applications never need it.
     const socket = process.getBuiltinModule('node:net').connect(address);
     socket.once('error', reject);
     socket.once('connect', () => resolve(socket.off('error', reject)));
@@ -135,9 +149,10 @@ function connect(address: string): Promise<Socket> {
 }
 
 /**
- * Asks whether a process listens in a folder. The system answers for it, so it may be busy or suspended.
+ * Tests whether a process is listening in a directory. The kernel accepts the connection, so this
+ * also detects a busy or suspended process.
  *
- * @returns `none` if there is no socket, or if it does not tell
+ * @returns `none` if there is no socket, or if the result is inconclusive
  */
 export async function probeSocket(directory: string): Promise<SocketProbeResult> {
   if (isWindows) {
@@ -151,7 +166,7 @@ export async function probeSocket(directory: string): Promise<SocketProbeResult>
   return spare === 'none' ? answer : spare;
 }
 
-/** As {@link probeSocket}, for one name of the socket. */
+/** Like {@link probeSocket}, but tests only one of the socket's two names. */
 export async function probeSocketName(directory: string, name: string): Promise<SocketProbeResult> {
   if (isWindows || !fs.existsSync(path.join(directory, name))) return 'none';
   try {
@@ -162,12 +177,17 @@ export async function probeSocketName(directory: string, name: string): Promise<
   }
 }
 
-/** True if a process runs the nodes of a folder and lets others use them. */
+/**
+ * True if a host process is running the nodes of a directory and sharing them with other processes.
+ */
 export async function isServed(name: string): Promise<boolean> {
   return fs.existsSync(name) && (await probeSocket(fs.realpathSync(name))) === 'accepted';
 }
 
-/** Reaches a file in a folder with a long path through a link with a short one. */
+/**
+ * Calls `use` with a path to the file that is short enough for a socket, through a temporary link
+ * if necessary.
+ */
 async function withShortPath<T>(
   directory: string,
   name: string,
@@ -175,7 +195,7 @@ async function withShortPath<T>(
 ): Promise<T> {
   const file = path.join(directory, name);
   if (Buffer.byteLength(file) <= PATH_BYTES_MAX) return use(file);
-  // Linux has a link to each folder that is open.
+  // On Linux, `/proc/self/fd` provides a short link to every open directory.
   if (process.platform === 'linux') {
     const descriptor = fs.openSync(directory, 'r');
     try {
@@ -199,12 +219,15 @@ function pipeName(directory: string): string {
   return `\\\\.\\pipe\\ringlet-${sha256(canonicalPath(directory).toLowerCase()).toString('hex')}`;
 }
 
-/** Only the native function expands short (8.3) names and substituted drive letters. */
+/**
+ * Returns the canonical path on Windows. Only the native `realpath` expands short (8.3) names and
+ * substituted drive letters.
+ */
 function canonicalPath(directory: string): string {
   try {
     return fs.realpathSync.native(directory);
   } catch {
-    // Some drivers, such as those of RAM disks, do not support it.
+    // Some drivers, such as those of RAM disks, do not support the native `realpath`.
     return directory;
   }
 }

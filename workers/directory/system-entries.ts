@@ -7,11 +7,11 @@
 import fs from 'node:fs';
 
 const SYSTEM_NAMES: ReadonlySet<string> = new Set([
-  // Linux and network storage
+  // Linux and network storage create these entries.
   'lost+found',
   '.snapshot',
   '.zfs',
-  // macOS
+  // macOS creates these entries.
   '.DS_Store',
   '.DocumentRevisions-V100',
   '.Spotlight-V100',
@@ -20,7 +20,7 @@ const SYSTEM_NAMES: ReadonlySet<string> = new Set([
   '.VolumeIcon.icns',
   '.fseventsd',
   '.metadata_never_index',
-  // Windows
+  // Windows creates these entries.
   '$RECYCLE.BIN',
   '$Recycle.Bin',
   'System Volume Information',

@@ -1,6 +1,12 @@
 /**
- * One of the two data folders in a follower's target. The follower changes only the one that is not
- * shown, under its lock, and may be killed at any instant: the manifest tells where to go on.
+ * One of the two copies in the target of a continuous backup. Each copy is a complete data
+ * directory. The follower changes only the staging copy, and only under its lock. It may be killed
+ * at any time, because the manifest records where to resume.
+ *
+ * New commits are appended to one write-ahead log (WAL) for each node. When a WAL reaches
+ * `CHECKPOINT_BYTES`, a checkpoint applies it to the node's tables and deletes it. That bounds the
+ * size of the log and the memory needed to open the backup. The node is removed from the manifest
+ * during its checkpoint, so after a crash it is copied again from the source.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -26,20 +32,29 @@ import {
 import { describeMembers, type FollowedSource } from './followed-source.ts';
 import { LogTail } from './log-tail.ts';
 
-/** A log of this size is folded into the tables. A cluster that opens the copy has it all in memory. */
+/**
+ * The WAL size that triggers a checkpoint. A cluster that opens the copy loads the whole log into
+ * memory.
+ */
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
-/** A follower has the lock of the shown copy only while it turns the link, which takes less than this. */
+/**
+ * An upper bound for a switch of the link, which is the only time that a follower locks the current
+ * copy.
+ */
 const SWITCH_MS = 200;
 
-/** A round takes microseconds for each node. The search for a quiet one is given up after this time. */
+/**
+ * The timeout of the search for a round without new commits. A round takes microseconds for each
+ * node.
+ */
 const SEARCH_MS_MAX = 2000;
 
 export class BackupCopy {
   readonly path: string;
-  /** `null` if there is no copy yet. */
+  /** The copy's manifest, or `null` if the copy does not exist yet. */
   manifest: CopyManifest | null;
-  /** Counts the changes other than rows that are added, so that a reader can tell that there was none. */
+  /** Counts all changes except appends to a WAL, so that a concurrent reader can detect them. */
   changeCount = 0;
 
   constructor(directory: string) {
@@ -59,27 +74,35 @@ export class BackupCopy {
     return new CopiedStore(this.path, this.manifest!.clusterId, id);
   }
 
-  /** The worst that `CopiedStore.judge` says of a node. */
+  /** Verifies the files of all nodes (see `CopiedStore.verify`), and returns the worst result. */
   verify(): 'sound' | 'opened' | 'damaged' {
     const found = this.nodes.map((node) => this.storeOf(node.id).verify(node));
     if (found.includes('opened')) return 'opened';
     return found.includes('damaged') ? 'damaged' : 'sound';
   }
 
-  /** Makes the folder if it is missing, but not its parent. @returns `null` if somebody else has the lock */
+  /**
+   * Locks the copy, and creates its directory (but not the parent) if it is missing.
+   *
+   * @returns `null` if another process holds the lock
+   */
   lock(): Lock | null {
     if (!fs.existsSync(this.path)) {
       createPrivateDirectory(this.path);
       syncDirectory(path.dirname(this.path));
       this.manifest = null;
     }
-    // An empty lock file would be written to whenever it is locked.
+    // The lock file is initialized once, because SQLite would write to an empty one each time it is
+    // locked.
     const size = fs.statSync(path.join(this.path, LOCK_FILE), { throwIfNoEntry: false })?.size;
     if (size === undefined || size === 0) lockDirectory(this.path).close();
     return tryLock(this.path, null);
   }
 
-  /** Removes what cannot be used, and the nodes that have left. Call this first, under the lock. */
+  /**
+   * Recovers the copy after an interrupted pass: removes unusable files, and the nodes that have
+   * left the cluster. Call this first after taking the lock.
+   */
   prepare({ clusterId, members }: ClusterFile): void {
     createMarksDirectory(this.path);
     if (this.manifest?.clusterId !== clusterId) this.save(emptyManifest(clusterId));
@@ -99,22 +122,30 @@ export class BackupCopy {
     }
   }
 
-  /** Takes a node out of the manifest. Its files may be changed then. */
+  /** Removes a node from the manifest, after which its files may be changed. */
   forget(id: string): void {
     this.changeCount++;
-    // The note of the node's store in `cluster.json` is written anew too.
+    // Clearing `members` forces a rewrite of `cluster.json`, including the node's progress entry.
     const nodes = this.nodes.filter((node) => node.id !== id);
     this.save({ ...this.manifest!, members: '', nodes });
   }
 
-  /** Puts a node into the manifest whose files are durable, but not their names. */
+  /**
+   * Fsyncs the directories and adds a node to the manifest. The content of its files must already
+   * be durable.
+   */
   private add(node: CopiedNode): void {
     syncDirectory(path.join(this.path, MARKS_DIRECTORY));
     syncDirectory(this.path);
     this.save({ ...this.manifest!, nodes: [...this.nodes, node] });
   }
 
-  /** Copies a node's file anew. @returns `false` as `CopiedStore.copyFrom` @throws as that */
+  /**
+   * Copies a node's whole store from the source, replacing any earlier copy.
+   *
+   * @returns `false` if the source is missing or kept changing
+   * @throws as `CopiedStore.copyFrom`
+   */
   async copyNode(source: FollowedSource, id: string): Promise<boolean> {
     const before = this.nodes.find((node) => node.id === id)?.position;
     this.forget(id);
@@ -123,17 +154,21 @@ export class BackupCopy {
     try {
       node = await store.copyFrom(source.filesOf(id));
     } finally {
-      // A part of a file would keep a full disk full.
+      // A partial copy is removed, because it would keep a full disk full.
       if (node === null) store.remove();
     }
     if (node === null) return false;
-    // A store that was a backup takes a new incarnation when it is opened, and has lost nothing.
+    // A store that was restored from a backup takes a new incarnation when it is opened. With the
+    // same commit number, it has lost nothing.
     const isSame = before?.commitNumber === node.position.commitNumber;
     this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
     return true;
   }
 
-  /** Folds the longest log if that is due. The others wait for the next pass, unless they are twice as long. */
+  /**
+   * Checkpoints the longest WAL if it has reached the threshold. The other logs wait for a later
+   * pass, unless they have reached twice the threshold.
+   */
   async checkpointLogs(): Promise<void> {
     const sorted = this.nodes.toSorted((one, other) => other.logBytes - one.logBytes);
     for (const [index, node] of sorted.entries()) {
@@ -142,15 +177,16 @@ export class BackupCopy {
       this.forget(node.id);
       store.writeMark(node, false);
       const commitNumber = await store.checkpoint(node.incarnation);
-      // Otherwise the end of the log was damaged, and the node is copied anew.
+      // A different commit number means that the end of the WAL was corrupt. The node stays out of
+      // the manifest and is copied again.
       if (commitNumber !== node.position.commitNumber) continue;
       this.add({ ...node, blockBytes: store.blockBytes, logBytes: 0 });
     }
   }
 
   /**
-   * Adds the commits that these nodes have got. The copy is whole if a moment was found, and all other
-   * members count as absent then.
+   * Appends the new commits of these nodes to the copy. If a consistent cut is found, the copy is
+   * complete, and all other members count as absent.
    */
   appendNewCommits(source: FollowedSource, ids: readonly string[]): CutOutcome {
     const { cluster } = source;
@@ -163,7 +199,7 @@ export class BackupCopy {
         logs.push({ id: node.id, tail, appender: new LogAppender(store, node) });
       }
       const outcome = readToConsistentCut(logs);
-      // The members were the same before and after the moment, so they are those of the moment.
+      // The cut is valid only if the membership was the same before and after it.
       const isSame = describeMembers(source.readCluster()) === members;
       this.finish(logs, cluster);
       return outcome.status === 'found' && !isSame ? { status: 'busy' } : outcome;
@@ -198,7 +234,7 @@ export class BackupCopy {
       writeManifest(this.path, manifest);
       this.manifest = manifest;
     } catch (error) {
-      // The file may have either one.
+      // After a failed write, the file may hold either the old or the new manifest.
       this.manifest = readManifest(this.path);
       throw error;
     }
@@ -206,9 +242,10 @@ export class BackupCopy {
 }
 
 /**
- * Keeps a follower from changing a copy while another command reads its files.
+ * Locks a copy of a continuous backup, so that its follower cannot change it while another command
+ * reads its files.
  *
- * @returns `null` if the folder is no follower's copy, or was opened already
+ * @returns `null` if the directory is not such a copy, or if it has been opened as a cluster
  */
 export async function lockBackupCopy(directory: string): Promise<Lock | null> {
   const copy = new BackupCopy(directory);
@@ -216,7 +253,7 @@ export async function lockBackupCopy(directory: string): Promise<Lock | null> {
   const lock = tryLock(directory, null);
   if (lock !== null) return lock;
   await hostTime.sleep(SWITCH_MS);
-  // A copy on a disk that takes no writes cannot be locked, and has no follower.
+  // A copy on a read-only disk cannot be locked, but it cannot have a follower either.
   return tryLock(directory, null) ?? { close: () => {} };
 }
 
@@ -228,17 +265,18 @@ interface FollowedLog {
 
 type CutOutcome =
   | { readonly status: 'found'; readonly wallMs: number }
-  /** The rows that were read are sound, but end at different times. */
+  /**
+   * The search timed out. The rows that were read are valid, but the logs end at different times.
+   */
   | { readonly status: 'busy' }
-  /** The same, because these nodes cannot be followed by their logs. */
+  /**
+   * No cut was found, because the logs of these nodes no longer continue from the copy's position.
+   */
   | { readonly status: 'broken'; readonly ids: readonly string[] };
 
 /**
- * Reads the journals of all nodes up to one moment, without stopping the program that writes them.
- *
- * The logs are read again and again until a round finds no new row in any of them. Each log then had
- * the same end in that round as in the one before, so all had these ends at the instant between the
- * two. A process that is killed at that instant leaves the same, and a cluster survives that.
+ * Reads the write-ahead logs of all nodes up to a consistent cut, and appends their new rows to the
+ * copy.
  */
 export function readToConsistentCut(logs: readonly FollowedLog[]): CutOutcome {
   const endMs = hostTime.nowMs + SEARCH_MS_MAX;
@@ -254,7 +292,9 @@ export function readToConsistentCut(logs: readonly FollowedLog[]): CutOutcome {
   return { status: 'busy' };
 }
 
-/** @returns `false` if the log has no new row */
+/**
+ * Appends the next rows of a source log to the copy. Returns `false` if the log has no new rows.
+ */
 function appendNewCommits({ tail, appender }: FollowedLog): boolean {
   const rows = tail.read();
   if (rows !== null) appender.add(rows);
@@ -262,11 +302,11 @@ function appendNewCommits({ tail, appender }: FollowedLog): boolean {
 }
 
 /**
- * Makes a backup of the moment that a follower's copy has, while the follower goes on. Its store files
- * stay as they are meanwhile, and its logs only grow.
+ * Saves the snapshot in a copy as a separate backup while the follower keeps running. This is safe
+ * as long as the copy's store files stay unchanged and its logs only grow.
  *
- * @param directory A new folder, whose parent is there.
- * @returns `false` if the copy was changed in another way meanwhile
+ * @param directory The path of a new directory whose parent exists.
+ * @returns `false` if the copy was changed in any other way during the save
  */
 export async function copySnapshot(
   copy: BackupCopy,
@@ -298,7 +338,10 @@ export async function copySnapshot(
   return true;
 }
 
-/** Copies and syncs in the background. Where the file system can, the copy shares its blocks. */
+/**
+ * Copies and fsyncs a file asynchronously, as a copy-on-write clone if the file system supports
+ * that.
+ */
 async function copyFile(source: string, target: string, size?: number): Promise<void> {
   await copyChangingFile(source, target);
   await using file = await fs.promises.open(target, 'r+');

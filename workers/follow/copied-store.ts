@@ -1,6 +1,12 @@
 /**
- * The files of one node in a copy that follows: a store file with its blocks, one log with the commits
- * since, and a high-water mark. They are sealed as those of a backup are (`workers/store/store-backup.ts`).
+ * The files of one node in a copy of a continuous backup: the store file with its block file, one
+ * write-ahead log (WAL) with the commits since the last checkpoint, and a high-water mark. They are
+ * sealed like the files of a one-time backup (`workers/store/store-backup.ts`).
+ *
+ * The store file is copied from the source once. After that, the source's new commits are appended
+ * to the copy's WAL. A checkpoint applies that WAL to the store's tables and deletes it, which
+ * bounds its size and the memory needed to open the backup. It works by opening and closing the
+ * copied store, so it runs the store's normal crash recovery.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -21,7 +27,10 @@ import { commitNumberAt, drawSalt, lengthAt, ROW_HEAD_BYTES, sealRow } from '../
 import type { CopiedNode } from './copy-manifest.ts';
 import type { TailPosition } from './log-tail.ts';
 
-/** Rows wait in memory up to this size. A write after each read would make the reads too slow to meet a moment. */
+/**
+ * Rows are buffered in memory up to this size. A write after each read would make the reads too
+ * slow to find a consistent cut.
+ */
 const WAITING_BYTES_MAX = 1024 * 1024;
 
 export class CopiedStore {
@@ -54,11 +63,11 @@ export class CopiedStore {
   }
 
   /**
-   * Copies the file of a store, without its journal: a log that is copied as a file while rows are
-   * added may get holes.
+   * Copies a store's file without its WAL, because a file copy of a log that is being appended to
+   * may have holes.
    *
-   * @returns `null` if the source is gone, or changed during each attempt
-   * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_DISK_FULL, and errors of SQLite and the system
+   * @returns `null` if the source is missing, or if it changed during every attempt
+   * @throws {RingletError} RINGLET_STORE_CORRUPT, RINGLET_DISK_FULL, and SQLite and system errors
    */
   async copyFrom(source: StoreFiles): Promise<CopiedNode | null> {
     this.remove();
@@ -68,7 +77,7 @@ export class CopiedStore {
     removeCutLog(files.storePath, copied.copiedLog);
     fs.rmSync(files.markPath);
     const incarnation = await sealCopy(files, 0);
-    // This brings a file of an earlier release to the format that has logs.
+    // The checkpoint also upgrades a file from an earlier release to the format that has a WAL.
     const commitNumber = await this.checkpoint(incarnation);
     const position = { commitNumber, incarnation, row: null };
     const { id } = this;
@@ -84,9 +93,9 @@ export class CopiedStore {
   }
 
   /**
-   * Moves the rows of the log into the tables, by opening and closing the store.
+   * Applies the WAL to the store's tables and deletes it, by opening and closing the store.
    *
-   * @returns its last commit
+   * @returns the number of the store's last commit
    */
   async checkpoint(incarnation: number): Promise<number> {
     const { storePath, markPath } = this.files;
@@ -98,19 +107,21 @@ export class CopiedStore {
       durability: 'full',
       limits: defaultLimits,
       hasPeers: false,
-      // No node runs on the store, so it names no write.
+      // The incarnation can be reused, because no node runs on this store and creates dots with it.
       createIncarnation: () => incarnation,
       bootId: readBootId(),
     });
     const { commitNumber } = store;
     store.close();
-    // A store on a full disk closes without an error, and keeps its journal.
+    // On a full disk, a store closes without an error but keeps its WAL.
     if (fs.existsSync(this.logPath)) throw diskFullError(storePath);
     await sealCopy(this.files, commitNumber);
     return commitNumber;
   }
 
-  /** Cuts off the rows that a pass has added which did not end. */
+  /**
+   * Truncates the WAL to the size in the manifest, which removes the rows of an interrupted pass.
+   */
   truncateLog({ logBytes }: CopiedNode): void {
     if (sizeOf(this.logPath) <= logBytes) return;
     const descriptor = openPrivateFile(this.logPath);
@@ -123,8 +134,10 @@ export class CopiedStore {
   }
 
   /**
-   * @param isBehind The source may have commits of the copy's moment that the copy lacks. The mark
-   * then counts one more than there are, so that the node asks the others when it starts.
+   * Writes the copy's high-water mark.
+   *
+   * @param isBehind True if the copy may lack commits that the source had at the consistent cut.
+   * The mark is then set one commit too high, so that the restored node catches up from its peers.
    */
   writeMark({ position, incarnation }: CopiedNode, isBehind: boolean): void {
     const commitNumber = position.commitNumber + Number(isBehind);
@@ -133,14 +146,18 @@ export class CopiedStore {
       const before = mark.stored?.commitNumber ?? -1;
       if (before === commitNumber) return;
       mark.write({ commitNumber, incarnation });
-      // A mark that a loss of power sets back does no harm, unless it tells of missing commits.
+      // A mark that a power loss rolls back is harmless, unless that changes whether it reports
+      // missing commits.
       if (isBehind || before > commitNumber) mark.sync();
     } finally {
       mark.close();
     }
   }
 
-  /** `opened`: a cluster has had the store. `damaged`: a file is missing or cut off. */
+  /**
+   * Checks the copied files against the manifest. Returns `opened` if a cluster has used the store,
+   * and `corrupt` if a file is missing or truncated.
+   */
   verify({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
@@ -150,12 +167,15 @@ export class CopiedStore {
   }
 }
 
-/** 0 if the file is missing. */
+/** Returns the size of a file, or 0 if it is missing. */
 function sizeOf(file: string): number {
   return fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0;
 }
 
-/** Adds rows to the log of a copied store. They get its salt, since they come from several files. */
+/**
+ * Appends rows to the WAL of a copied store. Each row is resealed with that log's salt, because the
+ * rows come from several source logs.
+ */
 export class LogAppender {
   private readonly store: CopiedStore;
   private readonly node: CopiedNode;
@@ -179,7 +199,11 @@ export class LogAppender {
     if (this.waitingBytes >= WAITING_BYTES_MAX) this.write(false);
   }
 
-  /** Makes all rows durable, but not the name of a new log. @returns the node with them */
+  /**
+   * Writes and fsyncs the remaining rows. The caller must fsync the directory if the log is new.
+   *
+   * @returns the node's updated manifest entry
+   */
   finish(position: TailPosition): CopiedNode {
     if (this.hasRows) this.write(true);
     const before = this.node.position.incarnation;

@@ -1,8 +1,10 @@
 /**
- * `follow.json` in a copy that follows: what the copy has of each node, and where its source goes on.
+ * The manifest (`follow.json`) of one copy of a continuous backup. For each node, it records what
+ * the copy contains and where to resume reading the source's write-ahead log (WAL).
  *
- * Invariant: the files of a node that the manifest names have durably what it says. They may have
- * more. A node is taken out of it before its files change in any other way.
+ * Invariant: the files of each listed node durably contain at least what the manifest says. Apart
+ * from appends to its WAL, a node's files change only after the node has been removed from the
+ * manifest.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -11,29 +13,38 @@ import type { TailPosition } from './log-tail.ts';
 
 const MANIFEST_FILE = 'follow.json';
 
-/** A manifest of another format counts as none, and its copy is made anew. */
+/**
+ * The version of the manifest's format. A manifest with another version is ignored, and its copy is
+ * rebuilt.
+ */
 const MANIFEST_FORMAT = 1;
 
 export interface CopiedNode {
   readonly id: string;
-  /** The incarnation of the copied store. A cluster that opens the copy gives it another one. */
+  /** The incarnation of the copied store. It changes if a cluster opens the copy. */
   readonly incarnation: number;
-  /** The size of the copy's file of blocks. @default 0 */
+  /** The size of the copy's block file. @default 0 */
   readonly blockBytes?: number;
-  /** The size and the salt of the copy's log. */
+  /** The size of the copy's WAL. `salt` is the salt of its rows. */
   readonly logBytes: number;
   readonly salt: number;
   readonly position: TailPosition;
-  /** An earlier incarnation of the source's store, of which that is known to have every commit. */
+  /**
+   * An earlier incarnation of the source store, all of whose commits the current one is known to
+   * have.
+   */
   readonly formerIncarnation: number;
 }
 
 export interface CopyManifest {
   readonly clusterId: string;
-  /** The members and the ring in the copy's `cluster.json`, as `describeMembers` gives them. */
+  /** The hash from `describeMembers` of the members and the ring in the copy's `cluster.json`. */
   readonly members: string;
   readonly nodes: readonly CopiedNode[];
-  /** Members whose files could not be read. The copy has an earlier state of them, or none. */
+  /**
+   * The members whose files could not be read. The copy has an older state of their stores, or
+   * none.
+   */
   readonly absentIds: readonly string[];
 }
 
@@ -41,7 +52,7 @@ export function emptyManifest(clusterId: string): CopyManifest {
   return { clusterId, members: '', nodes: [], absentIds: [] };
 }
 
-/** @returns `null` if it is missing or damaged */
+/** Reads the manifest of a copy. Returns `null` if it is missing or corrupt. */
 export function readManifest(directory: string): CopyManifest | null {
   const file = path.join(directory, MANIFEST_FILE);
   if (!fs.existsSync(file)) return null;
@@ -62,7 +73,7 @@ export function writeManifest(directory: string, manifest: CopyManifest): void {
   publishFile(`${file}.new`, file);
 }
 
-/** A text that is the same for two copies if they hold the same. */
+/** Returns a string that is equal for two copies if they have the same content. */
 export function describeContent({ clusterId, members, nodes, absentIds }: CopyManifest): string {
   const present = nodes.filter(({ id }) => !absentIds.includes(id));
   const commits = present.map(

@@ -1,4 +1,7 @@
-/** The error after which a follower must not begin or go on, because it could destroy something. It tries again after all others. */
+/**
+ * The error that stops a continuous backup, or prevents it from starting, because continuing could
+ * destroy data. The follower retries after all other Ringlet errors.
+ */
 import { quote } from '../../lib/core/errors.ts';
 import { explainError } from '../directory/directory-error.ts';
 
@@ -10,7 +13,10 @@ export class FatalBackupError extends Error {
   }
 }
 
-/** As `explainError`, which would take a {@link FatalBackupError} for an error of the system. */
+/**
+ * Like `explainError`, but returns a {@link FatalBackupError} unchanged instead of wrapping it as a
+ * system error.
+ */
 export function explainUnlessFatal(directory: string, error: unknown): Error {
   return error instanceof FatalBackupError ? error : explainError(directory, error);
 }

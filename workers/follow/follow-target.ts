@@ -1,13 +1,15 @@
 /**
- * The folder into which a follower writes. It has two copies, and a link `latest` to the one that is
- * shown. The other one is brought to a later moment, and then the link is turned to it: the files
- * of several nodes cannot change in one step, but a link can.
+ * The target directory of a continuous backup. It holds two copies of the cluster (double
+ * buffering). The link `latest` points to the current copy, which users restore from. The follower
+ * advances the staging copy to a newer consistent cut, and then promotes it by switching the link.
+ * The files of several nodes cannot be updated atomically, but a link can.
  *
  * Invariants:
- * 1. The shown copy is whole and durable, and is never written to.
- * 2. A copy that a cluster has opened is never written to again, and the link leads to it.
+ * 1. The current copy is complete and durable, and is never written to.
+ * 2. A copy that a cluster has opened is never written to again, and the link points to it.
  * 3. A copy of another cluster is never written to, even if the link is missing.
- * 4. Folders are made only below one that is still the target, not in the place of an unmounted disk.
+ * 4. Directories are created only while the target is still present, never in place of an unmounted
+ *    disk.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -28,7 +30,10 @@ import { LatestLink } from './latest-link.ts';
 const LATEST = 'latest';
 const COPIES = '.copies';
 
-/** This file tells a target from other folders. It looks like a store, so no cluster is created beside it. */
+/**
+ * The file that marks a directory as a backup target. Its name looks like a store, so no cluster is
+ * created there.
+ */
 const LABEL_FILE = '_open-latest.db';
 
 const MOVE_AWAY = 'Move that directory elsewhere, then start the backup again.';
@@ -37,12 +42,12 @@ const OWN_TARGET = 'Choose a new or empty directory as the target.';
 
 export class FollowTarget {
   readonly path: string;
-  /** The name under which the copy is opened. */
+  /** The path of the link `latest`, through which users open or restore the backup. */
   readonly latestPath: string;
-  /** The folder for all that users do not open. */
+  /** The internal subdirectory with the two copies and the follower's other working files. */
   readonly copiesPath: string;
   readonly copies: readonly [BackupCopy, BackupCopy];
-  /** `null` before the first copy is whole. */
+  /** The copy that `latest` points to, or `null` until the first copy is complete. */
   current: BackupCopy | null;
   readonly device: number;
   private readonly held: HeldDirectory;
@@ -53,9 +58,10 @@ export class FollowTarget {
   private isLockLost = false;
 
   /**
-   * Locks a target, or makes one. @param directory As {@link resolveTarget} gives it.
+   * Locks a target directory, and creates it if it is missing.
    *
-   * @throws {FatalBackupError} for a folder that must not be the target
+   * @param directory The real path from {@link resolveTarget}.
+   * @throws {FatalBackupError} if the directory must not be used as the target
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL
    */
   static async open(directory: string, source: FollowedSource): Promise<FollowTarget> {
@@ -82,11 +88,11 @@ export class FollowTarget {
     fs.closeSync(openPrivateFile(label));
     ({ ino: this.labelInode, dev: this.device } = fs.statSync(label));
     if (!fs.existsSync(this.copiesPath)) createPrivateDirectory(this.copiesPath);
-    // A file system without links is refused before anything is copied.
+    // A file system without links is rejected before anything is copied.
     this.link = new LatestLink(this.latestPath, this.copiesPath);
     this.link.checkSupport();
     this.link.recover();
-    // A follower may have been killed before the last turn of the link was durable.
+    // The previous follower may have been killed before its last switch of the link was durable.
     syncDirectory(held.path);
     const [first, second] = ['a', 'b'].map(
       (name) => new BackupCopy(path.join(this.copiesPath, name)),
@@ -108,7 +114,8 @@ export class FollowTarget {
   }
 
   private findCurrent(): BackupCopy | null {
-    // The user has deleted the link, or moved away the copy that it led to.
+    // The link may not exist yet, or the user may have deleted it or moved the copy that it pointed
+    // to.
     if (!fs.existsSync(this.latestPath)) return null;
     const real = fs.realpathSync(this.latestPath);
     const current = this.copies.find((copy) => copy.path === real && copy.manifest !== null);
@@ -117,17 +124,23 @@ export class FollowTarget {
     throw new FatalBackupError(real, problem, MOVE_AWAY);
   }
 
-  /** The copy with the latest snapshot, which a pass leaves unchanged. It is normally the shown one. */
+  /**
+   * The copy with the latest snapshot, which a pass leaves unchanged. It is normally the current
+   * copy.
+   */
   get previous(): BackupCopy | null {
     return this.current ?? this.unlinked;
   }
 
-  /** The copy that may be changed. */
+  /** The copy that the next pass updates. */
   get staging(): BackupCopy {
     return this.copies[this.previous === this.copies[0] ? 1 : 0];
   }
 
-  /** @throws {FatalBackupError} if the target is gone */
+  /**
+   * Checks that the target still exists and is still locked by this process. @throws
+   * {FatalBackupError}
+   */
   checkPresence(): void {
     const file = path.join(this.path, LABEL_FILE);
     const label = fs.existsSync(file) ? fs.statSync(file, { throwIfNoEntry: false }) : undefined;
@@ -147,14 +160,20 @@ export class FollowTarget {
     }
   }
 
-  /** @throws {FatalBackupError} if the target is gone, or if somebody has opened or changed a copy */
+  /**
+   * Checks the target and both copies.
+   *
+   * @throws {FatalBackupError} if the target is missing, or if another process has opened or
+   * changed a copy
+   */
   check(): void {
     this.checkPresence();
     const { current, staging } = this;
     const found = current?.verify() ?? 'sound';
     if (found === 'opened') throw openedError(current!);
     if (staging.verify() === 'opened') {
-      // The program had found the link just before it was turned, and must find its writes there again.
+      // An application resolved the link just before it was switched. The link is switched back, so
+      // that the application finds its writes again.
       this.switchLink(staging);
       throw openedError(staging);
     }
@@ -177,7 +196,12 @@ export class FollowTarget {
     }
   }
 
-  /** Shows the hidden copy. @returns `false` if a program is just opening the shown one @throws as {@link check} */
+  /**
+   * Makes the staging copy the current one by switching the link.
+   *
+   * @returns `false` if an application is in the middle of opening the current copy
+   * @throws as {@link check}
+   */
   promoteStaging(): boolean {
     const lock = this.current === null ? undefined : this.current.lock();
     if (lock === null) return false;
@@ -185,7 +209,8 @@ export class FollowTarget {
       this.check();
       this.switchLink(this.staging, false);
     } finally {
-      // A program that opens the copy waits only briefly for its lock.
+      // The lock is released before the fsync, because an application that opens the copy waits
+      // only briefly for it.
       lock?.close();
     }
     syncDirectory(this.path);
@@ -211,7 +236,11 @@ function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
   return complete.sort((one, other) => commitCountOf(other) - commitCountOf(one))[0] ?? null;
 }
 
-/** The real path that a folder has, or will have when it is made. @throws {RingletError} RINGLET_DATADIR_NAME */
+/**
+ * Validates the path of a target, which need not exist yet, and returns its real path.
+ *
+ * @throws {RingletError} RINGLET_DATADIR_NAME
+ */
 export function resolveTarget(name: string): string {
   checkName(name);
   return realPathOf(name);

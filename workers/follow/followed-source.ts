@@ -1,8 +1,10 @@
 /**
- * The data folder that is followed, as its follower sees it: the cluster, the files of its members,
- * and the follower's note (`workers/wal/follower-notes.ts`).
+ * The source of a continuous backup as the follower sees it: the cluster's metadata, the files of
+ * its members, and the follower's replication slot. The slot is a file next to the high-water marks
+ * that asks the stores to retain the write-ahead logs that the follower has not read yet.
  *
- * Invariant: the note is all that the follower writes there. No folder is made, and no lock is taken.
+ * Invariant: the slot is the only file that the follower writes to the source. It creates no
+ * directory and takes no lock there.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -19,21 +21,26 @@ import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../wal/follower-notes.ts';
 import { FatalBackupError } from './fatal-backup-error.ts';
 
-/** A note that stays the same is written again after this time, long before it ceases to count. */
+/**
+ * The interval at which an unchanged replication slot is rewritten, long before it would expire.
+ */
 const RENEWAL_MS = NOTE_MS_MAX / 4;
 
 /**
- * How far the follower has got with a restored source. A backup never includes the note, so a source
- * without one, whose target already has a copy, was restored. The stage is kept in the new note, so that
- * it survives a restart of the follower.
+ * The follower's progress after its source was restored from a backup. A backup never includes the
+ * replication slot, so a source without a slot was restored if the target already has a copy. The
+ * stage is stored in the new slot, so that it survives a restart of the follower.
  *
- * - `detected`: The target still shows the data from before the restore.
- * - `resumed`: The target shows the restored data, which has not changed since. The stores may yet take
- *   new incarnations, as they do when a backup is first opened.
+ * - `detected`: The current copy still has the data from before the restore.
+ * - `resumed`: The current copy has the restored data, which has not changed since. The stores may
+ *   still take new incarnations, as they do when a backup is first opened.
  */
 export type RestoreStage = 'detected' | 'resumed' | null;
 
-/** The follower also notes for itself on which disk it has found its target. */
+/**
+ * The content of the slot's file. The extra fields are for the follower itself, which uses `device`
+ * to detect that the target's disk is not mounted.
+ */
 interface StoredSlot extends FollowerNote {
   readonly target: string;
   readonly device: number;
@@ -48,7 +55,11 @@ export class FollowedSource {
   private readonly slotName: string;
   private written = { text: '', renewalMs: 0 };
 
-  /** @param directory, target Real paths. @throws {RingletError} RINGLET_DATADIR if no cluster is there */
+  /**
+   * Finds the cluster to back up. Both arguments are real paths.
+   *
+   * @throws {RingletError} RINGLET_DATADIR if the directory has no cluster
+   */
   constructor(directory: string, target: string) {
     const found = searchCluster([directory]);
     if (found === null) throw noClusterError(directory);
@@ -59,21 +70,21 @@ export class FollowedSource {
     this.restoreStage = this.findSlot()?.restore ?? null;
   }
 
-  /** All folders of the cluster, and first the one that the user has named. */
+  /** All data directories of the cluster, starting with the one that the user specified. */
   get directories(): string[] {
     return [...new Set([this.path, ...this.found.folders.map((directory) => directory.path)])];
   }
 
-  /** The cluster, as it was last read. */
+  /** The content of `cluster.json` when it was last read. */
   get cluster(): ClusterFile {
     return this.found.cluster;
   }
 
   /**
-   * Reads the latest `cluster.json` of all folders.
+   * Reads `cluster.json` from all directories, and returns the latest version.
    *
-   * @throws {RingletError} RINGLET_DATADIR if none has one
-   * @throws {FatalBackupError} if another cluster has taken their place
+   * @throws {RingletError} RINGLET_DATADIR if no directory has the file
+   * @throws {FatalBackupError} if the directories now contain a different cluster
    */
   readCluster(): ClusterFile {
     const found = searchCluster(this.directories);
@@ -95,7 +106,7 @@ export class FollowedSource {
     return storeFilesIn(locateNode(this.found, id).path, id);
   }
 
-  /** Why the folder of a member cannot be read; `null` if it can. */
+  /** Returns why a member's directory cannot be read, or `null` if it can. */
   problemOf(id: string): string | null {
     return locateNode(this.found, id).problem;
   }
@@ -106,28 +117,32 @@ export class FollowedSource {
     return [...new Set(directories)].map((directory) => path.join(directory, this.slotName));
   }
 
-  /** The note of an earlier follower with this target; `null` if there is none. */
+  /**
+   * Returns the replication slot that an earlier follower with this target left, or `null` if there
+   * is none.
+   */
   findSlot(): (Pick<StoredSlot, 'device' | 'restore'> & { readonly path: string }) | null {
     for (const file of this.slotPaths) {
       try {
         const { device, restore = null } = JSON.parse(fs.readFileSync(file, 'utf8')) as StoredSlot;
         return { path: file, device, restore };
       } catch {
-        // Another folder may have it.
+        // The slot is missing or unreadable here, but another directory may have it.
       }
     }
     return null;
   }
 
   /**
-   * Writes the note if it has changed, or while a file is copied.
+   * Writes the replication slot if it has changed, is missing or needs renewal. While a store is
+   * being copied, every call renews the slot.
    *
-   * @param hasCopy Whether the target has a copy, so that a missing note indicates a restore.
-   * @returns why no directory has accepted the note, or `null` if one has
+   * @param hasCopy Whether the target has a copy, so that a missing slot indicates a restore.
+   * @returns why no directory has accepted the slot, or `null` if one has
    */
   writeSlot(slot: FollowerNote, device: number, hasCopy: boolean): string | null {
     const { slotPaths, target } = this;
-    // A source that cannot be written to never has a note, so its absence proves nothing there.
+    // A read-only source never has a slot, so a missing slot does not indicate a restore there.
     const isMissing = (file: string) => !fs.existsSync(file) && isWritable(path.dirname(file));
     if (hasCopy && slotPaths.length > 0 && slotPaths.every(isMissing))
       this.restoreStage = 'detected';
@@ -143,7 +158,10 @@ export class FollowedSource {
   }
 }
 
-/** A short text that changes with the members, the ring and the disks that are alone, and with nothing else in `cluster.json`. */
+/**
+ * Returns a hash of the members, the ring and the disk redundancy state in `cluster.json`. Other
+ * fields do not affect it.
+ */
 export function describeMembers(cluster: ClusterFile): string {
   const { members, nextAddress, membership, cover } = cluster;
   const ring = membership && Buffer.from(encodeMembershipState(membership)).toString('base64');
@@ -151,12 +169,13 @@ export function describeMembers(cluster: ClusterFile): string {
   return sha256(JSON.stringify([named, nextAddress, ring, cover])).toString('hex', 0, 16);
 }
 
-/** @returns the reason for a failure, or `null` on success */
+/** Atomically replaces a file. Returns the error message, or `null` on success. */
 function replaceFile(file: string, text: string): string | null {
   const unfinished = path.join(path.dirname(file), `new-${path.basename(file)}`);
   try {
     fs.rmSync(unfinished, { force: true });
-    // The program may be another user's. The folder keeps everybody else out.
+    // The file is world-readable because the application may run as another user. The directory's
+    // mode excludes everyone else.
     fs.writeFileSync(unfinished, text, { flag: 'wx' });
     fs.chmodSync(unfinished, 0o644);
     renameFile(unfinished, file);

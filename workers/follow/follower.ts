@@ -1,18 +1,30 @@
 /**
- * Keeps a copy of a data folder up to date, in passes, whether a program has the folder open or not.
- * A pass brings the hidden copy of the target to the present moment, and shows it.
+ * Continuous backup by log shipping. A follower keeps a backup of a data directory up to date from
+ * a separate process, whether or not an application has the directory open.
  *
- * | file | job |
+ * The target has two copies of the cluster, of which one is current and the other is for staging.
+ * The follower works in passes. Each pass does the following:
+ *
+ * 1. It checkpoints the staging copy if a node's write-ahead log (WAL) there has grown long. A
+ *    checkpoint applies that WAL to the copied store's tables and deletes it.
+ * 2. It copies the whole store of each node that is new, or whose next commits are no longer in the
+ *    source's WAL.
+ * 3. It appends the source's new commits to the staging copy, up to a consistent cut of all nodes.
+ * 4. It atomically switches the link `latest`, which makes the staging copy the current one.
+ *
+ * | File | Responsibility |
  * | --- | --- |
- * | `followed-source.ts` | the source's cluster, and the note that asks its stores to keep their logs |
- * | `log-tail.ts` | reads new commits |
- * | `follow-target.ts` | the two copies, and the link to the one that is shown |
- * | `latest-link.ts` | switches that link, on Unix and on Windows |
- * | `backup-copy.ts`, `copied-store.ts` | bring a copy to one moment of all nodes, and make backups of it |
+ * | `followed-source.ts` | The source cluster, and the replication slot that retains its logs |
+ * | `log-tail.ts`, `consistent-cut.ts` | Reading new commits from one node, and from all nodes |
+ * | `follow-target.ts` | The current and staging copies |
+ * | `latest-link.ts` | Switching the link, on Unix and on Windows |
+ * | `backup-copy.ts`, `copied-store.ts` | Updating and checkpointing one copy |
+ * | `copy-snapshot.ts` | Saving a copy as a separate backup |
  *
  * Invariants:
- * 1. A pass that fails leaves the shown copy as it was. A pass without new commits writes nothing.
- * 2. If the source was restored, the shown copy is saved as a separate backup before it is replaced.
+ * 1. A failed pass leaves the current copy unchanged. A pass without new commits writes nothing.
+ * 2. If the source was restored, the current copy is saved as a separate backup before it is
+ *    replaced.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -32,21 +44,26 @@ import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
 
-/** Searches for a moment that one pass may make in vain. */
+/** The maximum number of unsuccessful searches for a consistent cut in one pass. */
 const SEARCH_COUNT_MAX = 5;
 
 /**
- * The copy waits this long for a node before it goes on without it. Files are missing for a moment when
- * a node joins or leaves, and go one after the other when a folder is deleted.
+ * How long the backup waits for an absent node before continuing without it. Files are briefly
+ * missing when a node joins or leaves, and disappear one by one when a directory is deleted.
  */
 const ABSENCE_WAIT_MS = 3000;
 
-/** An attempt at an absent node copies a whole store, so the pause between two doubles up to this. */
+/**
+ * The maximum backoff between attempts to copy an absent node. Each attempt copies a whole store.
+ */
 const RETRY_MS_MAX = 300_000;
 
-/** An event during a pass. */
+/** An event that the follower reports during a pass. */
 export type FollowerEvent =
-  /** `second`: the other copy has the node already. `missed`: its next commits were gone before they were read. */
+  /**
+   * A whole store is being copied. The reason is `second` if the other copy already has the node,
+   * and `missed` if the source discarded commits before they were read.
+   */
   | {
       readonly type: 'copying';
       readonly node: string;
@@ -54,15 +71,18 @@ export type FollowerEvent =
     }
   | { readonly type: 'absent'; readonly node: string; readonly reason: string }
   | { readonly type: 'back'; readonly node: string }
-  /** The source takes no note, so its stores keep nothing for the follower. */
+  /**
+   * The replication slot cannot be written to the source, so its stores retain no logs for the
+   * follower.
+   */
   | { readonly type: 'unnoticed'; readonly folder: string; readonly reason: string }
   /** The source was restored. The backup at `path` has the data from before the restore. */
   | { readonly type: 'restored'; readonly path: string };
 
 export type PassOutcome =
-  /** The shown copy is the source as of this time. */
+  /** The current copy is a snapshot of the source as of `wallMs`. */
   | { readonly status: 'advanced' | 'unchanged'; readonly wallMs: number }
-  /** The shown copy is older, for a reason that usually passes within seconds. */
+  /** The current copy is lagging, for a reason that usually clears within seconds. */
   | { readonly status: 'waiting'; readonly reason: string };
 
 export class Follower {
@@ -71,15 +91,19 @@ export class Follower {
   private readonly onEvent: (event: FollowerEvent) => void;
   private readonly absent = new AbsentNodes();
   private hasSlot = true;
-  /** {@link saveSnapshot} reads a copy, whose logs are not folded meanwhile. */
+  /** True while {@link saveSnapshot} reads a copy. Checkpoints are suspended during that time. */
   private isSaving = false;
   /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
   private preservedContent: string | null = null;
-  /** Copies that are to be made anew, because damage was found in one. */
+  /**
+   * The copies that must be rebuilt from the source, because corruption was found in one of them.
+   */
   private readonly suspectCopies = new Set<BackupCopy>();
 
   /**
-   * @param directory The real path of a data folder.
+   * Opens the source and locks the target of a continuous backup.
+   *
+   * @param directory The real path of the source's data directory.
    * @throws {FatalBackupError} as `FollowTarget.open`
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_DISK_FULL, RINGLET_STORE_CORRUPT
    */
@@ -107,23 +131,30 @@ export class Follower {
     return this.target;
   }
 
-  /** A text that changes with the content of the shown copy; `null` if there is none yet. */
+  /**
+   * A string that changes with the content of the current copy, or `null` if there is no copy yet.
+   */
   get content(): string | null {
     const manifest = this.target.current?.manifest ?? null;
     return manifest && describeContent(manifest);
   }
 
-  /** The members that the shown copy lacks, or has as of an earlier time. */
+  /** The members that are missing or outdated in the current copy. */
   get absentIds(): readonly string[] {
     return this.target.current?.manifest?.absentIds ?? [];
   }
 
-  /** @throws {FatalBackupError}, or a {@link RingletError} after which another pass may succeed */
+  /**
+   * Runs one pass, which brings the backup up to date if possible.
+   *
+   * @throws {FatalBackupError} if the backup must stop
+   * @throws {RingletError} if a later pass may succeed
+   */
   async pass(): Promise<PassOutcome> {
     try {
       return await this.advance();
     } catch (error) {
-      // A target that has gone is the reason for whatever has failed.
+      // If the target has disappeared, that is the real cause of the error and is reported instead.
       this.target.checkPresence();
       throw explainUnlessFatal(this.target.path, error);
     }
@@ -147,7 +178,8 @@ export class Follower {
     } else if (lossy.length > 0) {
       if (!canTolerateLossOf(source.cluster, [...lossy, ...later.absentIds]))
         throw this.lossError(lossy);
-      // The other nodes may be about to be set back too, one after the other. Then this must be the last good copy.
+      // The other nodes may be about to be rolled back too, one by one. The last good copy is
+      // therefore kept until one of them commits.
       if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
         return { ...outcome, status: 'unchanged' };
       }
@@ -190,7 +222,7 @@ export class Follower {
       if (!(await copySnapshot(copy, unfinished))) return false;
       renameFile(unfinished, backupPath);
     } finally {
-      // A partial backup would keep a full disk full.
+      // A partial backup is removed, because it would keep a full disk full.
       remove();
     }
     syncDirectory(this.target.path);
@@ -199,7 +231,10 @@ export class Follower {
     return true;
   }
 
-  /** True if the shown copy is to be hidden although it lacks nothing, so that it can be changed. */
+  /**
+   * True if the current copy needs a rebuild or a checkpoint. The copies are then switched even
+   * without new commits, because only the staging copy may be changed.
+   */
   private needsWork(current: BackupCopy, staging: BackupCopy): boolean {
     return this.suspectCopies.has(current) || (current.hasLongLog && !staging.hasLongLog);
   }
@@ -208,7 +243,7 @@ export class Follower {
     const lock = copy.lock();
     if (lock === null) return inUse(copy);
     try {
-      // A program may have had the copy between the last look and the lock.
+      // An application may have opened the copy between the last check and taking the lock.
       this.target.check();
       return await work();
     } finally {
@@ -241,7 +276,7 @@ export class Follower {
       }
       broken = outcome.status === 'broken' ? outcome.ids : [];
       if (outcome.status === 'busy') searchCount++;
-      // A node may have left meanwhile.
+      // A node may have left the cluster during the search, so the copy is prepared again.
       copy.prepare(source.cluster);
     }
     return {
@@ -250,7 +285,9 @@ export class Follower {
     };
   }
 
-  /** @returns `null` if the copy may be shown without these nodes */
+  /**
+   * Returns a `waiting` outcome, or `null` if the copy may be promoted without these absent nodes.
+   */
   private checkAbsences(ids: readonly string[]): PassOutcome | null {
     const { absent, source } = this;
     const isAwaited = (id: string) => absent.isAwaited(id) && !this.absentIds.includes(id);
@@ -270,7 +307,12 @@ export class Follower {
     return false;
   }
 
-  /** @param copied The nodes that this pass has copied. @returns `false` if the node is absent */
+  /**
+   * Copies a node's whole store, at most once in each pass.
+   *
+   * @param copied The nodes that this pass has already copied.
+   * @returns `false` if the node could not be copied and counts as absent
+   */
   private async copyNode(copy: BackupCopy, id: string, copied: Set<string>): Promise<boolean> {
     const file = quote(this.source.filesOf(id).storePath);
     let reason = `${file} is missing commits, or is changing faster than it can be copied`;
@@ -290,7 +332,7 @@ export class Follower {
     return false;
   }
 
-  /** Asks a store to leave its files as they are while `work` runs. */
+  /** Runs `work` while the replication slot asks the node's store not to modify its file. */
   private async whileCopying<Result>(id: string, work: () => Promise<Result>): Promise<Result> {
     let timer: HostTimer;
     const renew = () => {
@@ -327,7 +369,12 @@ export class Follower {
     }
   }
 
-  /** Makes a backup of the shown moment. Call it between passes; later ones need not wait. @returns as `copySnapshot` */
+  /**
+   * Saves the current copy as a separate backup. Call this between passes. Later passes may run
+   * concurrently.
+   *
+   * @returns `false` if the copy was modified during the save (see `copySnapshot`)
+   */
   async saveSnapshot(directory: string, signal: AbortSignal): Promise<boolean> {
     this.isSaving = true;
     try {
@@ -337,7 +384,10 @@ export class Follower {
     }
   }
 
-  /** Has both copies made anew from the source, one after the other. */
+  /**
+   * Marks both copies as possibly corrupt, so that the next passes rebuild them from the source in
+   * turn.
+   */
   markCopiesSuspect(): void {
     for (const copy of this.target.copies) this.suspectCopies.add(copy);
   }
@@ -357,11 +407,19 @@ interface Absence {
   readonly retryMs: number;
 }
 
-/** The members of which a follower cannot read a whole store, since when, and when it tries again. */
+/**
+ * Tracks the members whose stores the follower cannot read: the reason, the start of the absence
+ * and the retry backoff.
+ */
 class AbsentNodes {
   private readonly absences = new Map<string, Absence>();
 
-  /** @param wasCostly A whole store was copied in vain. */
+  /**
+   * Records that a node cannot be read.
+   *
+   * @param wasCostly True if the failed attempt copied a whole store. The backoff then equals the
+   * length of the absence so far, so it doubles with each attempt.
+   */
   add(id: string, reason: string, wasCostly: boolean): void {
     const { nowMs } = hostTime;
     const sinceMs = this.absences.get(id)?.sinceMs ?? nowMs;
@@ -369,12 +427,12 @@ class AbsentNodes {
     this.absences.set(id, { reason, sinceMs, retryMs });
   }
 
-  /** Forgets all but these. */
+  /** Forgets all absences except those of the given nodes. */
   keep(ids: readonly string[]): void {
     for (const id of this.absences.keys()) if (!ids.includes(id)) this.absences.delete(id);
   }
 
-  /** True while no new attempt is due. */
+  /** True while the node's retry backoff has not elapsed. */
   isBackingOff(id: string): boolean {
     return hostTime.nowMs < (this.absences.get(id)?.retryMs ?? 0);
   }
@@ -389,9 +447,9 @@ class AbsentNodes {
 }
 
 /**
- * True if the other members can have every write: the rule by which a cluster opens. A cluster
- * makes up for a node that has lost its store, and so does its copy. It cannot make up for most of
- * them.
+ * True if the remaining members can have every acknowledged write, by the same rule that decides
+ * whether a cluster opens. A restored backup can rebuild a lost store from the other replicas, but
+ * not if most stores are lost.
  */
 function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolean {
   if (ids.length === 0) return true;
@@ -400,7 +458,8 @@ function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolea
 }
 
 /**
- * The nodes that are not known to have all commits that they have in the earlier copy.
+ * Returns the nodes of the later copy that are not known to have all the commits of the earlier
+ * copy.
  *
  * @param isStrict Whether every new incarnation counts as a loss.
  */
@@ -416,7 +475,10 @@ function nodesWithLoss(earlier: CopyManifest, later: CopyManifest, isStrict: boo
   return lossy.map(({ id }) => id);
 }
 
-/** True if a node that has lost nothing has got further than it is in the earlier copy. */
+/**
+ * True if any node that has lost no data has more commits in the later copy than in the earlier
+ * one.
+ */
 function hasNewCommits(
   earlier: CopyManifest,
   later: CopyManifest,

@@ -32,7 +32,7 @@ export class LatestLink {
     this.isJunction = isJunction;
   }
 
-  /** @throws {FatalBackupError} if the file system does not support links */
+  /** Checks that links can be created in the target. @throws {FatalBackupError} if they cannot */
   checkSupport(): void {
     try {
       this.create(this.copiesPath);
@@ -60,7 +60,7 @@ export class LatestLink {
     if (isCopy && linked !== own && fs.existsSync(own)) this.pointTo(own);
   }
 
-  /** Switches the link to a copy. The caller syncs the directory. */
+  /** Switches the link to a copy. The caller must fsync the directory. */
   pointTo(copyPath: string): void {
     this.create(copyPath);
     // A real directory is never moved aside, so the rename fails as it does on Unix.

@@ -1,11 +1,11 @@
 /**
- * Reads the commits that a store of another process appends to its journal. That process may write,
- * change files, close the store or die at any instant.
+ * Tails the write-ahead log (WAL) of a store in another process. That process may append, switch
+ * log files, close the store or crash at any time.
  *
  * Invariants:
- * 1. The rows that are read have successive numbers, and continue the history that was read before:
- *    either the last row is still in its place, or the store has the same incarnation.
- * 2. The source is not changed.
+ * 1. The rows that are read have consecutive commit numbers, and continue the history that was read
+ *    before: either the last row is still at its offset, or the store has the same incarnation.
+ * 2. The source is not modified.
  */
 import fs from 'node:fs';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
@@ -14,32 +14,41 @@ import type { StoreFiles } from '../transport/thread-messages.ts';
 import { logSuffixes } from '../wal/file-names.ts';
 import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../wal/log-file.ts';
 
-/** Bytes that are read at a time, unless a row is longer. */
+/** The maximum size of one read, unless a single row is larger. */
 const SLICE_BYTES = 1024 * 1024;
 
-/** The same at the end of a log, where a read must be over before the next commit. */
+/** The size of a read near the end of a log, where the read must finish before the next commit. */
 const SLICE_BYTES_MIN = 16 * 1024;
 
-/** How far a store's journal was read. */
+/** The position up to which a store's WAL has been read. */
 export interface TailPosition {
   readonly commitNumber: number;
   readonly incarnation: number;
-  /** Where that commit's row begins, and its head in hexadecimal; `null` if it was never seen. */
+  /**
+   * The offset of that commit's row, and its header in hexadecimal. It is `null` if the row was
+   * never read.
+   */
   readonly row: { readonly start: number; readonly head: string } | null;
 }
 
 /**
- * - `current`: the tail is in the file that the store writes to, or has all of a closed store.
- * - `moved`: it has gone on to the next file.
- * - `broken`: the next commits are gone, or the store has another history now.
+ * The state of a tail that has no more rows to read.
+ *
+ * - `current`: The tail is in the file that the store writes to, or has read all commits of a
+ *   closed store.
+ * - `moved`: The tail has switched to the next log file.
+ * - `broken`: The next commits are gone, or the store now has a different history.
  */
 type TailState = 'current' | 'moved' | 'broken';
 
-/** A log file with at least one commit. A store that starts forgets one that has only its first row. */
+/**
+ * An open log file with at least one commit. A starting store discards a log that has only its
+ * header row.
+ */
 interface OpenLog {
   readonly descriptor: number;
   readonly salt: number;
-  /** The commit before its rows. */
+  /** The number of the last commit before the rows of this file. */
   readonly firstNumber: number;
 }
 
@@ -48,13 +57,17 @@ export class LogTail {
   private readonly files: StoreFiles;
   private readonly seed: number;
   private readonly head = Buffer.alloc(ROW_HEAD_BYTES);
-  /** The disk has refused a read, so an end that was found may be none. */
+  /** True if a read has failed, so the apparent end of the log may not be the real end. */
   private hasFailed = false;
   private sliceBytes = SLICE_BYTES_MIN;
-  /** The file that has the next row, and where that begins; `null` if no file is known to. */
+  /** The log file and offset of the next row, or `null` if no file is known to contain it. */
   private cursor: { readonly log: OpenLog; at: number } | null = null;
 
-  /** Call {@link close} afterwards. @param seed Of the store's checksums. */
+  /**
+   * Opens a tail at a position. Call {@link close} afterward.
+   *
+   * @param seed The seed of the store's checksums.
+   */
   constructor(files: StoreFiles, seed: number, position: TailPosition) {
     this.files = files;
     this.seed = seed;
@@ -71,7 +84,9 @@ export class LogTail {
     }
   }
 
-  /** Finds a commit by its number alone, which is all that a store's file tells. */
+  /**
+   * Finds the position by its commit number alone, which is all that a copied store file provides.
+   */
   private seek(logs: readonly OpenLog[]): void {
     const { commitNumber, incarnation } = this.position;
     const log = logs.findLast(({ firstNumber }) => firstNumber <= commitNumber);
@@ -86,14 +101,20 @@ export class LogTail {
     this.cursor = null;
   }
 
-  /** A quick look whether a row has been added, or is being written. */
+  /**
+   * True if a row has been appended or is being written. This is cheap, because it reads only the
+   * row's header.
+   */
   private get hasMore(): boolean {
     const { cursor, head } = this;
     if (cursor === null || !readWhole(cursor.log.descriptor, head, cursor.at)) return false;
     return head.readUInt32LE(SALT) === cursor.log.salt;
   }
 
-  /** The next whole rows, valid until any tail is used again; `null` if there is none. */
+  /**
+   * Returns the next complete rows, or `null` if there are none. The buffer is valid only until any
+   * tail is used again.
+   */
   read(lastNumber = Number.POSITIVE_INFINITY): Buffer | null {
     const found = this.attempt(() => this.peekRows(lastNumber));
     if (found === null) return null;
@@ -109,7 +130,7 @@ export class LogTail {
   private peekRows(lastNumber: number): { bytes: Buffer; last: LogRow } | null {
     if (!this.hasMore) return null;
     const { log, at } = this.cursor!;
-    // A damaged length must not decide how much memory is taken.
+    // The file size bounds the read, so that a corrupt length field cannot cause a huge allocation.
     const leftBytes = Math.max(0, fs.fstatSync(log.descriptor).size - at);
     const size = Math.min(leftBytes, Math.max(this.sliceBytes, lengthAt(this.head, 0)));
     const slice = size > SLICE_BYTES ? Buffer.allocUnsafe(size) : sharedSlice();
@@ -126,8 +147,8 @@ export class LogTail {
   }
 
   /**
-   * Call this when there was nothing more to read. `current` means that the store had no later
-   * commit anywhere at that time.
+   * Determines the tail's state after `read` has returned no rows. `current` guarantees that the
+   * store had no later commit in any file at the time of that read.
    */
   check(): TailState {
     const state = this.attempt(() => this.findState());
@@ -135,7 +156,7 @@ export class LogTail {
   }
 
   private findState(): TailState {
-    // The mark is read first, because the logs are never behind it.
+    // The high-water mark is read before the logs, because the logs are never behind it.
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark === null || !fs.existsSync(this.files.storePath)) return 'broken';
     return this.withLogs((logs) => {
@@ -151,7 +172,8 @@ export class LogTail {
         return 'moved';
       }
       if (logs.some(({ firstNumber }) => firstNumber > commitNumber)) return 'broken';
-      // The mark of an open store may be behind. That of a closed one is exact.
+      // The high-water mark of an open store may lag behind its log, but that of a closed store is
+      // exact.
       const isOpen = isInPlace || next !== undefined;
       const isWhole = isOpen
         ? mark.commitNumber <= commitNumber
@@ -160,16 +182,19 @@ export class LogTail {
     });
   }
 
-  /** Makes the rows that were read durable in the source, so that a loss of power leaves it no fewer than its copy. */
+  /**
+   * Fsyncs the source's log, so that a power loss cannot leave the source with fewer commits than
+   * its backup.
+   */
   sync(): void {
     try {
       if (this.cursor !== null) fs.fdatasyncSync(this.cursor.log.descriptor);
     } catch {
-      // Some systems sync no file that is open for reading. The rows are sound all the same.
+      // Some systems cannot fsync a file that is open read-only. The rows are valid regardless.
     }
   }
 
-  /** @returns `null` after an error of the system */
+  /** Runs `work`. After a system error, it marks the tail as failed and returns `null`. */
   private attempt<Result>(work: () => Result): Result | null {
     try {
       return work();
@@ -186,7 +211,10 @@ export class LogTail {
     return this.head.readUInt32LE(SALT) === salt && this.head.toString('hex') === row.head;
   }
 
-  /** Opens the logs, the older one first, while `work` runs. The one that it gives to the cursor stays open. */
+  /**
+   * Opens the store's log files and passes them to `work`, oldest first. Afterward, only the
+   * cursor's file stays open.
+   */
   private withLogs<Result>(work: (logs: readonly OpenLog[]) => Result): Result {
     const descriptors: number[] = [];
     try {
@@ -209,7 +237,7 @@ export class LogTail {
 
 let slice: Buffer | null = null;
 
-/** The memory for the rows of one read, of any tail. They are valid until the next one. */
+/** Returns the read buffer that all tails share. Its content is valid until the next read. */
 function sharedSlice(): Buffer {
   slice ??= Buffer.allocUnsafe(SLICE_BYTES);
   return slice;

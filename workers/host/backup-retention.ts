@@ -1,10 +1,15 @@
 /**
- * Names the backups in a directory by their time, and deletes the oldest. `cluster.backup()` with `keep`,
- * `ringlet backup --keep` and the restore points of a continuous backup all use this file.
+ * Backup retention: names the backups in a directory by their time, keeps the most recent ones and
+ * deletes the rest. `cluster.backup()` with `keep`, `ringlet backup --keep` and the restore points
+ * of a continuous backup all use this file.
+ *
+ * Retention runs after a new backup is complete. It keeps `keep` complete backups, including the
+ * new one. An incomplete backup does not count, and is deleted once it is a day old. A deletion
+ * first renames `cluster.json`, which marks the backup as incomplete, and removes that file last.
  *
  * Invariants:
- * 1. A directory is deleted only if it records the same cluster ID as the newest backup. A backup of
- *    another cluster may be all that is left of that cluster.
+ * 1. A directory is deleted only if it records the same cluster ID as the newest backup. A backup
+ *    of another cluster may be all that is left of that cluster.
  * 2. A backup that is in use as a data directory is not deleted.
  * 3. A partly deleted backup never looks complete, and a later call finishes the deletion.
  * 4. Of two overlapping backups, the earlier one never deletes the later one, so they cannot delete
@@ -19,10 +24,16 @@ import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 
-/** An ISO time without colons, which Windows does not allow in names. */
+/**
+ * Matches the name of a backup: an ISO timestamp without colons, which Windows does not allow in
+ * names.
+ */
 const TIMED_NAME = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d(?:\.\d{3})?Z)$/;
 
-/** An incomplete backup may still be in progress. After this time, it counts as abandoned. */
+/**
+ * The age at which an incomplete backup counts as abandoned. A younger one may still be in
+ * progress.
+ */
 const UNFINISHED_MS_MAX = 86_400_000;
 
 /** Formats a time, to the second, as the name of a backup. */
@@ -81,9 +92,12 @@ export function readClusterId(file: string): string | null {
 export interface Retention {
   /** The names of the deleted backups. */
   readonly removed: string[];
-  /** The names of the backups that were ignored, because their cluster is another one or unknown. */
+  /**
+   * The names of the backups that were ignored because they belong to another or an unknown
+   * cluster.
+   */
   readonly foreign: string[];
-  /** The first failure. It does not prevent the other deletions. */
+  /** The first error, or `null`. An error does not prevent the other deletions. */
   readonly error: RingletError | null;
 }
 
@@ -128,7 +142,11 @@ export async function deleteOldBackups(
   return { removed, foreign, error };
 }
 
-/** @param foreign Receives the names of the backups that do not provably belong to the same cluster. */
+/**
+ * Returns the names of the backups to delete.
+ *
+ * @param foreign Receives the names of the backups that do not provably belong to the same cluster.
+ */
 function findExpired(newest: string, keep: number, foreign: string[]): string[] {
   const target = path.dirname(newest);
   const ownId = readClusterId(path.join(newest, CLUSTER_FILE));
@@ -139,7 +157,7 @@ function findExpired(newest: string, keep: number, foreign: string[]): string[] 
   const later = names.slice(at + 1);
   // If the clock was set back, earlier backups have future timestamps. They count as the oldest.
   const future = later.filter((name) => timeOfName(name) > hostTime.wallMs);
-  // The others started while this backup was running.
+  // The remaining later backups started while this backup was running.
   const overlapping = later.filter((name) => !future.includes(name));
   for (const name of [...future, ...names.slice(0, at), ...overlapping]) {
     const backup = path.join(target, name);
@@ -156,7 +174,10 @@ function findExpired(newest: string, keep: number, foreign: string[]): string[] 
   return [...surplus.filter((name) => !overlapping.includes(name)), ...abandoned];
 }
 
-/** Turns the backup into an incomplete one first, and deletes the file with its cluster ID last. */
+/**
+ * Deletes a backup. It marks the backup as incomplete first, and deletes the file with its cluster
+ * ID last.
+ */
 async function deleteBackup(backup: string): Promise<void> {
   const clusterFile = path.join(backup, CLUSTER_FILE);
   if (fs.existsSync(clusterFile)) {

@@ -1,12 +1,14 @@
 /**
- * Copies the data folder of a running cluster. The copy is what the folder would be if the process
- * had ended at one moment, which a cluster has to survive anyway. All stores are copied as of that
- * same moment: otherwise a record that one node handed to another could be missing in both copies.
+ * Online backup: takes a consistent snapshot of a running cluster. The backup is equivalent to the
+ * data directory after a crash at one instant, from which a cluster can always recover. All stores
+ * are copied as of that same instant. Otherwise a record that one node handed to another could be
+ * missing from both.
  *
  * 1. Each thread copies the files of its nodes between its turns.
- * 2. All threads stop for a moment, the cut. It takes milliseconds, however large the stores are.
- * 3. The copies receive the commits up to the cut, and then `cluster.json`, without which nobody
- *    opens them.
+ * 2. All threads pause briefly for the consistent cut. This takes milliseconds, regardless of the
+ *    stores' size.
+ * 3. The copied stores receive the commits up to the cut. `cluster.json` is written last, so an
+ *    incomplete backup cannot be opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -23,7 +25,7 @@ import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
-/** Attempts to stop all threads at the same time. */
+/** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;
 
 /** Options for `cluster.backup`. */
@@ -61,33 +63,39 @@ interface BackupNode {
   readonly address: ActorAddress;
   readonly id: string;
   readonly threadIndex: number;
-  /** Changes whenever the node starts or stops. */
+  /** A counter that changes whenever the node starts or stops. */
   readonly life: number;
   readonly isUp: boolean;
 }
 
-/** The last commit of each store, and the ring, at the moment of the cut. */
+/** The last commit of each store, and the membership, at the consistent cut. */
 interface BackupCut {
   readonly commitNumbers: ReadonlyMap<ActorAddress, number>;
   readonly members: ClusterMembers;
 }
 
-/** Calls to one thread about its nodes. */
+/** A function that makes control calls to one thread about the nodes that run on it. */
 type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {
   readonly directory: DataDirectory;
   readonly phase: HostPhase;
   nodes(): readonly BackupNode[];
-  /** `null` if the thread has ended. A host that closes keeps its threads until the backup has ended. */
+  /**
+   * Returns a thread's control port, or `null` if the thread has exited. A closing host keeps its
+   * threads until the backup has finished.
+   */
   controlOf(threadIndex: number): Control<ThreadApi> | null;
-  /** See `ThreadFleet.askAll`. @throws {RingletError} RINGLET_CLOSED */
+  /**
+   * Calls a method on all threads (see `ThreadFleet.callAll`). @throws {RingletError}
+   * RINGLET_CLOSED
+   */
   readonly callAll: ThreadFleet['callAll'];
-  /** The nodes and the ring, as `cluster.json` holds them. */
+  /** Returns the current members and ring in the form that `cluster.json` stores. */
   members(): ClusterMembers;
 }
 
-/** Copies a cluster's folder: see `Cluster.backup`. */
+/** Backs up a running cluster into the directory `name`. This implements `Cluster.backup`. */
 export async function backUpCluster(
   host: BackupHost,
   name: string,
@@ -116,10 +124,10 @@ class ClusterBackup {
   private readonly copy: BackupDirectory;
   private readonly options: SnapshotOptions;
   private readonly nodes: readonly BackupNode[];
-  /** The nodes that are up, by thread. */
+  /** The nodes that are up, grouped by thread index. */
   private readonly running: ReadonlyMap<number, readonly BackupNode[]>;
   private readonly progress = new Map<number, BackupProgress>();
-  /** Copies of the stores of nodes that are down. */
+  /** The pending copy operations for the stores of nodes that are down. */
   private closedCopies: readonly Promise<void>[] = [];
 
   constructor(host: BackupHost, copy: BackupDirectory, options: SnapshotOptions) {
@@ -131,7 +139,7 @@ class ClusterBackup {
     this.running = Map.groupBy(running, ({ threadIndex }) => threadIndex);
   }
 
-  /** @returns the bytes that the nodes' files have in the copy */
+  /** Runs the backup, and returns the total size of the nodes' files in it, in bytes. */
   async run(): Promise<number> {
     await this.callThreads((control, nodes) => {
       const targets = nodes.map(({ address, id }) => [address, this.copy.filesOf(id)] as const);
@@ -149,7 +157,7 @@ class ClusterBackup {
     await this.untilDone();
     await Promise.all(this.end());
     this.copy.finish(members);
-    // Most of what a node has stored lately is in its logs.
+    // The size includes the write-ahead logs, which hold most of a node's recent writes.
     const files = this.nodes.flatMap(({ id }) => storeFiles(id));
     const sizeOf = (file: string) =>
       fs.statSync(path.join(this.copy.path, file), { throwIfNoEntry: false })?.size ?? 0;
@@ -157,8 +165,9 @@ class ClusterBackup {
   }
 
   /**
-   * Holds the turns of all threads, so that no store changes, and notes the last commit of each. A
-   * thread that hears nothing from a busy host goes on by itself; then the cut is tried again.
+   * Takes the consistent cut: pauses the turns of all threads, so that no store changes, and
+   * records each store's last commit. A thread resumes automatically if the host is too slow to
+   * release it, and the cut is then retried.
    */
   private async cut(): Promise<BackupCut> {
     for (let attempt = 1; attempt <= CUT_ATTEMPTS; attempt++) {
@@ -178,7 +187,8 @@ class ClusterBackup {
   /** Stops copying, and deletes what was copied. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.closedCopies);
-    // A thread that has ended cannot answer, and copies nothing either.
+    // Failures are ignored, because a thread that has exited cannot respond and is no longer
+    // copying.
     await Promise.allSettled(this.end());
     this.copy.discard(this.nodes.map(({ id }) => id));
   }
@@ -201,7 +211,10 @@ class ClusterBackup {
     });
   }
 
-  /** Waits until all threads have done their part, and reports progress meanwhile. */
+  /**
+   * Waits until all threads have finished the current phase of the backup, and reports their
+   * progress.
+   */
   private async untilDone(): Promise<void> {
     await this.callThreads(async (control, [node]) => {
       for (let isDone = false; !isDone; ) {
@@ -223,8 +236,8 @@ class ClusterBackup {
   }
 
   /**
-   * The copy cannot be used if a node has started, stopped, joined or left since the backup began:
-   * its files have changed.
+   * Checks that no node has started, stopped, joined or left since the backup began. Any of these
+   * changes the node's files, which invalidates the backup.
    *
    * @param cause The error with which the backup has already failed, if any.
    * @throws {RingletError} RINGLET_NODE_STOPPED

@@ -1,9 +1,10 @@
 /**
- * Starts all nodes when a cluster is opened. A node that has lost its file, or a part of it, gets
- * the missing records from the other nodes. That works only if not too many have lost theirs.
+ * Starts all nodes when a cluster is opened, and decides whether the cluster may open after a data
+ * loss. A node that has lost all or part of its store recovers the missing records from the other
+ * replicas. That is safe only if enough stores are intact.
  *
- * Invariant: until it is known that the other nodes can have everything that was acknowledged, no
- * damaged file is set aside, and no missing one is replaced.
+ * Invariant: no corrupt file is quarantined and no missing file is replaced until it is known that
+ * the other nodes can have every acknowledged write.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import { defaultReplication, type Replication } from '../../lib/core/config/replication.ts';
@@ -25,9 +26,9 @@ import { tellsOfFileLimit } from '../store/store-errors.ts';
 import type { Peers } from '../transport/thread-messages.ts';
 
 export interface StartedNode {
-  /** In which state the store was found. */
+  /** The state in which the store was found when it was opened. */
   readonly open: OpenReport;
-  /** The membership that is saved in its store. */
+  /** The membership that is saved in the node's store. */
   readonly ring: MembershipState;
 }
 
@@ -39,19 +40,20 @@ interface FirstStart {
   /**
    * Starts a node.
    *
-   * @throws {RingletError} RINGLET_STORE_ROLLED_BACK, RINGLET_STORE_CORRUPT if its store lacks
-   * something that its peers may not have
+   * @throws {RingletError} RINGLET_STORE_ROLLED_BACK, RINGLET_STORE_CORRUPT if its store has lost
+   * data that its peers may not have
    */
   readonly start: (address: ActorAddress, peers: Peers) => Promise<StartedNode>;
 }
 
-/** A node that has started, or why one stays down for now. */
+/** A node that has started, or the error that keeps it down for now. */
 type FirstOutcome = StartedNode | { readonly error: unknown };
 
 /**
- * Starts all nodes. Those whose disk does not let them start stay down, if the others can do without them.
+ * Starts all nodes. A node with a disk problem stays down, provided that the cluster can tolerate
+ * its absence.
  *
- * @throws {RingletError} what a start throws, after all starts have ended
+ * @throws {RingletError} the error of a failed start, after all starts have settled
  */
 export async function startNodes(options: FirstStart): Promise<FirstOutcome[]> {
   const { addresses, ring, replication, cover, start } = options;
@@ -83,12 +85,15 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
   return outcomes.flatMap((outcome) => ('error' in outcome ? [outcome.error] : []));
 }
 
-/** True if one node's disk or folder gives trouble. A lack of descriptors would stop the program too. */
+/**
+ * True if an error affects only one node's disk or directory. Running out of file descriptors does
+ * not count, because it affects the whole process.
+ */
 function isTransientDiskError(error: unknown): boolean {
   return (isDiskError(error) && !tellsOfFileLimit(error)) || isDirectoryError(error);
 }
 
-/** True for errors that are, or may be, the fault of the disk. */
+/** True for errors that are, or may be, caused by the disk. */
 export function isDiskError(error: unknown): boolean {
   return (
     isRingletError(error, 'RINGLET_DISK_FULL') || isRingletError(error, 'RINGLET_STORE_FAILED')
@@ -99,7 +104,7 @@ function isDirectoryError(error: unknown): error is RingletError {
   return isRingletError(error, 'RINGLET_DATADIR');
 }
 
-/** True if a store was refused because it has lost something. */
+/** True if a store was rejected because it has lost data. */
 export function isStoreLoss(error: unknown): error is RingletError {
   return (
     isRingletError(error, 'RINGLET_STORE_ROLLED_BACK') ||
@@ -107,14 +112,14 @@ export function isStoreLoss(error: unknown): error is RingletError {
   );
 }
 
-/** True if a node begins with an empty store. */
+/** True if a node starts with an empty store. */
 export function beginsEmpty({ status }: { readonly status: string }): boolean {
   return status === 'created' || status === 'quarantined';
 }
 
 /**
- * The error if too many nodes cannot start. Its message gives the number of those that have lost
- * something, because the loss of one alone could have been repaired.
+ * Returns the error to throw when too many nodes cannot start. Its message states how many nodes
+ * have lost data, because a single loss could have been repaired.
  */
 function startupErrorOf(errors: readonly unknown[]): unknown {
   const losses = errors.filter(isStoreLoss);
@@ -132,7 +137,10 @@ function startupErrorOf(errors: readonly unknown[]): unknown {
   return new RingletError(first.code, `${problemOf(first)}; ${lack}`, { cause: first, advice });
 }
 
-/** A node that only cannot open its files has lost nothing, so fixing it may avoid a recovery. */
+/**
+ * Adds another node's disk error to a startup error. That node has lost no data, so fixing its disk
+ * may avoid a recovery.
+ */
 function withDiskError(refusal: unknown, errors: readonly unknown[]): unknown {
   const other = errors.find(isDiskError);
   if (other === undefined || other === refusal || !isRingletError(refusal)) return refusal;
@@ -142,13 +150,13 @@ function withDiskError(refusal: unknown, errors: readonly unknown[]): unknown {
 }
 
 /**
- * True if these nodes together can have every acknowledged write. Two conditions have to hold:
+ * True if these nodes together can have every acknowledged write. Two conditions must hold:
  *
- * 1. Of each partition at least one owner is among them.
- * 2. Of at least one partition there are so many owners that they must include one of the W that
- *    acknowledged a write, or are W themselves. With several disks instead: all other nodes are on
- *    one disk, and that has no write alone. A single node may have such writes if its disk has a second
- *    owner of each.
+ * 1. They include at least one replica node of every partition.
+ * 2. For at least one partition, they include W replica nodes, or enough to overlap every write
+ *    quorum. With several disks, this rule applies instead: all missing nodes are on one disk, and
+ *    that disk is not the sole holder of any write. Even if it is, a single node may be missing,
+ *    provided that its disk has a second replica node for each of its partitions.
  */
 export function canHaveAllWrites(
   ring: Ring,
@@ -176,7 +184,10 @@ export function canHaveAllWrites(
   return hasQuorum;
 }
 
-/** {@link canHaveAllWrites} for a cluster that is not open. Its W is not saved, so the usual one counts. */
+/**
+ * Applies {@link canHaveAllWrites} to a cluster that is not open. W is not stored, so its default
+ * is assumed.
+ */
 export function canOpenWith(cluster: ClusterFile, ids: readonly string[]): boolean {
   const { members, replicationFactor: n, cover } = cluster;
   const addresses = members.filter(({ id }) => ids.includes(id)).map(({ address }) => address);

@@ -5,16 +5,16 @@
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 
 /**
- * The pause between two checks. Only a process that is idle at two checks in a row is warned,
- * because a single one may fall between two requests.
+ * The interval between idleness checks. The warning needs two idle checks in a row, because a
+ * single check may fall between two requests.
  */
 const CHECK_INTERVAL_MS = 1000;
 
 /**
- * Warns once, with the code RINGLET_STILL_OPEN, if the process has nothing else to do.
+ * Emits the warning RINGLET_STILL_OPEN once if only the cluster keeps the process alive.
  *
  * @param countPorts See {@link watchForIdleness}.
- * @returns a function that ends the checks
+ * @returns a function that stops the checks
  */
 export function watchForForgottenClose(countPorts: () => number): () => void {
   return watchForIdleness(countPorts, CHECK_INTERVAL_MS, () => {
@@ -25,12 +25,12 @@ export function watchForForgottenClose(countPorts: () => number): () => void {
 }
 
 /**
- * Calls back once if the process seems to have nothing else to do. `getActiveResourcesInfo` does not list worker
- * threads, so other work may still be running.
+ * Calls `onIdle` once if the process appears to have no other work. `getActiveResourcesInfo` does
+ * not list worker threads, so other work may still be running.
  *
- * @param countPorts How many message ports the cluster keeps open; 0 while somebody waits for news
- * from it. If the process has more, they belong to other work.
- * @returns a function that ends the checks
+ * @param countPorts Returns the number of message ports that the cluster keeps open, or 0 while the
+ * cluster is in use. Any further ports belong to other work.
+ * @returns a function that stops the checks
  */
 export function watchForIdleness(
   countPorts: () => number,
@@ -51,16 +51,20 @@ export function watchForIdleness(
   return () => clearTimeout(timer);
 }
 
-/** Requests in progress have timers, so they count as other work. */
+/**
+ * True if only the cluster's ports keep the process alive. Requests in flight have timers, so they
+ * count as other work.
+ */
 function hasNothingElse(portCount: number): boolean {
   const resources = process.getActiveResourcesInfo();
   const others = resources.filter((name) => name !== 'MessagePort');
   if (resources.length - others.length > portCount) return false;
-  // Below, a program that prints nothing would get streams for output, and the modules for them.
+  // This early return avoids accessing `process.stdout`, which would create the output streams and
+  // load their modules.
   if (others.length === 0) return true;
   const { Socket } = process.getBuiltinModule('node:net');
-  // Streams for output are listed although they keep nothing running. If there is one more, the
-  // process waits for input.
+  // The output streams are listed although they do not keep the process alive. Any additional
+  // stream means that the process is waiting for input.
   const outputs = [process.stdout, process.stderr].filter((stream) => stream instanceof Socket);
   const areStreams = others.every((name) => name === 'PipeWrap' || name === 'TTYWrap');
   return areStreams && others.length <= outputs.length;

@@ -1,8 +1,9 @@
 /**
- * The clients of a cluster, in the host's thread and in others. They are told when nodes go up or
- * down and when the ring changes.
+ * The host's registry of clients, which may be in its own thread, in other threads or in other
+ * processes. It assigns their addresses, connects them to the nodes' threads, and notifies them
+ * when nodes go up or down and when the ring changes.
  *
- * Invariant: every client has a link to every thread that runs.
+ * Invariant: every client has a link to every running thread.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
@@ -31,7 +32,7 @@ interface HostClientsOptions {
   readonly threads: ThreadFleet;
   readonly ring: () => Ring;
   readonly down: () => readonly ActorAddress[];
-  /** `null` if the threads share no memory. */
+  /** The shared memory for the read cache, or `null` if it is disabled. */
   readonly memory: SharedMemory | null;
 }
 
@@ -41,10 +42,13 @@ const CLIENT_ADDRESS_COUNT = ADDRESS_MAX - CLIENT_ADDRESS_MIN + 1;
 export class HostClients {
   private readonly options: HostClientsOptions;
   private readonly endpoints = new Map<ActorAddress, ClientEndpoint>();
-  /** The host's end of the link of each client in another thread or process. */
+  /** The host's end of the link to each client in another thread or process. */
   private readonly remotes = new Map<ActorAddress, MessageLink>();
   private next = 0;
-  /** Reads and changes items for clients in other threads. The cluster sets it at once. */
+  /**
+   * Serves the map operations of clients in other threads and processes. The cluster sets it right
+   * after opening.
+   */
   items: OwnItems | null = null;
 
   constructor(options: HostClientsOptions) {
@@ -61,7 +65,10 @@ export class HostClients {
     return this.remotes.size;
   }
 
-  /** @param former A client that had another host until now. */
+  /**
+   * Opens a client in this thread. @param former An existing client that is failing over from
+   * another host.
+   */
   open(former: ClientEndpoint | null = null): ClientEndpoint {
     const start = this.startOf((thread, address) => this.linkNear(thread, address));
     const endpoint = ClientEndpoint.attach(start, former);
@@ -71,13 +78,15 @@ export class HostClients {
     return endpoint;
   }
 
-  /** Ends a client of this thread. */
+  /** Closes a client of this thread. */
   end(endpoint: ClientEndpoint): void {
     endpoint.close();
     this.forget(endpoint);
   }
 
-  /** Lets a client of this thread go on to another host. */
+  /**
+   * Detaches a client of this thread without closing it, so that it can fail over to another host.
+   */
   release(endpoint: ClientEndpoint): void {
     endpoint.leave();
     this.forget(endpoint);
@@ -87,7 +96,7 @@ export class HostClients {
     if (this.endpoints.delete(address)) this.options.threads.notifyAll('detachClient', address);
   }
 
-  /** Serves the client at the other end, which may be in another thread or process. */
+  /** Serves the client at the other end of a link, which may be in another thread or process. */
   serve(port: MessageLink): void {
     const { items } = this;
     assert(items !== null, 'a cluster has items before it has clients');
@@ -111,7 +120,9 @@ export class HostClients {
     this.remotes.set(address, port);
   }
 
-  /** Gives a new client its address and its links. */
+  /**
+   * Returns the initial state of a new client, including its address and its links to all threads.
+   */
   private startOf<Port>(link: (thread: Thread, client: ActorAddress) => Port): ClientStart<Port> {
     const { config, nodes, threads, ring, down, memory } = this.options;
     const address = this.takeAddress();
@@ -124,27 +135,30 @@ export class HostClients {
     return { address, links, config, ring: ring(), threadOf, down: down(), memory, randomSeed };
   }
 
-  /** Tells a new client of the nodes that quorums leave out. */
+  /** Returns the notices that tell a new client which nodes are excluded from quorums. */
   private exclusionNotices(): ClientNotice[] {
     const excluded = this.options.nodes.entries.filter(([, { isExcluded }]) => isExcluded);
     return excluded.map(([member]) => ({ type: 'member', member, status: 'excused' }));
   }
 
-  /** Connects a client with a thread. @returns the client's end */
+  /** Creates a message channel between a client and a thread, and returns the client's port. */
   private link(thread: Thread, client: ActorAddress): MessagePort {
     const { port1, port2 } = new MessageChannel();
     this.options.threads.notify(thread, [port1], 'attachClient', client, port1);
     return port2;
   }
 
-  /** The same for a client in this thread. */
+  /**
+   * Connects a client in this thread. If the nodes also run in this thread, the link needs no
+   * message channel.
+   */
   private linkNear(thread: Thread, client: ActorAddress): MessageLink {
     return thread.runner.linkClient?.(client) ?? this.link(thread, client);
   }
 
   /**
-   * The next free client address. Replies that are still on their way to an earlier client with
-   * this address match no request of the new one.
+   * Returns the next free client address. Addresses can be reused, because late replies to an
+   * earlier client match no request of the new one.
    */
   private takeAddress(): ActorAddress {
     if (this.endpoints.size + this.remotes.size >= CLIENT_COUNT_MAX) {
@@ -161,7 +175,7 @@ export class HostClients {
     }
   }
 
-  /** Call this when a thread has started. */
+  /** Connects all clients to a thread. Call this when the thread has started. */
   attachThread(thread: Thread): void {
     const { index: threadIndex } = thread;
     for (const [address, endpoint] of this.endpoints) {
@@ -173,7 +187,7 @@ export class HostClients {
     }
   }
 
-  /** Tells all clients, wherever they are. */
+  /** Sends a notice to all local and remote clients. */
   notify(notice: ClientNotice): void {
     for (const endpoint of this.endpoints.values()) endpoint.onNotice(notice);
     for (const port of this.remotes.values()) port.postMessage(notice);

@@ -1,11 +1,13 @@
 /**
- * Looks after a cluster that is on several disks: stops the nodes of a folder that cannot be used and
- * starts them when it is back, notes how far all nodes have got, and says when writes are on one disk only.
- * A cluster in one folder has no timer here.
+ * Monitors a cluster that spans several disks. It stops the nodes of an unusable directory and
+ * restarts them when the directory returns, periodically saves the nodes' progress, and reports
+ * when writes have lost their disk redundancy. If one of two disks fails, it excludes that disk's
+ * nodes from quorums. A cluster with a single directory runs no timer here.
  *
  * Invariants:
- * 1. Clients hear that a disk is excused only after the other disk has saved that it is alone.
- * 2. Nothing here waits for a thread, because one may hang with its disk.
+ * 1. Clients learn that a disk is excluded only after the other disk has durably recorded that it
+ *    holds the sole replicas of new writes.
+ * 2. Nothing here blocks on a thread, because a thread may hang together with its disk.
  * 3. The `disks` event never reports `two` while `cluster.disks()` reports `isOnOneDisk`.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -22,13 +24,19 @@ import type { HostedNode, HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
 
-/** Between two looks at the folders and the nodes. */
+/** The interval between health checks of the directories and nodes. */
 const CHECK_INTERVAL_MS = 500;
 
-/** Between two notes of progress. Each is a sync on every disk. If a folder is set back by less, only the other nodes notice. */
+/**
+ * The interval at which the nodes' progress is saved, which costs an fsync on every disk. If a
+ * directory is rolled back by less than this, only the other nodes detect it.
+ */
 const SAVE_PROGRESS_MS = 5000;
 
-/** A closing cluster gives a disk this long to catch up. Programs that run only briefly would never be on two again. */
+/**
+ * How long a closing cluster waits for a disk to catch up. Without the wait, short-lived
+ * applications would never regain redundancy.
+ */
 const CATCH_UP_MS_MAX = 6000;
 const CATCH_UP_POLL_MS = 100;
 
@@ -37,7 +45,7 @@ type DirectoryStatus = Pick<Extract<HostEvent, { type: 'folder' }>, 'status' | '
 interface HostDisksOptions extends HostParts {
   readonly supervisor: NodeSupervisor;
   readonly ring: () => Ring;
-  /** Called when a node that is down is excused, or no longer. */
+  /** Called when a node is excluded from quorums, and when its exclusion is lifted. */
   readonly onExclusionChange: (address: ActorAddress) => void;
 }
 
@@ -45,12 +53,18 @@ export class HostDisks {
   private readonly options: HostDisksOptions;
   private timer: HostTimer | null = null;
   private isCheckDue = false;
-  /** The threads that have been asked about their nodes, and have not answered yet. */
+  /** The threads that were polled for the state of their nodes and have not responded yet. */
   private readonly polledThreads = new Set<Thread>();
   private progressSavedMs = hostTime.nowMs;
-  /** The node of the last event about one disk; `null` once all was on two again. */
+  /**
+   * The node named in the last `disks` event with the status `one`, or `null` once redundancy is
+   * restored.
+   */
   private oneDiskNode: ActorAddress | null = null;
-  /** True if all nodes have caught up since that event, but their directories share a disk. */
+  /**
+   * True if all nodes have caught up, but the status `two` is withheld because their directories
+   * share a device.
+   */
   private isTwoWithheld = false;
 
   constructor(options: HostDisksOptions) {
@@ -58,7 +72,10 @@ export class HostDisks {
     options.directory.directories.listener = (folder) => this.onDirectoryStatus(folder);
   }
 
-  /** A backup has one folder, and yet the disks of its original. */
+  /**
+   * True if the cluster is open and has several directories or disk racks. A backup has a single
+   * directory, but keeps the racks of its source.
+   */
   private get hasDisks(): boolean {
     const { directory, ring, phase } = this.options;
     if (phase.current !== 'open') return false;
@@ -67,7 +84,10 @@ export class HostDisks {
     );
   }
 
-  /** Call this when the nodes have started, and when a node was added. */
+  /**
+   * Starts monitoring if the cluster has several disks. Call this after the nodes have started, and
+   * after a node was added.
+   */
   async begin(): Promise<void> {
     if (!this.hasDisks || this.timer !== null) return;
     const { directories } = this.options.directory;
@@ -80,7 +100,7 @@ export class HostDisks {
     await directories.saved();
   }
 
-  /** True from {@link begin} on, if there are disks to look after. */
+  /** True while the disks are being monitored (see {@link begin}). */
   get isActive(): boolean {
     return this.timer !== null;
   }
@@ -90,7 +110,10 @@ export class HostDisks {
     this.timer = null;
   }
 
-  /** Stops, lets a disk that is back catch up, and notes the last progress of the nodes. Call this before they are closed. */
+  /**
+   * Stops monitoring, waits for a returned disk to catch up, and saves the nodes' final progress.
+   * Call this before the nodes are closed.
+   */
   async end(): Promise<void> {
     this.stop();
     const { threads, supervisor, directory } = this.options;
@@ -108,11 +131,12 @@ export class HostDisks {
     await directory.directories.saved();
   }
 
-  /** Call this when a node has gone down or come up. */
+  /** Schedules a check of the disks. Call this when a node has gone down or come up. */
   onStatus(): void {
     if (this.timer === null || this.isCheckDue) return;
     this.isCheckDue = true;
-    // The nodes of a thread go down in one step, and must do so in one look.
+    // The check is deferred, because the nodes of a thread go down together and one check must see
+    // all of them down.
     queueMicrotask(() => {
       this.isCheckDue = false;
       void this.options.directory.directories.saved();
@@ -126,7 +150,8 @@ export class HostDisks {
     this.timer = setTimeout(this.onTimer, CHECK_INTERVAL_MS).unref();
     const isDue = hostTime.nowMs >= this.progressSavedMs + SAVE_PROGRESS_MS;
     if (isDue) this.progressSavedMs = hostTime.nowMs;
-    // A thread may be silent because a disk hangs, and a write shows which.
+    // A thread may be unresponsive because a disk hangs. Writing `cluster.json` reveals which disk
+    // it is.
     if (isDue && this.polledThreads.size > 0) directory.directories.changeIfPossible({});
     else if (isDue) supervisor.saveProgress();
     void directory.directories.saved();
@@ -152,14 +177,17 @@ export class HostDisks {
     }
   }
 
-  /** A folder that was set back to a time after the last note looks sound when its nodes start. */
+  /**
+   * Reports a rollback that was detected through the node's peers. A directory that was rolled back
+   * to a time after the last saved progress looks intact at startup.
+   */
   private emitRollback(member: ActorAddress, { id }: HostedNode): void {
     const { directory, onEvent } = this.options;
     const detail = `${quote(directory.directories.pathOf(id))}: the store is older than the state that other nodes last saw`;
     onEvent({ type: 'store', member, status: 'rolled-back', detail });
   }
 
-  // -------------------------------------------------------------------------------- one disk or two
+  // ---------------------------------------------------------------------------------- redundancy
 
   private async checkRedundancy(): Promise<void> {
     if (!this.hasDisks) return;
@@ -193,7 +221,7 @@ export class HostDisks {
     const { supervisor, onExclusionChange } = this.options;
     for (const [address, node] of this.nodesToExclude(disk)) {
       node.isExcluded = true;
-      // A node on a full disk would answer reads with what is outdated.
+      // A node on a full disk is still up, and must be stopped because it would serve stale reads.
       if (node.state === 'up')
         void supervisor.stopForDisk(
           address,
@@ -204,7 +232,8 @@ export class HostDisks {
   }
 
   private nodesToExclude(disk: string): [ActorAddress, HostedNode, string][] {
-    // A node that is starting may not have been told that it is behind.
+    // A starting node is not excluded, because it may have been started without being told that it
+    // is behind.
     const isUnavailable = ({ state, lastState, life, startingLife }: HostedNode) =>
       state === 'up' ? lastState!.isReadOnly : life !== startingLife;
     return this.members().filter(
@@ -212,7 +241,7 @@ export class HostDisks {
     );
   }
 
-  /** The members of the ring in force, each with its disk. */
+  /** Returns the members of the current ring, each with the name of its disk. */
   private members(): [ActorAddress, HostedNode, string][] {
     const { ring, nodes } = this.options;
     return ring().members.flatMap((member): [ActorAddress, HostedNode, string][] => {
@@ -229,7 +258,11 @@ export class HostDisks {
     }));
   }
 
-  /** @throws {RingletError} RINGLET_DATADIR if a backup without the folders that are away would not open */
+  /**
+   * Checks that a backup would be usable without the directories that are currently unavailable.
+   *
+   * @throws {RingletError} RINGLET_DATADIR if it would not open
+   */
   checkMayBackUp(): void {
     const { config, directory, nodes, ring, redundancy } = this.options;
     const { there = [], away = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
@@ -269,7 +302,7 @@ export class HostDisks {
     if (isOnOne) this.isTwoWithheld = false;
     if (isOnOne === (this.oneDiskNode !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
-      // This tells an operator who is waiting for `two` why it does not arrive.
+      // The warning tells an operator who is waiting for the status `two` why it does not arrive.
       if (!this.isTwoWithheld) this.warnOfSharing(false);
       this.isTwoWithheld = true;
       return;
@@ -291,7 +324,7 @@ export class HostDisks {
     onEvent({ type: 'disks', member, folder, status: isOnOne ? 'one' : 'two', detail });
   }
 
-  // -------------------------------------------------------------------------------- folders
+  // --------------------------------------------------------------------------------- directories
 
   private async onDirectoryStatus(folder: FolderReport): Promise<void> {
     if (this.timer === null) return;
@@ -326,7 +359,10 @@ export class HostDisks {
     this.emitDirectoryEvent(folder, { status: 'diverged', detail });
   }
 
-  /** Either may be what the user wants, or a mistake in a path. */
+  /**
+   * Warns if directories share a disk, or if the nodes of a new cluster share a directory. Both are
+   * only warnings, because they may be intended.
+   */
   private warnOfSharing(isNew: boolean): void {
     const { directories } = this.options.directory;
     const { onSameDevice } = directories;

@@ -1,6 +1,6 @@
 /**
- * The simulated faults of links, and the observers of messages, for all threads. Both are set up
- * again in a thread that starts again.
+ * Distributes simulated link faults and message observers to all threads, and reapplies both to a
+ * thread that restarts.
  */
 
 import type { HostMemory } from '../../lib/api/client/host-memory.ts';
@@ -20,8 +20,8 @@ export class HostNetwork {
   private readonly memory: HostMemory;
   private readonly threads: ThreadFleet;
   /**
-   * This network delivers nothing. It keeps the commands that are in force, for threads that start
-   * later.
+   * A network that delivers no messages. It only tracks the active fault commands for threads that
+   * start later.
    */
   private readonly network: Network;
   private readonly observers = new Map<number, Observer>();
@@ -33,7 +33,7 @@ export class HostNetwork {
     this.threads = threads;
   }
 
-  /** The commands that a new thread has to be told. */
+  /** Returns the commands that reproduce the active faults on a new thread. */
   standingCommands(): NetworkCommand[] {
     return this.network.standingCommands();
   }
@@ -66,8 +66,8 @@ export class HostNetwork {
   }
 
   /**
-   * Clients may read shared memory instead of sending messages. While links have faults or
-   * observers they must not.
+   * Disables direct reads from shared memory while links have faults or observers, because such
+   * reads bypass the links.
    */
   private updateMemory(): void {
     this.memory.setWatched(this.observers.size > 0 || !this.network.isQuiet);
@@ -76,7 +76,8 @@ export class HostNetwork {
   onVerdicts({ id, events }: Extract<ThreadNotice, { type: 'verdicts' }>): void {
     const observer = this.observers.get(id);
     if (observer === undefined) return;
-    // Each event has a microtask of its own: if the listener throws, the others still reach it.
+    // Each event gets its own microtask, so that the other events are still delivered if the
+    // listener throws.
     for (const event of events) {
       queueMicrotask(() => {
         if (this.observers.has(id)) observer.listener(event);

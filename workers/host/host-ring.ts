@@ -1,7 +1,6 @@
 /**
- * The host's part in changes of the ring: it starts nodes that are to join, removes nodes that have
- * left, and saves the membership in `cluster.json`. What the ring becomes is decided by the nodes
- * alone (Dynamo §4.8).
+ * The host's role in membership changes: it starts joining nodes, removes nodes that have left, and
+ * saves the membership in `cluster.json`. The nodes alone decide on the new ring (Dynamo §4.8).
  */
 import { type ActorAddress, NODE_COUNT_MAX, nodeAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -21,13 +20,13 @@ import type { HostParts } from './host-state.ts';
 import type { NodeSupervisor } from './node-supervisor.ts';
 
 interface HostRingOptions extends HostParts {
-  /** The ring as it is known before any node has started. */
+  /** The membership that is known before any node has started. */
   readonly membership: MembershipState;
   readonly threadCount: number;
   readonly supervisor: NodeSupervisor;
-  /** Called when a node was added, before it starts. */
+  /** Called after a node was added, before it starts. */
   readonly onNode: (address: ActorAddress, threadIndex: number) => void;
-  /** Called with each ring of a later epoch. */
+  /** Called with each ring that has a higher epoch than the previous one. */
   readonly onRing: (ring: Ring) => void;
 }
 
@@ -45,7 +44,10 @@ export class HostRing {
     this.nextAddress = options.directory.found.nextAddress;
   }
 
-  /** See `RingHost.isRingAtRest`. */
+  /**
+   * True if all running nodes use the latest ring and no data is left to move (see
+   * `RingHost.isRingAtRest`).
+   */
   get isAtRest(): boolean {
     const { epoch } = this.latest.ring;
     return this.options.nodes.entries.every(
@@ -54,7 +56,7 @@ export class HostRing {
     );
   }
 
-  /** See `RingHost.freeAddresses`. Addresses that no node has had come first. */
+  /** Returns addresses for joining nodes, preferring those that were never used. */
   freeAddresses(count: number): ActorAddress[] {
     const fresh = Array.from(
       { length: NODE_COUNT_MAX - this.nextAddress },
@@ -65,7 +67,8 @@ export class HostRing {
       ...this.options.nodes.addresses,
       ...ring.members.map(({ address }) => address),
     ]);
-    // A node that finds in the history that its address has departed would accept nothing.
+    // An address in the history is not reused, because a node that finds its own departure there
+    // would reject all requests.
     for (const { request } of [...changes, ...history]) {
       if ('address' in request) used.add(request.address);
     }
@@ -80,8 +83,8 @@ export class HostRing {
   }
 
   /**
-   * Starts a node on the thread that has the fewest. It becomes a member only when the others
-   * agree.
+   * Starts a new node on the thread with the fewest nodes. The node becomes a member only after the
+   * other members agree.
    */
   async addNode(member: RingMember, folder?: string): Promise<void> {
     const { phase, nodes, directory, threads, threadCount, supervisor, onNode } = this.options;
@@ -91,7 +94,7 @@ export class HostRing {
     await directory.directories.addNode({ ...member, ...(folder !== undefined && { folder }) });
     phase.checkNotClosed();
     const threadIndex = nodes.chooseThread(threadCount, directory.directories.reports, id);
-    // Files that an earlier node of this name left behind must not become the new node's.
+    // Files that an earlier node with this ID left behind must not be used by the new node.
     directory.setAside(id);
     nodes.add(address, id, threadIndex);
     this.nextAddress = Math.max(this.nextAddress, address + 1);
@@ -108,8 +111,8 @@ export class HostRing {
   }
 
   /**
-   * Stops a node for good. The files of a `departed` node are deleted, because it has handed over
-   * everything; those of a `removed` node are renamed and kept.
+   * Stops a node permanently. The files of a `departed` node are deleted, because it has handed
+   * over all its data. The files of a `removed` node are renamed and kept.
    */
   async retire(address: ActorAddress, outcome: 'departed' | 'removed'): Promise<void> {
     const { phase, nodes, threads, supervisor, directory, onEvent } = this.options;
@@ -119,7 +122,7 @@ export class HostRing {
     await supervisor.kill(address, outcome === 'removed' ? 'removed' : 'has left');
     await supervisor.notifyThread('forgetNode', address);
     await threads.settled(node.threadIndex);
-    // The files are then taken away when the folder is opened again.
+    // If the cluster has closed, the files are removed when it is next opened.
     if (phase.current === 'closed') return;
     try {
       if (outcome === 'removed') directory.setAside(node.id);
@@ -135,8 +138,8 @@ export class HostRing {
   }
 
   /**
-   * True when all other members that are up use a ring without this node, so that none of them
-   * waits for it.
+   * True if all other running members use a ring without this node, so that none of them waits for
+   * it.
    */
   private isDroppedByAll(address: ActorAddress): boolean {
     const { ring } = this.latest;
@@ -165,8 +168,8 @@ export class HostRing {
   }
 
   /**
-   * Removes nodes that have left, and tells the listeners. Called when the ring or the state of a
-   * node has changed.
+   * Retires the nodes that have left, and notifies the listeners. Called when the ring or a node's
+   * state has changed.
    */
   onChanged(): void {
     const { phase, nodes } = this.options;
@@ -180,7 +183,10 @@ export class HostRing {
     this.callListeners();
   }
 
-  /** The members for `cluster.json`. @param joining Nodes that are about to ask to be members */
+  /**
+   * Returns the members to store in `cluster.json`. @param joining Nodes that are about to request
+   * membership.
+   */
   savedMembers(joining: readonly RingMember[] = []): ClusterMembers {
     const { ring, changes } = this.latest;
     const known = new Map(
@@ -201,8 +207,8 @@ export class HostRing {
     try {
       this.save();
     } catch {
-      // The disk is full. The nodes' stores know more than this file, and the next change writes it
-      // again.
+      // The write fails if the disk is full. That is safe, because the nodes' stores also have the
+      // membership, and the next change rewrites the file.
     }
   }
 
@@ -210,7 +216,10 @@ export class HostRing {
     return this.listeners.size;
   }
 
-  /** See `RingHost.onRingNews`. */
+  /**
+   * Subscribes to changes of the ring and of the nodes' states. Returns a function that
+   * unsubscribes.
+   */
   listen(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => {
@@ -226,9 +235,9 @@ export class HostRing {
 /**
  * Derives from the membership whether a node stays, and what happens to its files.
  *
- * - `departed`: the node has handed over its records and left, or was never admitted.
- * - `removed`: the node was removed for good, together with its records.
- * - `null`: the node stays, or nobody has asked the members about it yet.
+ * - `departed`: The node has handed over its records and left, or was never admitted.
+ * - `removed`: The node was removed permanently, together with its records.
+ * - `null`: The node stays, or its join has not been requested yet.
  */
 function membershipOutcome(
   { ring, changes, history }: MembershipState,
@@ -246,7 +255,7 @@ function membershipOutcome(
   return history.some(isPast) ? 'departed' : null;
 }
 
-/** True if the members know the node, or know that it has left. */
+/** True if the membership has this node as a member, as a joining node or as a former member. */
 export function isKnownToMembers(state: MembershipState, address: ActorAddress): boolean {
   return (
     state.ring.members.some((member) => member.address === address) ||
@@ -256,11 +265,11 @@ export function isKnownToMembers(state: MembershipState, address: ActorAddress):
 }
 
 /**
- * Combines the known membership with that of a member.
+ * Merges the membership that a member has reported into the known membership.
  *
- * Two members may each know of a change that the other has not heard of. So changes for the same
- * ring are combined. If the member has a later ring, its changes replace the known ones: a change
- * may have been lost with the only member that knew it.
+ * Two members may each know a change that the other has not received, so changes for the same ring
+ * are merged. If the member has a later ring, its changes replace the known ones, because a change
+ * may have been lost together with the only member that knew it.
  */
 export function learnState(known: MembershipState, state: MembershipState): MembershipState {
   const difference = state.ring.epoch - known.ring.epoch;

@@ -1,6 +1,6 @@
 /**
- * The state of a host: whether it is opening, open or closed, and what it knows about each of its
- * nodes, also of those that are down.
+ * The shared state of a host: its lifecycle phase (opening, open or closed), and the status of each
+ * of its nodes, including those that are down.
  */
 import type { HostMemory } from '../../lib/api/client/host-memory.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -13,7 +13,7 @@ import type { DataDirectory } from '../directory/data-directory.ts';
 import type { NodeState } from '../transport/thread-messages.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
 
-/** The state that the supervisor, the ring and the disks of a host share. */
+/** The objects that the host's supervisor, ring manager and disk monitor share. */
 export interface HostParts {
   readonly config: ClusterConfig;
   readonly directory: DataDirectory;
@@ -24,63 +24,71 @@ export interface HostParts {
   readonly onEvent: (event: HostEvent) => void;
 }
 
-/** The phase of the host. The meaning of a failure depends on it. */
+/** The lifecycle phase of the host, which determines how failures are handled. */
 export class HostPhase {
   /**
-   * While the host is `opening`, a thread or node that fails makes the opening fail. Once it is
-   * `open`, they are started again. After it has `closed`, nothing is started any more.
+   * While the host is `opening`, a failed thread or node makes the open fail. While it is `open`,
+   * failed threads and nodes are restarted. Once it is `closed`, nothing is started.
    */
   current: 'opening' | 'open' | 'closed' = 'opening';
 
-  /** @throws {RingletError} RINGLET_CLOSED */
+  /** @throws {RingletError} RINGLET_CLOSED if the host is closed */
   checkNotClosed(): void {
     if (this.current === 'closed') throw hostClosedError();
   }
 }
 
-/** The error for a call to a host that has closed. */
+/** Returns the error for a call to a closed host. */
 export function hostClosedError(): RingletError {
   return new RingletError('RINGLET_CLOSED', 'The cluster is closed', {
     advice: 'Await all calls before you call close(), or open the cluster again.',
   });
 }
 
-/** A node that the host runs, or would run if it was up. */
+/** The host's state for one of its nodes, whether that node is up or down. */
 export interface HostedNode {
   readonly id: string;
   readonly threadIndex: number;
   /**
-   * A `killed` node stays down until an application restarts it. A node that is `down` is started
-   * again with its thread.
+   * The node's status. A `killed` node stays down until the application restarts it. A `down` node
+   * is restarted with its thread.
    */
   state: 'up' | 'down' | 'killed';
   /**
-   * Grows whenever the node starts or stops. A notice that carries an earlier number is outdated
-   * and ignored.
+   * A generation counter that is incremented whenever the node starts or stops. Notices with an
+   * older value are stale and are ignored.
    */
   life: number;
-  /** Milliseconds by which its wall clock is wrong, for experiments. */
+  /** The injected skew of the node's wall clock, in milliseconds. */
   skewMs: number;
-  /** The last session of its store ended with a disk error, so the file has to be checked. */
+  /** True if the store's last session ended with a disk error, so its file must be checked. */
   isSuspect: boolean;
-  /** The life of the start that is under way, if it is the present one. */
+  /**
+   * The value of `life` for the start in flight, or -1. The node is starting if the two are equal.
+   */
   startingLife: number;
-  /** As the node has reported it last in its present life; `null` before its first start. */
+  /** The state that the node last reported, or `null` before its first start. */
   lastState: NodeState | null;
-  /** It is down, and clients leave it out of their quorums: see `lib/core/runtime/disk-redundancy.ts`. */
+  /**
+   * True if the node is down and clients exclude it from their quorums, because its disk has
+   * failed.
+   */
   isExcluded: boolean;
-  /** Why the last attempt to start it failed; `null` if it did not. */
+  /** Why the last attempt to start the node failed, or `null` if it succeeded. */
   startProblem: string | null;
-  /** The epoch of the ring that it last reported. */
+  /** The epoch of the ring that the node last reported. */
   ringEpoch: number;
-  /** True if the node uses that ring alone, and holds nothing of partitions that others own. */
+  /**
+   * True if the node uses only its latest ring, and stores no data of partitions for which it is
+   * not a replica node.
+   */
   isAtRest: boolean;
-  /** True if the node has left the cluster, and its files are being taken away. */
+  /** True if the node has left the cluster and its files are being removed. */
   isRetiring: boolean;
 }
 
 export class HostedNodes {
-  /** The thread of each node by its address, also of nodes that have left. */
+  /** The thread index of each node by address, including nodes that have left. */
   readonly threadOf: number[] = [];
   private readonly memory: HostMemory;
   private nodes = new Map<ActorAddress, HostedNode>();
@@ -93,7 +101,7 @@ export class HostedNodes {
     return this.nodes.size;
   }
 
-  /** All nodes in the order of their addresses. */
+  /** All nodes, ordered by address. */
   get entries(): [ActorAddress, HostedNode][] {
     return [...this.nodes];
   }
@@ -106,7 +114,7 @@ export class HostedNodes {
     return this.nodes.get(address);
   }
 
-  /** @throws {RingletError} RINGLET_NODE_UNKNOWN */
+  /** Returns the node with this address. @throws {RingletError} RINGLET_NODE_UNKNOWN */
   get(address: ActorAddress): HostedNode {
     const node = this.nodes.get(address);
     if (node !== undefined) return node;
@@ -115,15 +123,15 @@ export class HostedNodes {
     });
   }
 
-  /** The addresses of a thread's nodes. */
+  /** Returns the addresses of the nodes on a thread. */
   onThread(threadIndex: number): ActorAddress[] {
     const nodes = this.entries.filter(([, node]) => node.threadIndex === threadIndex);
     return nodes.map(([address]) => address);
   }
 
   /**
-   * The thread for a new node: that with the fewest. A disk that hangs stops the threads of its nodes, so
-   * each disk keeps to threads of its own as far as there are enough.
+   * Returns the thread with the fewest nodes for a new node. A hanging disk blocks the threads of
+   * its nodes, so each disk gets its own threads if there are enough.
    */
   chooseThread(threadCount: number, folders: readonly FolderReport[], id: string): number {
     const used = folders.filter(({ nodes }) => nodes.length > 0);

@@ -1,4 +1,7 @@
-/** Reports the errors of an application's listeners, which must not end the process that runs the nodes. */
+/**
+ * Reports errors thrown by an application's listeners, which must not crash the process that runs
+ * the nodes.
+ */
 import { messageOf, stacksOf } from '../../lib/core/errors.ts';
 
 let lastMessage: string | null = null;

@@ -1,9 +1,9 @@
 /**
- * Arranges a cluster's counters for monitors. It only reads counters that exist anyway, and opens no
- * port: an application serves them at an endpoint of its own.
+ * Converts a cluster's statistics to Prometheus-style metric families. It only reads existing
+ * counters and opens no port, so the application serves the metrics on its own endpoint.
  *
- * Invariant: every counter of nodes and stores is included. The types of the tables below enforce
- * this.
+ * Invariant: every counter of the nodes and stores is included. The types of the tables below
+ * enforce this.
  */
 import type { NodeCounters } from '../../actors/node.ts';
 import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
@@ -288,13 +288,16 @@ function addNode(families: Families, node: NodeStats): void {
   );
 }
 
-/** Without the numbers that are not exact yet: an alarm would take them for a loss. */
+/**
+ * Replaces the record counts with `NaN` while a node is still recounting, because an alert would
+ * mistake them for data loss.
+ */
 function knownCounters(counters: NodeCounters): NodeCounters {
   if (counters.uncountedCount === 0) return counters;
   return { ...counters, recordCount: Number.NaN, recordBytes: Number.NaN };
 }
 
-/** Groups samples by metric, in the order in which the metrics first came. */
+/** Groups samples by metric, in the order in which the metrics were first added. */
 class Families {
   readonly byName = new Map<string, MetricFamily & { samples: MetricSample[] }>();
 
@@ -309,7 +312,10 @@ class Families {
     }
   }
 
-  /** @param value `NaN` if it is not known: the metric then has no sample. */
+  /**
+   * Adds one sample. @param value `NaN` if the value is unknown, in which case the metric gets no
+   * sample.
+   */
   add([metric, help]: Metric, labels: Labels, value: number | boolean): void {
     const [, name = '', label, text = ''] = /^(\w+)(?:\{(\w+)="(.*)"\})?$/.exec(metric) ?? [];
     let family = this.byName.get(name);
@@ -323,7 +329,10 @@ class Families {
   }
 }
 
-/** The latencies of the client of `Cluster.open`. Clients in other threads keep their own. */
+/**
+ * Returns the latency metrics of the client that `Cluster.open` created. Clients in other threads
+ * keep their own.
+ */
 function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
   const all = measuredOperations.map((operation) => ({
     labels: { operation },

@@ -1,10 +1,11 @@
 /**
- * Starts and stops nodes on their threads, and starts those again that failed.
+ * The supervisor of nodes. It starts and stops nodes on their threads, and restarts those that
+ * fail. After disk errors, it retries with exponential backoff.
  *
  * Invariants:
  * 1. A node is announced as up only after its store is open and every thread knows that it is up.
- * 2. A store that lost something is replaced only if the other nodes can have everything that was
- *    acknowledged.
+ * 2. A store that has lost data is replaced only if the other nodes can have every acknowledged
+ *    write.
  */
 import { existsSync } from 'node:fs';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
@@ -22,27 +23,27 @@ import type { HostedNode, HostParts } from './host-state.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
 
 /**
- * Starts after trouble with a disk that have no pause. On a disk that fills up a node may fail several times, until so little
- * space is left that it refuses writes from the start. Its records cannot be read meanwhile, so
- * these attempts should be quick.
+ * The number of restarts after disk errors that have no backoff. On a disk that is filling up, a
+ * node may fail several times before so little space is left that it starts read-only. Its records
+ * cannot be read until then, so these attempts must be quick.
  */
 const QUICK_COUNT = 5;
 
 /** The backoff between restarts of a node whose disk keeps failing. */
 const RESTART_BACKOFF: Backoff = { firstMs: 100, maxMs: 30_000 };
 
-/** After this long without trouble a node begins without pauses again. */
+/** A node's backoff is reset after this long without a disk error. */
 const PEACE_MS = 3 * RESTART_BACKOFF.maxMs;
 
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
   readonly memory: SharedMemory | null;
-  /** The ring as a node is told it when it starts. */
+  /** Returns the membership and the transfer setting that a node receives when it starts. */
   readonly ring: () => { readonly latest: MembershipState; readonly areTransfersPaused: boolean };
   /**
-   * Called when a node has gone up or down, after the threads were told.
+   * Called when a node has gone up or down, after the threads were notified.
    *
-   * @param reason `null` if only clients need to hear of it.
+   * @param reason The reason for the event, or `null` if only the clients are to be notified.
    */
   readonly onStatus: (address: ActorAddress, status: NodeStatus, reason: string | null) => void;
 }
@@ -60,14 +61,17 @@ export class NodeSupervisor {
     return phase.current !== 'closed' && nodes.find(address)?.state === 'up';
   }
 
-  /** Nodes that are down, including members of the ring that this host does not run. */
+  /** The nodes that are down, including members of the ring that this host does not run. */
   get downNodes(): ActorAddress[] {
     const { members } = this.options.ring().latest.ring;
     const known = [...this.options.nodes.addresses, ...members.map(({ address }) => address)];
     return [...new Set(known)].filter((node) => !this.isUp(node));
   }
 
-  /** @throws {RingletError} RINGLET_NODE_STOPPED if the thread of the node is not running */
+  /**
+   * Returns the thread of a node. @throws {RingletError} RINGLET_NODE_STOPPED if that thread is not
+   * running
+   */
   threadOf(address: ActorAddress): Thread {
     const { phase, nodes, threads } = this.options;
     phase.checkNotClosed();
@@ -82,10 +86,11 @@ export class NodeSupervisor {
   // -------------------------------------------------------------------------------- start and stop
 
   /**
-   * Opens a node's store and starts the node; one that runs is killed first. Starts its thread if
-   * that has ended.
+   * Opens a node's store and starts the node, killing it first if it is running. Also starts the
+   * node's thread if that has exited.
    *
-   * @param peers By default the other nodes are relied on to have what the store lacks.
+   * @param peers Whether other nodes have the data that the store may have lost. By default they
+   * are assumed to have it.
    */
   async start(
     address: ActorAddress,
@@ -133,7 +138,7 @@ export class NodeSupervisor {
     const { open, state, ring } = await started;
     this.checkLife(node, life);
     node.lastState = state;
-    // The nodes that start with the cluster are noted together.
+    // While the cluster is opening, the progress of all nodes is saved later in a single write.
     if (phase.current === 'open') {
       const isFirst = directory.progressRegistry.of(node.id) === null;
       this.saveProgress([node]);
@@ -143,7 +148,7 @@ export class NodeSupervisor {
     node.state = 'up';
     node.isExcluded = false;
     node.startProblem = null;
-    // On a full disk the store could not write its new incarnation yet, so it stays suspect.
+    // On a full disk, the store could not write its new incarnation yet, so it stays suspect.
     node.isSuspect &&= state.isReadOnly;
     await threads.notifyAll('setMemberStatus', address, 'up');
     this.checkLife(node, life);
@@ -160,7 +165,11 @@ export class NodeSupervisor {
     return { open, ring };
   }
 
-  /** Notes in `cluster.json` that nodes have started, and how far they have got. @param nodes By default all that are up. */
+  /**
+   * Records in `cluster.json` that nodes have started, and their latest commits.
+   *
+   * @param nodes The nodes to record. The default is all nodes that are up.
+   */
   saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
     const { config, directory } = this.options;
     if (config.durability === 'memory') return;
@@ -173,7 +182,10 @@ export class NodeSupervisor {
     return this.options.nodes.entries.map(([, node]) => node).filter(({ state }) => state === 'up');
   }
 
-  /** False while the node's folder is away. An excused node also waits for room on its disk. */
+  /**
+   * True if the node's directory is usable. A node that is excluded from quorums also needs free
+   * space on its disk.
+   */
   private mayStart({ id, isExcluded }: HostedNode): boolean {
     const { directories } = this.options.directory;
     return isExcluded
@@ -203,17 +215,21 @@ export class NodeSupervisor {
     });
   }
 
-  /** Stops a node at once, as a crash would. It stays down. */
+  /** Stops a node immediately, as a crash would. The node is not restarted automatically. */
   async kill(address: ActorAddress, reason: string): Promise<void> {
     this.setDown(address, 'killed', reason);
     await this.notifyThread('killNode', address);
   }
 
-  /** Stops a node because of its disk. It is started again when that allows it. */
+  /**
+   * Stops a node because of a problem with its disk. The node is restarted when the disk is usable
+   * again.
+   */
   async stopForDisk(address: ActorAddress, reason: string): Promise<void> {
     const { config, nodes } = this.options;
     const node = nodes.get(address);
-    // A node that is down may be starting.
+    // A node that is down may be in the middle of starting, and incrementing `life` cancels that
+    // start.
     if (node.state === 'up') this.setDown(address, 'down', reason);
     else node.life++;
     const { life } = node;
@@ -222,14 +238,21 @@ export class NodeSupervisor {
     if (isWaiting && this.mayStart(node)) this.retryAfterDiskError(address);
   }
 
-  /** Has a node's thread stop it, or remove what it has in memory after that, if the thread runs. */
+  /**
+   * Makes a node's thread kill the node, or discard the killed node's in-memory data. It does
+   * nothing if the thread is not running.
+   */
   async notifyThread(method: 'killNode' | 'forgetNode', address: ActorAddress): Promise<void> {
     const { threads, nodes } = this.options;
     const thread = threads.get(nodes.get(address).threadIndex);
     if (thread !== undefined) await threads.notify(thread, [], method, address);
   }
 
-  /** @param willReturn It is started again at once, so requests may wait for it. */
+  /**
+   * Marks a node as down and notifies the threads and clients.
+   *
+   * @param willReturn True if the node is restarted immediately, so that requests may wait for it.
+   */
   setDown(
     address: ActorAddress,
     state: 'down' | 'killed',
@@ -246,9 +269,9 @@ export class NodeSupervisor {
   // -------------------------------------------------------------------------------- failures
 
   /**
-   * Marks the nodes of a thread that has ended as down.
+   * Marks the nodes of a thread that has exited as down.
    *
-   * @returns the nodes that are to start again with it
+   * @returns the nodes to restart with the thread
    */
   onThreadEnded(threadIndex: number, cause: RingletError, willRestart: boolean): ActorAddress[] {
     const { nodes } = this.options;
@@ -259,12 +282,12 @@ export class NodeSupervisor {
     return willRestart ? stopped : [];
   }
 
-  /** A node's handler, commit or sync failed, and its thread has stopped it. */
+  /** Handles a node that its thread has stopped after an error in a handler, commit or fsync. */
   onNodeFailed({ address, error }: Extract<ThreadNotice, { type: 'node-failed' }>): void {
     const { config, nodes, threads } = this.options;
     const node = nodes.get(address);
-    // A disk error says nothing against the thread, so it does not count as one of its deaths.
-    // Opened again, the store may serve reads.
+    // A disk error is not the thread's fault, so it does not count toward the thread's restart
+    // limit. Once reopened, the store may still serve reads.
     const cause = decodeError(error);
     const isOfDisk = isDiskError(cause);
     const willRestart = isOfDisk ? config.restartNodes : threads.mayRestart(node.threadIndex);
@@ -275,22 +298,22 @@ export class NodeSupervisor {
     else if (willRestart) this.startInBackground(address);
   }
 
-  /** Starts a node again. A failure is reported as an event, because no caller waits for it. */
+  /** Restarts a node. A failure is reported as an event, because no caller waits for the result. */
   startInBackground(address: ActorAddress): void {
-    // `HostDisks` calls this again when the folder is back.
+    // If the directory is unavailable, `HostDisks` calls this method again when it returns.
     if (!this.mayStart(this.options.nodes.get(address))) return;
     this.startOrReplace(address).catch((error: unknown) => {
-      // If the thread has ended, or the node was stopped meanwhile, that is dealt with where it is
-      // noticed.
+      // A thread that has exited and a node that was stopped concurrently are both handled
+      // elsewhere.
       const isHandled = this.options.phase.current === 'closed' || isThreadGone(error);
       if (!isHandled) this.onStartFailed(address, error);
     });
   }
 
   /**
-   * Starts a node, and replaces a store that lost something if the other nodes can have all of it.
-   * If they cannot, the damaged file stays as it is: the files of all nodes may turn out to be
-   * damaged, one after the other.
+   * Starts a node, and replaces a store that has lost data if the other nodes can have all of that
+   * data. Otherwise the corrupt file is left untouched, because the files of all nodes may turn out
+   * to be corrupt, one after another.
    */
   private async startOrReplace(address: ActorAddress): Promise<void> {
     const { nodes } = this.options;
@@ -307,9 +330,9 @@ export class NodeSupervisor {
   }
 
   /**
-   * True if the other nodes can have everything that was acknowledged. Only nodes count that are up
-   * or were killed, lack nothing as far as they know, and still have their files: somebody may have
-   * deleted those of all nodes.
+   * True if the other nodes can have every acknowledged write. A node counts only if it is up or
+   * was killed, does not know of any missing data, and still has its files. The last check matters
+   * because the files of all nodes may have been deleted.
    */
   private async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
@@ -329,25 +352,26 @@ export class NodeSupervisor {
     return canHaveAllWrites(ring().latest.ring, config.replication, addresses, redundancy.state);
   }
 
-  /** Tells of a start that has failed, and tries again if that may help. */
+  /** Reports a failed start, and schedules a retry if the error may be transient. */
   onStartFailed(address: ActorAddress, error: unknown): void {
     const { config, nodes } = this.options;
     const node = nodes.find(address);
-    // An application that has killed the node meanwhile wants it to stay down.
+    // If the application has killed the node in the meantime, the node must stay down.
     if (node === undefined || node.state === 'killed') return;
     const isTransient = isDiskError(error) || (isStoreLoss(error) && nodes.count > 1);
     const willRetry = (isTransient || !this.mayStart(node)) && config.restartNodes;
     const outlook = willRetry ? ' and will keep retrying' : '';
-    // Other advice is about opening a cluster, and does not apply to a node that recovers by itself.
+    // The advice of other errors is about opening a cluster, and does not apply to a node that
+    // recovers automatically.
     const advice = isDiskError(error) ? adviceOf(error) : undefined;
     const reason = `the node failed to start${outlook}: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
-    // Attempts that fail for the same reason are reported once.
+    // Repeated failures with the same reason are reported only once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
     if (willRetry) this.retryAfterDiskError(address);
   }
 
-  /** Starts a node again after a pause that grows while its disk goes on giving trouble. */
+  /** Restarts a node after a backoff that grows while its disk keeps failing. */
   retryAfterDiskError(address: ActorAddress): void {
     const { phase, nodes } = this.options;
     const pauseMs = this.diskRetries.pauseAfterTrouble(address);
@@ -357,7 +381,7 @@ export class NodeSupervisor {
     }
     const { life } = nodes.get(address);
     const timer = setTimeout(() => {
-      // With another life the node was started, killed or removed during the pause.
+      // A different `life` means that the node was started, killed or removed during the backoff.
       const isWaiting = nodes.find(address)?.life === life;
       if (phase.current !== 'closed' && isWaiting) this.startInBackground(address);
     }, pauseMs);
@@ -370,17 +394,15 @@ function downReason(reason: string, willRestart: boolean): string {
 }
 
 /**
- * Decides when to start a node again after trouble with its disk: at once a few times, then after
- * growing pauses, without end. So a node comes back by itself even if its disk was full or missing
- * for an hour.
+ * The retry policy for restarting a node after disk errors: a few immediate attempts, then
+ * exponential backoff without a limit on attempts. A node therefore recovers automatically even if
+ * its disk was full or missing for an hour.
  */
 export class DiskRetries {
   private readonly troubles = new Map<ActorAddress, { count: number; lastMs: number }>();
 
   /**
-   * Counts trouble with the disk of a node.
-   *
-   * @returns milliseconds to wait before the node is started again
+   * Records a disk error of a node, and returns the backoff before its restart, in milliseconds.
    */
   pauseAfterTrouble(address: ActorAddress): number {
     const lastMs = performance.now();

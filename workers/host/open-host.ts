@@ -1,7 +1,7 @@
 /**
- * Opens a cluster: resolves the options, opens the data folder, and starts the threads and a
- * client. Everything that needs the native module is imported through this file, so that the
- * Node.js version can be checked before it loads.
+ * Opens a cluster: resolves the options, opens the data directory, and starts the threads and a
+ * client. Everything that needs the native SQLite module is imported through this file, so that the
+ * Node.js version can be checked before that module loads.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fs from 'node:fs';
@@ -37,11 +37,14 @@ import { warnOfListenerError } from './listener-errors.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';
 
-// `Cluster` loads these through this module. An import of their own would split the built package
-// into more files, all of which every application would have to load.
+// `Cluster` loads the retention functions through this module. A separate import would split the
+// built package into more files, all of which every application would have to load.
 export { deleteOldBackups, nextBackupPath } from './backup-retention.ts';
 
-/** What `Cluster` asks of its host beyond what the simulator has too. */
+/**
+ * The host interface that `Cluster` uses: the methods shared with the simulator, plus those that
+ * only real threads have.
+ */
 export interface HostHandle
   extends ClusterHost<ThreadStats[]>,
     Pick<ThreadHost, 'openClientPort' | 'backUp' | 'diskReport'> {}
@@ -51,17 +54,20 @@ export interface OpenedHost {
   readonly config: ClusterConfig;
   readonly host: HostHandle;
   readonly environment: ClusterEnvironment;
-  /** The latencies of the environment's own client. */
+  /** The request latencies of the client in `environment`. */
   readonly latencies: RequestLatencies;
-  /** The path of the data folder. */
+  /** The path of the data directory. */
   readonly dataDir: string;
-  /** The items of maps, if they are not to be opened for the environment's client. */
+  /**
+   * The access to map items, if the host provides it. Otherwise `Cluster` creates it on the client
+   * in `environment`.
+   */
   readonly items?: ClusterItems;
-  /** Clients in other threads change items through this. */
+  /** Registers the object that serves the map operations of clients in other threads. */
   readonly serveItems?: (items: OwnItems) => void;
-  /** Events from the time before an application could add a listener. */
+  /** The events that occurred during opening, before the application could add a listener. */
   readonly openEvents: readonly HostEvent[];
-  /** Called with every later event. */
+  /** The listeners for all events after opening. */
   readonly listeners: Set<(event: HostEvent) => void>;
 }
 
@@ -71,10 +77,10 @@ export interface OpenedThreads extends OpenedHost {
 }
 
 /**
- * Opens the folder, the threads, the nodes and a client.
+ * Opens the data directory, and starts the threads, the nodes and a client.
  *
- * @param workers Were started for these options.
- * @throws {RingletError} as `Cluster.open`; nothing is left open
+ * @param workers Worker threads that were started in advance for these options.
+ * @throws {RingletError} as `Cluster.open`, after closing everything
  */
 export async function openHost(
   options: ClusterOptions,
@@ -105,12 +111,13 @@ export async function openHost(
     await started?.host.close().catch(() => {});
     throw error;
   } finally {
-    // Those that are left: the folder has fewer nodes than the options, or cannot be opened.
+    // Workers are left over if the cluster has fewer nodes than the options specify, or if it
+    // failed to open.
     await endWorkers(workers);
   }
 }
 
-/** The parts that the buckets and maps of a client use. */
+/** Returns the services that the buckets and maps of a client use. */
 export function environmentOf(
   { limits, replication, requestTimeoutMs }: ClusterConfig,
   ring: Ring,
@@ -131,7 +138,7 @@ export function environmentOf(
 }
 
 /**
- * Opens and locks the data folder of these options.
+ * Opens and locks the data directory that the options specify.
  *
  * @throws {RingletError} as `Cluster.open`
  */
@@ -143,14 +150,17 @@ async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
   } catch (error) {
     const isOfDirectory =
       isRingletError(error, 'RINGLET_DATADIR') || isRingletError(error, 'RINGLET_DISK_FULL');
-    // Many containers have no folder that can be written to, and this cluster would have no files there.
+    // A temporary in-memory cluster needs no files, so it also opens in containers that have no
+    // writable directory.
     const isNeeded = config.dataDir !== null || config.durability !== 'memory';
     if (isNeeded || !isOfDirectory) throw error;
     return openMissingDirectory(shape);
   }
 }
 
-/** What a folder must have, and what a new one gets. */
+/**
+ * Returns the settings that an existing cluster must match, and that a new cluster is created with.
+ */
 export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   const config = resolveConfig(options, surroundings());
   const { seed, partitions, nodes, replication, create } = config;
@@ -165,16 +175,17 @@ function surroundings() {
   return { coreCount: availableParallelism(), randomSeed: randomNumber() };
 }
 
-/** The nodes of a folder, which run on threads of this process. */
+/** A host whose nodes have started on threads of this process. */
 export interface StartedHost extends Pick<OpenedHost, 'config' | 'openEvents' | 'listeners'> {
   readonly host: ThreadHost;
   readonly ring: Ring;
 }
 
 /**
- * Starts threads and nodes.
+ * Starts the threads and nodes.
  *
- * @param directory Is closed with the host, or if that cannot start.
+ * @param directory The open data directory. It is closed with the host, or if the host fails to
+ * start.
  */
 export async function startHost(
   options: ClusterOptions,
@@ -212,13 +223,18 @@ export async function startHost(
   }
 }
 
-/** From the opening until folders of others are removed. The first requests do not wait for that. */
+/**
+ * The delay between opening a cluster and removing abandoned temporary directories, so that the
+ * first requests are not slowed down.
+ */
 const REMOVAL_DELAY_MS = 1000;
 
-/** The pause between two attempts to lock a folder that is still open. */
+/** The interval between attempts to lock a directory that is in use. */
 const LOCK_RETRY_MS = 50;
 
-/** Opens the folder. If another process has it open, waits for up to `lockTimeoutMs`. */
+/**
+ * Opens the data directory. If another process has it open, this retries for up to `lockTimeoutMs`.
+ */
 async function openWhenFree(
   { dataDir, lockTimeoutMs }: ClusterConfig,
   options: ShapeOptions,
@@ -242,8 +258,8 @@ function isLink(name: string | null): boolean {
 }
 
 /**
- * A locked folder that was named by a link has an error code of its own, on which applications may
- * rely.
+ * Returns the error for a locked directory that was opened through a symbolic link. This case has
+ * its own error code, on which applications may rely.
  */
 function linkError(error: RingletError): RingletError {
   const problem = `The \`dataDir\` is a symbolic link to a directory that is in use. ${problemOf(error)}`;
@@ -253,7 +269,9 @@ function linkError(error: RingletError): RingletError {
   });
 }
 
-/** The options that an existing folder determines: its shape and its present nodes. */
+/**
+ * Returns the options that an existing data directory determines: its shape and its current nodes.
+ */
 function optionsOf(
   { shape, found, directories }: DataDirectory,
   { threads, replication = {} }: ClusterOptions,
@@ -272,12 +290,12 @@ function optionsOf(
     seed,
     partitions,
     nodes,
-    // The number of copies stays, however many nodes there are now.
+    // The stored replication factor applies, regardless of the current number of nodes.
     replication: resolveReplication(replication, {
       ...defaultReplication(nodes.length),
       n: shape.replicationFactor,
     }),
-    // Nodes may have left since the option was written.
+    // The thread count is capped, because nodes may have left since the application set the option.
     ...(threads !== undefined && { threads: Math.min(threads, nodes.length) }),
   };
 }

@@ -1,14 +1,14 @@
 /**
- * Starts the threads of a cluster, and starts them again when they die. It knows nothing of the
- * nodes on them.
+ * The supervisor of threads. It starts the threads of a cluster and restarts them when they die,
+ * without knowing about the nodes that run on them.
  *
- * Calls to a thread are queued in order, even before the thread has loaded. So the host can make
- * several calls in a row without waiting, and the thread carries them out in that order.
+ * Calls to a thread are queued in order, even before the thread has loaded. The host can therefore
+ * make several calls without waiting, and the thread executes them in that order.
  *
  * Invariants:
- * 1. A thread that dies, or that does not answer a control call in time, is ended and started
- *    again. It stays down if the options say so, or if it keeps dying.
- * 2. A thread starts again only after the worker of its last life is gone, because until then that
+ * 1. A thread that dies, or whose control call times out, is terminated and restarted. It stays
+ *    down if restarts are disabled or if it keeps crashing.
+ * 2. A thread is restarted only after its previous worker has exited, because until then that
  *    worker may hold files open.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
@@ -31,7 +31,7 @@ import { createNearLink, type MessageLink } from '../transport/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
 import { type ThreadRunner, ThreadWorker } from './thread-worker.ts';
 
-/** A running thread. After a restart it is another object. */
+/** A running thread. A restart creates a new object. */
 export interface Thread {
   readonly index: number;
   readonly control: Control<ThreadApi>;
@@ -42,35 +42,38 @@ export interface Thread {
 interface ThreadFleetOptions {
   readonly config: ClusterConfig;
   readonly createTask: (index: number) => Omit<ThreadTask, 'controlPort' | 'noticePort'>;
-  /** See `HostExperiment`. */
+  /** The URL of the file that each thread loads, if a test overrides it (see `HostExperiment`). */
   readonly threadEntry?: string;
-  /** Workers without a task. The fleet takes those that it needs out of the list. */
+  /**
+   * Workers that were started in advance and have no task yet. The fleet removes those that it uses
+   * from the array.
+   */
   readonly workers: ThreadRunner[];
-  /** Called when a thread has been started. It accepts calls already. */
+  /** Called when a thread has been started. The thread already accepts calls. */
   readonly onStarted: (thread: Thread) => void;
-  /** Called when a thread has ended. If `willRestart` is true it is started again. */
+  /** Called when a thread has exited. If `willRestart` is true, the fleet restarts it. */
   readonly onEnded: (index: number, cause: RingletError, willRestart: boolean) => void;
   readonly onNotice: (notice: ThreadNotice) => void;
-  /** True while threads that die are to be started again. */
+  /** Returns whether threads that die should currently be restarted. */
   readonly restartsThreads: () => boolean;
 }
 
 /**
- * After more deaths of a thread or its nodes than this within {@link RESTART_WINDOW_MS}, they stay
- * down: what kills them seems to be permanent.
+ * The restart limit. If a thread or its nodes crash more often than this within
+ * {@link RESTART_WINDOW_MS}, the cause is assumed to be permanent and they stay down.
  */
 const RESTART_COUNT_MAX = 5;
 const RESTART_WINDOW_MS = 60_000;
 
-/** The longest time that a timer of Node.js can have. */
+/** The longest delay that a Node.js timer supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class ThreadFleet {
   private readonly options: ThreadFleetOptions;
   private readonly threads = new Map<number, Thread>();
   /**
-   * Threads that have ended, but whose workers still exist. Each promise resolves when the thread
-   * may start again.
+   * The threads that have stopped but whose workers have not exited yet. Each promise resolves when
+   * its thread may be restarted.
    */
   private readonly pendingExits = new Map<number, Promise<void>>();
   private readonly deathTimes = new Map<number, number[]>();
@@ -88,7 +91,7 @@ export class ThreadFleet {
     return this.threads.get(index);
   }
 
-  /** Starts a thread, and connects it with all others. It must not be running. */
+  /** Starts a thread and connects it to all other threads. The thread must not be running. */
   start(index: number): void {
     const thread = this.launch(index);
     thread.runner.ended.then(
@@ -115,7 +118,8 @@ export class ThreadFleet {
       : (workers.shift() ?? new ThreadWorker(config, threadEntry));
     runner.begin({ ...createTask(index), ...ports });
     const end = (reason: Error) => runner.end(reason);
-    // This thread cannot be late for itself: when it was busy, it has neither asked nor answered.
+    // Calls to an inline thread have no timeout, because the caller is blocked whenever that thread
+    // is.
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
     const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, processorMs);
     notice.port1.on('message', (message: ThreadNotice | typeof PROGRESS) => {
@@ -136,7 +140,8 @@ export class ThreadFleet {
         cause: error,
         advice: adviceAfterExit(error),
       });
-    // The answer to `stop` may still be unread. The port closes by itself behind it.
+    // After a clean stop, the response to `stop` may still be unread. The port closes automatically
+    // after delivering it.
     if (error !== null || !this.isStopping) thread.control.close();
     thread.noticePort.close();
     const willRestart = this.options.restartsThreads() && this.mayRestart(index);
@@ -144,19 +149,21 @@ export class ThreadFleet {
     this.options.onEnded(index, cause, willRestart);
   }
 
-  /** Waits until the worker is gone, then starts the thread again if that is wanted. */
+  /** Waits until a thread's worker has exited, and then restarts the thread if required. */
   private async restartWhenGone(thread: Thread, cause: Error, willRestart: boolean): Promise<void> {
     await thread.runner.end(cause);
     this.pendingExits.delete(thread.index);
     if (willRestart && this.options.restartsThreads()) this.start(thread.index);
   }
 
-  /** Resolves when a thread is running, or has ended and may be started again. */
+  /** Resolves when a thread is either running, or has fully exited and may be restarted. */
   async settled(index: number): Promise<void> {
     while (this.pendingExits.has(index)) await this.pendingExits.get(index);
   }
 
-  /** Counts a death of a thread or of a node on it. @returns `true` if it is to be started again */
+  /**
+   * Records a crash of a thread or of one of its nodes, and returns whether a restart is allowed.
+   */
   mayRestart(index: number): boolean {
     const nowMs = performance.now();
     const recent = (this.deathTimes.get(index) ?? []).filter(
@@ -168,8 +175,8 @@ export class ThreadFleet {
   }
 
   /**
-   * Makes a call whose effect does not matter if the thread ends. Resolves when the thread has
-   * answered or has ended.
+   * Makes a call whose effect is irrelevant if the thread exits. Resolves when the thread has
+   * responded or exited.
    */
   async notify<Name extends keyof ThreadApi>(
     thread: Thread,
@@ -184,7 +191,7 @@ export class ThreadFleet {
     }
   }
 
-  /** {@link notify} for all threads. */
+  /** Calls {@link notify} for all running threads. */
   async notifyAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
@@ -193,7 +200,8 @@ export class ThreadFleet {
   }
 
   /**
-   * Calls a method of all threads. A thread that ends before it answers is left out of the result.
+   * Calls a method on all threads and returns their results. A thread that exits before responding
+   * is omitted.
    */
   async callAll<Name extends keyof ThreadApi>(
     name: Name,
@@ -213,10 +221,10 @@ export class ThreadFleet {
   }
 
   /**
-   * Stops all threads in good order, and terminates those that do not stop. `restartsThreads` must
-   * return false by then.
+   * Shuts down all threads gracefully, and terminates those that do not stop in time.
+   * `restartsThreads` must already return false.
    *
-   * @throws what a thread threw when it stopped, after all threads are gone
+   * @throws the first error that a thread threw during shutdown, after all threads have exited
    */
   async stopAll(): Promise<void> {
     this.isStopping = true;
@@ -226,7 +234,7 @@ export class ThreadFleet {
     if (problem !== undefined) throw problem;
   }
 
-  /** @returns what the thread threw when it stopped, or `null` */
+  /** Shuts down one thread. Returns the error that it threw during shutdown, or `null`. */
   private async stop({ control, runner }: Thread): Promise<unknown> {
     let problem: unknown = null;
     const stopped = control.call('stop').catch((error) => {
@@ -234,9 +242,9 @@ export class ThreadFleet {
       runner.end(error);
     });
     const over = runner.ended.catch(() => {});
-    // The thread may be gone before its answer is read.
+    // The thread may exit before its response to `stop` is read.
     await Promise.race([stopped, over]);
-    // The stores are closed, so the thread should end at once.
+    // The stores are now closed, so the thread should exit immediately.
     const { controlTimeoutMs } = this.options.config;
     const timer = setTimeout(
       () => runner.end(new Error('the thread did not stop in time')),
@@ -245,7 +253,8 @@ export class ThreadFleet {
     await over;
     clearTimeout(timer);
     await stopped;
-    // The port's end may be heard of later. Until then calls that came behind `stop` would keep their timers.
+    // The port's close event may arrive later. Until then, calls that were queued after `stop`
+    // would keep their timers.
     control.close();
     await runner.end(new Error('stopped'));
     return problem;
@@ -257,14 +266,14 @@ function adviceAfterExit(error: unknown): string | undefined {
   return adviceOf(error);
 }
 
-/** True if a call failed because its thread had ended, or was ended because it did not answer. */
+/** True if a call failed because its thread had exited, or was terminated after a timeout. */
 export function isThreadGone(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_NODE_STOPPED') || isRingletError(error, 'RINGLET_TIMEOUT');
 }
 
 /**
- * Runs nodes in the thread that has opened their cluster (`threads: 0`), in place of a worker. The same
- * code runs them, and gets the same messages, but no other thread wakes for each.
+ * Runs nodes on the thread that opened the cluster (`threads: 0`) instead of on a worker. The code
+ * and the messages are the same, but a message does not have to wake another thread.
  */
 class InlineThread implements ThreadRunner {
   private readonly outcome = Promise.withResolvers<void>();
@@ -274,7 +283,7 @@ class InlineThread implements ThreadRunner {
   private hasEnded = false;
 
   constructor() {
-    // Nobody may wait for it yet.
+    // This prevents an unhandled rejection if the thread fails before anything awaits `ended`.
     this.ended.catch(() => {});
   }
 
@@ -289,7 +298,7 @@ class InlineThread implements ThreadRunner {
 
   private async run(task: ThreadTask): Promise<NodeThread | null> {
     try {
-      // Most clusters have workers, which load this themselves.
+      // The module is loaded on demand, because most clusters run it only in their workers.
       const { NodeThread } = await import('../thread/node-thread.ts');
       return new NodeThread(task);
     } catch (error) {
@@ -304,7 +313,7 @@ class InlineThread implements ThreadRunner {
     return near;
   }
 
-  /** Stops the nodes as a crash would. */
+  /** Stops the nodes immediately, as a crash would. */
   async end(reason: Error): Promise<void> {
     this.outcome.reject(reason);
     const thread = await this.running;

@@ -1,22 +1,23 @@
 /**
- * Runs the nodes of a cluster on threads. This file puts the parts of the host together and is what
- * `Cluster` calls. The paper has no such part: its nodes are processes that an operator restarts.
+ * The host, which runs the nodes of a cluster on threads. This file assembles the host's components
+ * and provides the interface that `Cluster` calls. The Dynamo paper has no such component, because
+ * its nodes are processes that an operator restarts.
  *
- * | file | job |
+ * | File | Responsibility |
  * | --- | --- |
- * | `thread-fleet.ts` | starts threads, and starts them again when they die |
- * | `thread-worker.ts` | a worker, from its start on |
- * | `node-supervisor.ts` | the same for the nodes on them |
- * | `host-ring.ts` | adds and removes nodes when the ring changes |
- * | `host-disks.ts` | folders that go and come back, and writes that are on one disk only |
- * | `host-network.ts` | faults of links, and observers of messages |
- * | `host-clients.ts` | clients in this thread and in others |
- * | `cluster-backup.ts` | copies the data folder while the cluster runs |
+ * | `thread-fleet.ts` | Starts threads, and restarts them when they die |
+ * | `thread-worker.ts`, `inline-thread.ts` | Runs a thread as a worker, or on the host's own thread |
+ * | `node-supervisor.ts` | Starts nodes, and restarts them when they fail |
+ * | `host-ring.ts` | Adds and removes nodes when the ring changes |
+ * | `host-disks.ts` | Monitors data directories and disk redundancy |
+ * | `host-network.ts` | Distributes link faults and message observers |
+ * | `host-clients.ts` | Connects and notifies clients |
+ * | `cluster-backup.ts` | Takes online backups |
  *
  * Invariants:
- * 1. When a thread ends, its nodes are down for everybody before its callers' deadlines, and are
- *    started again with it.
- * 2. What a thread was told of faults, observers and clocks is told again when it starts again.
+ * 1. When a thread exits, its nodes are reported as down everywhere before their callers'
+ *    deadlines, and they are restarted with the thread.
+ * 2. Link faults, observers and clock skews are reapplied to a thread that restarts.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostMemory } from '../../lib/api/client/host-memory.ts';
@@ -63,18 +64,18 @@ import type { ThreadWorker } from './thread-worker.ts';
 
 interface ThreadHostOptions {
   readonly config: ClusterConfig;
-  /** The ring as it is known before any node has started. */
+  /** The membership that is known before any node has started. */
   readonly membership: MembershipState;
   readonly directory: DataDirectory;
   readonly onEvent: (event: HostEvent) => void;
   readonly experiment: HostExperiment;
-  /** See `ThreadFleet`. */
+  /** Workers that were started in advance, which the `ThreadFleet` uses for its threads. */
   readonly workers: ThreadWorker[];
 }
 
 /** Settings of a host for experiments and tests. Applications cannot change them. */
 export interface HostExperiment {
-  /** How stores write, where that differs from the configuration. */
+  /** Overrides for the settings with which the stores write. */
   readonly storeSettings?: Partial<StoreSettings>;
   /** The file that each thread loads, as a URL. @default `workers/thread/thread-entry.ts` */
   readonly threadEntry?: string;
@@ -93,11 +94,13 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly supervisor: NodeSupervisor;
   private readonly ring: HostRing;
   private readonly disks: HostDisks;
-  /** Why a thread or a node failed while the host was opening. */
+  /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
-  /** Nodes whose stores failed while the host was opening. They start again once it is open. */
+  /**
+   * The nodes whose stores failed while the host was opening. They are restarted once it is open.
+   */
   private readonly failedEarly: NodeFailure[] = [];
-  /** The backup that is under way. */
+  /** The backup in progress, or `null`. */
   private backup: Promise<BackupResult> | null = null;
   private closing: Promise<void> | null = null;
   private endWatch = () => {};
@@ -105,17 +108,17 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   // -------------------------------------------------------------------------------- opening
 
   /**
-   * Starts all threads and nodes.
+   * Starts all threads and nodes. After an error, nothing is left running.
    *
-   * @throws {RingletError} what a store's opening throws, RINGLET_NODE_STOPPED if a thread cannot
-   * run; nothing is left running
+   * @throws {RingletError} the error from opening a store, or RINGLET_NODE_STOPPED if a thread
+   * cannot run
    */
   static async open(options: ThreadHostOptions): Promise<ThreadHost> {
     const host = new ThreadHost(options);
     try {
       await host.startAll();
     } catch (error) {
-      // The first error is the one to report, not what closing makes of it.
+      // An error from closing is ignored, so that it does not hide the original error.
       await host.close().catch(() => {});
       throw host.openError ?? error;
     }
@@ -128,7 +131,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const { members } = directory.found;
     const threadCount = threadCountOf(config);
     this.options = options;
-    // Nodes that join later get parts of the same size.
+    // The read cache is divided among the current members. Nodes that join later get a part of the
+    // same size.
     const { sharedBytesMax } = config.limits;
     const copyBytes = sharedBytesMax / Math.max(1, members.length);
     this.memory = new HostMemory(sharedBytesMax === 0 ? null : copyBytes);
@@ -216,8 +220,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     for (const [index, node] of started.entries()) {
       if ('error' in node) this.supervisor.onStartFailed(addresses[index]!, node.error);
     }
-    // The process died after these nodes were added, and before any member was asked to let them
-    // in.
+    // These nodes were added by a process that died before it had requested their join, so they are
+    // discarded.
     const unannounced = addresses.filter(
       (address) => !known.some((state) => isKnownToMembers(state, address)),
     );
@@ -248,7 +252,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (this.phase.current === 'opening') this.openError ??= cause;
     if (this.phase.current !== 'open') return;
     const restarted = this.supervisor.onThreadEnded(index, cause, willRestart);
-    // Only now that its nodes are down: a client without a port to a node that is up takes it for overloaded.
+    // Clients are detached only after the nodes are marked as down. A client without a port to a
+    // node that is up would treat that node as overloaded.
     this.clients.notify({ type: 'detach', threadIndex: index });
     this.threads.notifyAll('detachThread', index);
     for (const address of restarted) this.supervisor.startInBackground(address);
@@ -260,8 +265,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     } else if (notice.type === 'ring') {
       if (this.isCurrentNotice(notice)) this.ring.onNotice(notice);
     } else {
-      // The node's last messages before it failed came through other ports, and are read in this
-      // round of the event loop.
+      // The failure is handled after this round of the event loop, because the node's last messages
+      // arrive through other ports and must be read first.
       setImmediate(() => this.onNodeFailed(notice));
     }
   }
@@ -271,19 +276,22 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (this.phase.current !== 'opening') {
       this.supervisor.onNodeFailed(notice);
     } else if (notice.error.code === 'RINGLET_STORE_FAILED' && this.hosted.addresses.length > 1) {
-      // The other nodes make up for a file that is found to be damaged.
+      // A corrupt store does not fail the open, because the other nodes can restore its data.
       this.failedEarly.push(notice);
     } else {
       this.openError ??= decodeError(notice.error);
     }
   }
 
-  /** False for a notice from before the node was last started or stopped. */
+  /** True unless a notice is stale, which means that it predates the node's last start or stop. */
   private isCurrentNotice({ address, life }: { address: ActorAddress; life: number }): boolean {
     return this.phase.current !== 'closed' && this.hosted.find(address)?.life === life;
   }
 
-  /** Tells clients, the application and the ring of a change that the threads have been told. */
+  /**
+   * Reports a node's new status to the clients, the application and the ring manager. The threads
+   * already know it.
+   */
   private onStatus(member: ActorAddress, status: NodeStatus, reason: string | null): void {
     const isExcluded = status !== 'up' && this.hosted.find(member)?.isExcluded === true;
     this.clients.notify({ type: 'member', member, status: isExcluded ? 'excused' : status });
@@ -291,7 +299,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.disks.onStatus();
     const type = status === 'up' ? 'up' : 'down';
     this.options.onEvent({ type, member, reason });
-    // A node that is down no longer keeps others from being removed.
+    // A node that is down no longer delays the removal of departed nodes.
     if (type === 'down') this.ring.onChanged();
   }
 
@@ -304,7 +312,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /**
-   * A thread's control methods; `null` if it does not run.
+   * Returns a thread's control port, or `null` if the thread is not running.
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
@@ -314,8 +322,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /**
-   * Ends a thread at once, as a crash would. One that is about to start again is ended as soon as
-   * it has started.
+   * Terminates a thread immediately, as a crash would. A thread that is about to restart is
+   * terminated as soon as it has started.
    */
   async terminateThread(threadIndex: number): Promise<void> {
     await this.threads.settled(threadIndex);
@@ -352,7 +360,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async wipeNode(address: ActorAddress): Promise<void> {
     const node = this.hosted.get(address);
     const { directory } = this.options;
-    // A start of the node meanwhile would go on with files that are gone.
+    // The loop repeats if the node was restarted concurrently, because it would keep running on
+    // deleted files.
     do {
       await this.killNode(address);
       await this.supervisor.notifyThread('forgetNode', address);
@@ -464,7 +473,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   // -------------------------------------------------------------------------------- clients
 
-  /** Opens a client in this thread. @param former One that had another host until now. */
+  /**
+   * Opens a client in this thread. @param former An existing client that is failing over from
+   * another host.
+   */
   async openClient(former: ClientEndpoint | null = null): Promise<ClientEndpoint> {
     this.phase.checkNotClosed();
     return this.clients.open(former);
@@ -476,7 +488,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.clients.serve(link);
   }
 
-  /** Opens a port for a client in any thread; it may be transferred before it is used. */
+  /** Opens a port for a client in any thread. The port may be transferred before it is used. */
   async openClientPort(): Promise<MessagePort> {
     this.phase.checkNotClosed();
     const { port1, port2 } = new MessageChannel();
@@ -502,7 +514,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   // -------------------------------------------------------------------------------- backup
 
-  /** See `Cluster.backup`. */
+  /**
+   * Takes an online backup, of which only one may run at a time. This implements `Cluster.backup`.
+   */
   async backUp(name: string, options: SnapshotOptions): Promise<BackupResult> {
     this.phase.checkNotClosed();
     if (this.options.config.durability === 'memory') {
@@ -520,14 +534,16 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       );
     }
     this.disks.checkMayBackUp();
-    // Few programs make backups, and with this module come those that read and write stores.
+    // The backup module is loaded on demand, because few applications need it and it imports the
+    // storage engine.
     this.backup = import('./cluster-backup.ts').then(({ backUpCluster }) =>
       backUpCluster(this.backupHost(), name, options),
     );
     try {
       return await this.backup;
     } catch (error) {
-      // If the cluster was closed meanwhile, that is what the caller has to hear.
+      // If the cluster was closed during the backup, the caller gets RINGLET_CLOSED instead of the
+      // resulting error.
       this.phase.checkNotClosed();
       throw error;
     } finally {
@@ -553,13 +569,13 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     };
   }
 
-  // -------------------------------------------------------------------------------- closing
+  // ------------------------------------------------------------------------------------ shutdown
 
   /**
-   * Ends a backup that is under way, and stops all nodes in good order. A thread that has not ended by
-   * the deadline of a control call is terminated.
+   * Shuts down gracefully: aborts any backup in progress and stops all nodes. A thread that has not
+   * exited within the control timeout is terminated.
    *
-   * @throws {RingletError} what a store's closing throws, after everything else is closed too
+   * @throws {RingletError} the error from closing a store, after everything else is closed
    */
   close(): Promise<void> {
     this.phase.current = 'closed';
@@ -567,14 +583,21 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.closing;
   }
 
-  /** The ports that keep the process running: of each thread those for control and for notices, and one for each client in this thread. */
+  /**
+   * The number of message ports that keep the process alive. Each thread has a control port, a
+   * notice port, and one port for each local client.
+   */
   get portCount(): number {
-    // Its own thread has both ends of that for control, and no ports for clients.
+    // An inline thread has both ends of the control channel in this thread, and needs no client
+    // ports.
     const portCount = this.options.config.threads === 0 ? 3 : 2 + this.clients.localCount;
     return this.threads.running.length * portCount;
   }
 
-  /** {@link portCount}, or 0 while somebody waits for news, because the cluster is in use then. */
+  /**
+   * Returns {@link portCount}, or 0 while the cluster is in use by a watch, a ring listener or a
+   * remote client.
+   */
   private countPorts(): number {
     const isWatched = (this.clients.items?.watchCount ?? 0) > 0;
     const isAwaited = this.ring.listenerCount > 0 || this.clients.remoteCount > 0 || isWatched;
@@ -582,7 +605,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /**
-   * Ends the nodes as a crash would, because another process has their files now. Nothing is written any more.
+   * Stops the nodes as a crash would, without any further writes, because another process has taken
+   * over their files.
    */
   private async abandon(): Promise<void> {
     if (this.phase.current === 'closed') return;
@@ -601,20 +625,21 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.clients.close();
     try {
       if (this.backup !== null) {
-        // The backup needs the threads to stop its copies. The disk that it writes to may hang.
+        // The backup needs the threads to abort its copying. The wait has a timeout, because the
+        // target disk may hang.
         const late = hostTime.sleep(this.options.config.controlTimeoutMs, true);
         await Promise.race([this.backup.catch(() => {}), late]);
       }
       if (this.disks.isActive) await this.disks.end();
       await this.threads.stopAll();
     } catch (error) {
-      // A temporary folder is removed now, so a store that cannot be closed loses nothing. A cleaner may have
-      // deleted its files, which a node without writes has not noticed yet.
+      // A temporary directory is about to be removed, so a store that fails to close loses nothing.
+      // A cleanup job may have deleted its files without an idle node noticing.
       const isTemporary = this.options.config.dataDir === null;
       if (!isTemporary || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     } finally {
       this.options.directory.close();
-      // The program may have been too short for the removal that follows the opening.
+      // A short-lived application may close before the delayed cleanup that opening has scheduled.
       if (this.options.config.dataDir === null) void removeAbandonedDirectories();
     }
   }

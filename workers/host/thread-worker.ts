@@ -1,9 +1,9 @@
 /**
- * The workers behind the threads of a cluster. To start one takes longer than anything else when a
- * cluster is opened, so `Cluster.open` starts them first. They load their code while it loads its own and
- * reads the data folder, and wait for their tasks then.
+ * The Node.js workers that run a cluster's threads. Starting a worker is the slowest part of
+ * opening a cluster, so `Cluster.open` starts them first. They load their code while the main
+ * thread loads its own and reads the data directory, and then they wait for their tasks.
  *
- * This module is loaded with the package, so it imports little.
+ * This module is loaded with the package, so it has few imports.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -16,22 +16,25 @@ import type { ThreadTask } from '../transport/thread-messages.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**
- * Three times the 16 MiB by which Node.js lets a thread exceed its heap limit so that it can end
- * itself. V8 would choose a larger young generation. A single collection could then promote more
- * than 16 MiB, and abort the whole process instead of the thread. With 3 MiB a thread takes two
- * megabytes less, and requests more processor time.
+ * The size of a worker's young generation. It is three times the 16 MiB by which Node.js lets a
+ * thread exceed its heap limit in order to terminate. With V8's larger default, a single garbage
+ * collection could promote more than 16 MiB and abort the whole process instead of the thread. A
+ * size of 3 MiB would save 2 MB for each thread, but cost more CPU time for each request.
  */
 const YOUNG_GENERATION_MIB = 48;
 
-/** What runs a thread's nodes: a worker, or the host's own thread. */
+/** The executor of a thread's nodes, which is either a worker or the host's own thread. */
 export interface ThreadRunner {
-  /** Resolves when the thread was stopped, rejects with the reason when it died. */
+  /** Resolves when the thread has stopped normally, and rejects with the reason if it died. */
   readonly ended: Promise<void>;
-  /** Tells the thread what to do. Call this once. */
+  /** Sends the thread its task. Call this once. */
   begin(task: ThreadTask): void;
-  /** Connects a client of the host's thread, if that is this one too. @returns the client's end */
+  /**
+   * Connects a client directly and returns the client's end. It exists only if the nodes run on the
+   * host's thread.
+   */
   readonly linkClient?: (client: ActorAddress) => MessageLink;
-  /** Ends the thread, whatever it is doing. Resolves when nothing of it is left. */
+  /** Terminates the thread, whatever it is doing. Resolves when it has fully exited. */
   end(reason: Error): Promise<void>;
 }
 
@@ -43,10 +46,12 @@ export class ThreadWorker implements ThreadRunner {
 
   /** @param entry The file that the thread loads, as a URL. */
   constructor({ limits }: ClusterConfig, entry = defaultEntry()) {
-    // Not a pool of piscina: with one worker that has one task for life it brings nothing, and each
-    // process and thread would load its modules, which takes half a megabyte and a few milliseconds.
-    // The thread has the flags of its process. With `--input-type`, which programs on a command line need,
-    // it refuses a file. A text by `eval` would load no modules that `--import` names.
+    // A pool such as piscina has no benefit for one long-lived task, and loading it would cost each
+    // process and thread 0.5 MB and a few milliseconds.
+    //
+    // The entry is imported from a data URL because a worker inherits the flags of its process.
+    // With `--input-type`, which inline scripts need, it would reject a file. With `eval`, it would
+    // skip the modules that `--import` names.
     const start = `import ${JSON.stringify(entry)}`;
     const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
       resourceLimits: {
@@ -58,7 +63,7 @@ export class ThreadWorker implements ThreadRunner {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.ended = promise;
     this.fail = reject;
-    // Nobody may wait for it yet.
+    // This prevents an unhandled rejection if the worker fails before anything awaits `ended`.
     promise.catch(() => {});
     this.exited = new Promise((resolve) => worker.once('exit', () => resolve()));
     worker.on('error', reject);
@@ -78,18 +83,23 @@ export class ThreadWorker implements ThreadRunner {
   }
 }
 
-/** Starts the threads that a cluster will have by its options. An existing folder may want fewer or more. */
+/**
+ * Starts as many workers as the options specify. An existing data directory may need fewer or more.
+ */
 export function startWorkers(options: ClusterOptions, entry?: string): ThreadWorker[] {
   const config = resolveConfig(options, { coreCount: availableParallelism(), randomSeed: 0 });
   return Array.from({ length: config.threads }, () => new ThreadWorker(config, entry));
 }
 
-/** Ends workers that get no task, and empties the list. */
+/** Terminates the workers that received no task, and empties the array. */
 export async function endWorkers(workers: ThreadWorker[]): Promise<void> {
   await Promise.all(workers.splice(0).map((worker) => worker.end(new Error('not needed'))));
 }
 
-/** `build.js` writes this address so that tools which copy only what a program needs find the file. */
+/**
+ * Returns the URL of the thread's entry file. `build.js` turns it into a literal, so that tools
+ * that trace file dependencies find the file.
+ */
 function defaultEntry(): string {
   return new URL('../thread/thread-entry.ts', import.meta.url).href;
 }

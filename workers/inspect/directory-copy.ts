@@ -1,11 +1,11 @@
 /**
- * Copies a data folder that is open in another process, or that may not be written to. A program
- * that only reads can open the copy instead.
+ * Makes a temporary copy of a data directory that is read-only or open in another process. A
+ * command that only reads can open the copy instead.
  *
  * Invariants:
- * 1. The folder is not changed, and its owner is not disturbed.
- * 2. The files of each node are copied as of one moment. The moments of different nodes differ, so
- *    a reader has to compare all copies of a record.
+ * 1. The source is not modified, and its owner is not disturbed.
+ * 2. Each node's files are a consistent snapshot, but different nodes are copied at different
+ *    times. A reader must therefore compare all replicas of a record.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -25,10 +25,11 @@ import { copyStore } from '../store/store-copy.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 
 /**
- * Copies a data folder. The copy is removed when it is closed.
+ * Copies a data directory to a temporary directory, which is removed when it is closed.
  *
- * @param parent The folder that gets the copy. @default the system's for temporary files
- * @throws {RingletError} RINGLET_DATADIR_LOCKED if it changes faster than it can be copied,
+ * @param parent The directory in which to create the copy. The default is the system's temporary
+ * directory.
+ * @throws {RingletError} RINGLET_DATADIR_LOCKED if the source changes faster than it can be copied,
  * RINGLET_DISK_FULL, RINGLET_DATADIR, RINGLET_STORE_CORRUPT
  */
 export async function copyDirectory(
@@ -37,13 +38,13 @@ export async function copyDirectory(
   parent?: string,
 ): Promise<HeldDirectory> {
   const source = checkDirectory(name, fs.constants.R_OK | fs.constants.X_OK);
-  // Copies that killed processes have left would fill the disk.
+  // Copies that killed processes have left behind would otherwise fill the disk.
   await removeAbandonedDirectories(parent);
   const temporary = openTemporaryDirectory(parent);
   const target = path.join(temporary.path, 'data');
   try {
     fs.mkdirSync(target, { mode: 0o700 });
-    // `cluster.json` is copied first, because it names a node before the node has files.
+    // `cluster.json` is copied first, because it lists a node before the node has files.
     const found = searchCluster([source]);
     if (found === null) throw noClusterError(source);
     writeCluster(target, asCopy(found.cluster));
@@ -60,7 +61,10 @@ export async function copyDirectory(
   }
 }
 
-/** The disk with the data may have room. This one has the copy. */
+/**
+ * Returns the error for a full disk. It names the directory of the copy, because the source's disk
+ * may have space.
+ */
 function noRoomError(source: string, parent: string, cause: unknown): RingletError {
   const isUsual = parent === fs.realpathSync(os.tmpdir());
   const other = isUsual ? ', or set TMPDIR to a directory on another disk' : '';

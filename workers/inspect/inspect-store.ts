@@ -1,8 +1,9 @@
 /**
- * Reads the content of a node's store from a copy of its files (`workers/store/store-copy.ts`). A copy
- * is needed because SQLite cannot read a file with a write-ahead log without writing beside it.
+ * Reads and summarizes the content of a node's store from a copy of its files
+ * (`workers/store/store-copy.ts`). The copy is needed because SQLite cannot read a database in WAL
+ * mode without writing files next to it.
  *
- * Invariant: values never leave this file, and keys only in the form that {@link nameOf} gives them.
+ * Invariant: this file never exposes values, and exposes keys only as encoded by {@link nameOf}.
  */
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
@@ -19,71 +20,80 @@ import { checkPages } from '../store/store-file.ts';
 import type { JournalRow } from '../wal/commit-log.ts';
 import { type JournalContent, replay } from '../wal/read-journal.ts';
 
-/** Rows that are read before the signal is checked again. */
+/** The number of rows to read between checks of the abort signal. */
 const SLICE_COUNT = 4096;
 
-/** Damaged rows that are listed by name. Further ones are only counted. */
+/** The maximum number of corrupt rows that are listed by key. Further ones are only counted. */
 const NAMED_COUNT_MAX = 20;
 
-/** A damaged row. */
+/** The location of a corrupt row. */
 interface CorruptRow {
   readonly partition: number;
-  /** The names of the bucket or map and of the key, percent-encoded, with a slash between them. */
+  /** The name of the bucket or map and the key, each percent-encoded and separated by a slash. */
   readonly key: string;
 }
 
-/** The content of an ordered table together with the journal's rows for it. */
+/**
+ * A summary of one sorted table, combined with its changes in the write-ahead log (`journal` in the
+ * report).
+ */
 interface SpaceContent {
-  /** Records that the node holds: the sound rows of the table, after the changes in the journal. */
+  /**
+   * The number of records that the node holds: the table's intact rows after the write-ahead log is
+   * applied.
+   */
   readonly count: number;
-  /** The size of these records and their keys. */
+  /** The total size of the records and their keys, in bytes. */
   readonly bytes: number;
   readonly tableCount: number;
-  /** Keys that the journal writes or removes. */
+  /** The number of keys that the write-ahead log writes or removes. */
   readonly journalCount: number;
   readonly damagedCount: number;
-  /** The first of these rows. */
+  /** The first corrupt rows, up to {@link NAMED_COUNT_MAX}. */
   readonly damaged: readonly CorruptRow[];
 }
 
 /** A bucket that has records in the store. */
 interface BucketContent {
   readonly bucket: string;
-  /** Records that are neither deleted nor expired. */
+  /** The number of records that are neither deleted nor expired. */
   readonly count: number;
 }
 
-/** The same for a map. */
+/** A map that has records in the store, with the number of its live records. */
 interface MapContent {
   readonly map: string;
   readonly count: number;
 }
 
 export interface StoreContent {
-  /** The rows of the journal that are not in the ordered tables yet. */
+  /** A summary of the rows in the write-ahead log that are not in the sorted tables yet. */
   readonly journal: Omit<JournalContent, 'lastNumber'> & { readonly lastSeq: number };
   readonly spaces: Readonly<Record<SpaceName, SpaceContent>>;
-  /** Partitions that have records in the store. */
+  /** The number of partitions that have records in the store. */
   readonly partitionCount: number;
-  /** Deleted keys that are still stored. */
+  /** The number of deleted keys whose tombstones are still stored. */
   readonly tombstoneCount: number;
-  /** Records whose last value has expired, and that are still stored. */
+  /** The number of records that are still stored although their last value has expired. */
   readonly expiredCount: number;
   /** The largest number of siblings in a record. */
   readonly siblingCountMax: number;
-  /** Sorted by name. */
+  /** The buckets that have live records, sorted by name. */
   readonly buckets: readonly BucketContent[];
-  /** Sorted by name. */
+  /** The maps that have live records, sorted by name. */
   readonly maps: readonly MapContent[];
-  /** Transactions that were under way. They end when the cluster is opened and a map is used. */
+  /**
+   * The number of transactions that were in flight. They are completed when the cluster is next
+   * opened and a map is used.
+   */
   readonly transactionCount: number;
 }
 
 /**
- * Reads the whole of an open store file.
+ * Reads an open store file completely, and returns a summary of its content.
  *
- * @param journal What is not in the tables yet.
- * @throws {DamagedFileError} if SQLite finds damaged pages
+ * @param journalRows The rows of the write-ahead log that are not in the tables yet.
+ * @throws if SQLite finds corrupt pages
  */
 export async function readContent(
   database: Database.Database,
@@ -133,7 +143,8 @@ async function readSpace(
     if (++tally.tableCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
     const key = row.key.toString('latin1') as RecordKey;
     const { partition, record } = row;
-    // A record that the journal replaces may be half gone here, and that is no damage.
+    // A record that the write-ahead log replaces may be partly overwritten in the table, which is
+    // not corruption.
     if (buffer.get(placeOf(space, partition as PartitionId), key) !== null) continue;
     if (record === null) tally.addCorrupt(partition, key);
     else tally.add(partition, key, record);
@@ -148,7 +159,7 @@ async function readSpace(
   return tally.content();
 }
 
-/** Lets the event loop run, so that a signal to stop can arrive. */
+/** Lets the event loop run, so that an abort signal can be delivered, and throws if it was. */
 async function yieldToEventLoop(signal: AbortSignal): Promise<void> {
   await setImmediate();
   signal.throwIfAborted();
@@ -200,7 +211,7 @@ class VersionTally {
   private readonly counts = { bucket: new Map<string, number>(), map: new Map<string, number>() };
   private readonly nowMs = Date.now();
 
-  /** @returns `false` if the record cannot be decoded */
+  /** Counts a record. Returns `false` if it cannot be decoded. */
   add(partition: number, key: RecordKey, record: Uint8Array): boolean {
     try {
       const set = decodeVersionSet(record);
@@ -224,7 +235,10 @@ class VersionTally {
     this.counts[kind].set(name, (this.counts[kind].get(name) ?? 0) + 1);
   }
 
-  /** The names that have records, sorted, and how many records each of them has. */
+  /**
+   * Returns the sorted names of the buckets or maps that have live records, each with its record
+   * count.
+   */
   namesOf(kind: 'bucket' | 'map'): [name: string, count: number][] {
     return [...this.counts[kind]]
       .sort(([one], [other]) => (one < other ? -1 : 1))
@@ -238,16 +252,16 @@ function isDeletedItem(key: RecordKey, record: Uint8Array): boolean {
 }
 
 /**
- * A key in a form that is safe to print: it cannot move the cursor, end a line, or be mistaken for
- * other text.
+ * Encodes a key so that it is safe to print: it cannot move the cursor, end a line, or be mistaken
+ * for other text.
  */
 function nameOf(space: SpaceName, key: RecordKey): string {
   return space === 'notes' ? percentEncode(key) : describeNames(key, percentEncode);
 }
 
 /**
- * Encodes each byte of a binary string by itself, so that keys which are not valid UTF-8 can be
- * shown too.
+ * Percent-encodes each byte of a binary string separately, so that keys that are not valid UTF-8
+ * can be shown too.
  */
 function percentEncode(text: string): string {
   return text.replace(

@@ -1,10 +1,14 @@
 /**
- * Inspects a data folder: what it contains, and whether it is sound.
+ * Offline inspection of a data directory, for `ringlet inspect` and `ringlet recover`. It reports
+ * what the directory contains and whether it is intact. The field names of the reports are the
+ * output of `inspect --json`, so they must not change.
  *
  * Invariants:
- * 1. The folder is not changed, whether it is in use or not: see `workers/store/store-copy.ts`. If
- *    its owner cannot be seen, the lock is taken for a moment to find out whether there is one.
- * 2. The same functions judge a store here and when it is opened, so both come to the same result.
+ * 1. The directory is not modified, whether or not it is in use (see
+ *    `workers/store/store-copy.ts`). If its owner is not visible, the lock is taken briefly to find
+ *    out whether there is one.
+ * 2. A store is checked by the same functions here and when it is opened, so both reach the same
+ *    result.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -49,71 +53,85 @@ import { CommitLog } from '../wal/commit-log.ts';
 import { readJournal } from '../wal/read-journal.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
 
-/**
- * The facts about a folder that its file names and `cluster.json` tell, before any store is read.
- */
+/** The facts that a directory's file names and `cluster.json` provide, before any store is read. */
 export interface DirectorySurvey {
-  /** The real path of the folder. */
+  /** The real path of the directory. */
   readonly path: string;
-  /** `null` if `cluster.json` is missing or unreadable. */
+  /** The content of `cluster.json`, or `null` if the file is missing or unreadable. */
   readonly cluster: ClusterFile | null;
-  /** The nodes of the cluster. Without `cluster.json`, the nodes whose stores are in the folder. */
+  /**
+   * The nodes of the cluster. Without `cluster.json`, these are the nodes whose stores are in the
+   * directory.
+   */
   readonly nodes: readonly SurveyedNode[];
-  /** All folders of the cluster; empty if it has only this one. */
+  /** All data directories of the cluster. The array is empty if the cluster has only this one. */
   readonly folders: readonly FoundDirectory[];
-  /** A process has the folder open. */
+  /** True if a process has the directory open. */
   readonly isInUse: boolean;
-  /** The pid of that process; `null` if there is none, or if it is in another container. */
+  /**
+   * The pid of the process that has the directory open, or `null` if there is none or it is in
+   * another container.
+   */
   readonly ownerPid: number | null;
   readonly problems: readonly string[];
 }
 
 interface SurveyedNode {
   readonly id: string;
-  /** `null` without `cluster.json`. */
+  /** The node's weight in the ring, or `null` if there is no `cluster.json`. */
   readonly weight: number | null;
 }
 
-/** The facts that a store file holds about the last session in which it was open. */
+/** The metadata that a store file holds about the last session in which it was open. */
 interface SessionReport {
   readonly incarnation: number;
   readonly durability: Durability;
-  /** False while the store is open, and after its process has died. */
+  /**
+   * True if the store was closed cleanly. It is false while the store is open, and after a crash.
+   */
   readonly isClean: boolean;
-  /** The machine has not been restarted since. */
+  /** True if the machine has not been rebooted since that session. */
   readonly isSameBoot: boolean;
-  /** The number of the last commit, from the journal. */
+  /** The number of the last commit in the write-ahead log. */
   readonly commitNumber: number;
 }
 
-/** The expected result of opening the store. `refused`: opening would fail, and change nothing. */
+/**
+ * The predicted result of opening a store. `refused` means that opening would fail without changing
+ * anything.
+ */
 export interface Opening {
   readonly status: OpenReport['status'] | 'refused';
-  /** Empty if nothing is wrong. */
+  /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
 }
 
 export interface NodeReport extends SurveyedNode {
-  /** The size of the store file, and of all its logs together; `null` if there are none. */
+  /**
+   * The size of the store file (`fileBytes`) and the total size of its logs (`logBytes`), or `null`
+   * if they are missing.
+   */
   readonly fileBytes: number | null;
   readonly logBytes: number | null;
-  /** The last commit according to the high-water mark; `null` if the mark is missing or damaged. */
+  /**
+   * The last commit according to the high-water mark, or `null` if the mark is missing or corrupt.
+   */
   readonly mark: { readonly seq: number; readonly incarnation: number } | null;
   readonly opening: Opening;
   /**
-   * False if the store changed while it was copied. Then the numbers are approximate, and apparent
-   * damage proves nothing.
+   * False if the store changed while it was being copied. The numbers are then approximate, and
+   * apparent corruption may be an artifact.
    */
   readonly isWhole: boolean;
   /**
-   * `ok`, or what is wrong with the file's header, tables, pages (`integrity_check`) or row of meta
-   * data; `null` if there is no file.
+   * `ok`, or the problem with the file's header, tables, pages (`integrity_check`) or metadata row.
+   * It is `null` if there is no file.
    */
   readonly fileCheck: string | null;
-  /** `null` if the file is missing or cannot be read. */
+  /** The store's last session, or `null` if the file is missing or unreadable. */
   readonly session: SessionReport | null;
   readonly content: StoreContent | null;
-  /** Damaged files that were renamed when the store was opened earlier. */
+  /** The corrupt files that were quarantined (renamed) when the store was opened earlier. */
   readonly setAside: readonly SetAsideFile[];
   readonly problems: readonly string[];
 }
@@ -124,10 +142,10 @@ interface SetAsideFile {
 }
 
 /**
- * Reads the names in a folder and its `cluster.json`.
+ * Reads the file names and `cluster.json` of a directory.
  *
- * @param takesSpare The spare of `cluster.json` stands in for one that is missing or damaged.
- * @returns `null` if nothing in it is of Ringlet
+ * @param takesSpare Whether to use the spare `cluster.json` if the original is missing or corrupt.
+ * @returns `null` if the directory contains no Ringlet files
  * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME, RINGLET_DATADIR_LINK,
  * RINGLET_FORMAT_NEWER, RINGLET_NODE_ID
  */
@@ -149,7 +167,7 @@ export function surveyDirectory(name: string, takesSpare = false): DirectorySurv
   return { path: directory, cluster, folders, nodes, isInUse, ownerPid, problems };
 }
 
-/** Changes of the ring that the cluster was told to make and has not finished. */
+/** Returns the membership changes that were requested but have not finished. */
 export function pendingChanges(cluster: ClusterFile): readonly ClusterRingChange[] {
   const { nodes, members, membership } = cluster;
   if (membership === null) return [];
@@ -166,7 +184,7 @@ function readClusterFile(directory: string): { found: FoundCluster | null; probl
   }
 }
 
-/** The nodes whose stores are in a folder, by the names of the files. */
+/** Returns the nodes whose stores are in a directory, based on the file names. */
 function ownStores(directory: string): SurveyedNode[] {
   return fs
     .readdirSync(directory)
@@ -187,8 +205,7 @@ function isOwnFile(file: string): boolean {
 }
 
 /**
- * Inspects the files of a node. They are copied to the system's folder for temporary files
- * meanwhile.
+ * Inspects the files of a node, using a copy in the system's temporary directory.
  *
  * @throws {RingletError} RINGLET_FORMAT_NEWER, RINGLET_STORE_FAILED
  */
@@ -208,7 +225,7 @@ export async function inspectNode(
     const { mark, fileBytes, logBytes, isWhole } = copy;
     return {
       ...node,
-      // Programs read the report, so its names stay.
+      // The field is called `seq` because scripts parse this report.
       mark: mark && { seq: mark.commitNumber, incarnation: mark.incarnation },
       fileBytes,
       logBytes,
@@ -222,7 +239,7 @@ export async function inspectNode(
   }
 }
 
-/** The report on a node whose folder is not there. */
+/** Returns the report for a node whose directory is unavailable. */
 function reportUnavailable(node: SurveyedNode, detail: string): NodeReport {
   const files = { mark: null, fileBytes: null, logBytes: null, isWhole: true, setAside: [] };
   const opening = { status: 'refused', detail } as const;
@@ -230,7 +247,7 @@ function reportUnavailable(node: SurveyedNode, detail: string): NodeReport {
   return { ...node, ...files, ...store, problems: [detail] };
 }
 
-/** A copy, and its store file. The logs lie beside that. */
+/** A copy of a store, with the path of its store file. The logs are next to that file. */
 type InspectedCopy = StoreCopy & { readonly file: string };
 
 type StoreReport = Pick<NodeReport, 'opening' | 'fileCheck' | 'session' | 'content'>;
@@ -291,7 +308,10 @@ function checkContent(
   });
 }
 
-/** The only node of a cluster refuses to open if it has lost something. */
+/**
+ * Predicts the result of opening one store. The only node of a cluster does not open if it has lost
+ * data.
+ */
 function predictOpening(
   report: OpenReport,
   witness: HighWaterMark | StoreNote | null,
@@ -308,7 +328,9 @@ function predictOpening(
 /** The first words of the `detail` for a file that belongs to another node or cluster. */
 export const FOREIGN_DETAIL_PREFIX = 'it belongs to node';
 
-/** Refuses a file that belongs to another node or cluster. */
+/**
+ * Returns a `refused` result if a store belongs to another node or cluster, and otherwise `null`.
+ */
 function checkForeignFile(
   { clusterId, nodeId }: StoreMeta,
   { cluster }: DirectorySurvey,
@@ -322,7 +344,7 @@ function checkForeignFile(
 function sessionOf(meta: StoreMeta, { journal }: StoreContent): SessionReport {
   return {
     incarnation: meta.incarnation,
-    // A loss of power may take commits of both.
+    // `early` is reported as `normal`, because a power loss can lose commits in both modes.
     durability: meta.durability === 'early' ? 'normal' : meta.durability,
     isClean: meta.isClean,
     isSameBoot: isSameBoot(meta.bootId, readBootId()),
@@ -349,15 +371,20 @@ function problemsOf({ opening, content }: StoreReport): string[] {
   return [...(isLoss ? [opening.detail] : []), ...damaged];
 }
 
-/** The complete report on a folder. */
+/** The complete report on a data directory. */
 export interface DirectoryReport extends DirectorySurvey {
   readonly verdict: 'sound' | 'damaged';
   readonly nodes: readonly NodeReport[];
-  /** Everything that is damaged or lost. Problems of a node begin with its id. */
+  /**
+   * Descriptions of all corruption and data loss. A problem of a node begins with the node's ID.
+   */
   readonly problems: readonly string[];
 }
 
-/** Combines the reports on all nodes. @param found One report for each node of the survey. */
+/**
+ * Combines the reports on all nodes into one verdict. @param found One report for each node of the
+ * survey.
+ */
 export function combineReports(
   survey: DirectorySurvey,
   found: readonly NodeReport[],
@@ -367,8 +394,8 @@ export function combineReports(
   const problems = [
     ...survey.problems,
     ...nodes.flatMap((node) => {
-      // Neither its file nor its mark is left to show that the node had data, but the other nodes
-      // have commits.
+      // A node without a file or a high-water mark looks new, but it must have lost them if other
+      // nodes have commits.
       const isGone = hasCommits && node.opening.status === 'created';
       const lost = isGone ? ['the file and its high-water mark are missing'] : [];
       return [...node.problems, ...lost].map((problem) => `${node.id}: ${problem}`);
@@ -380,8 +407,8 @@ export function combineReports(
 }
 
 /**
- * Marks nodes as `refused` that have lost something which the others cannot have. Opening the
- * cluster would refuse them too: see `workers/host/first-start.ts`.
+ * Marks nodes as `refused` if they have lost data that the other nodes may not have. Opening the
+ * cluster would reject them too (see `workers/host/first-start.ts`).
  */
 function markUnrecoverable(
   cluster: ClusterFile,
@@ -398,8 +425,8 @@ function markUnrecoverable(
 }
 
 /**
- * True if the store has lost something that its durability does not allow it to lose: see
- * {@link refuseLoss}.
+ * True if a store has lost data that its durability setting does not allow it to lose (see
+ * {@link refuseLoss}).
  */
 function hasLoss(
   { id, mark, opening, session, fileBytes }: NodeReport,
@@ -413,18 +440,24 @@ function hasLoss(
 }
 
 export interface Losses {
-  /** The nodes that have all that they have acknowledged. */
+  /** The nodes that still have every write that they acknowledged. */
   readonly left: readonly string[];
   readonly lost: readonly { readonly id: string; readonly problem: string }[];
-  /** False if the nodes that are left have every acknowledged write. */
+  /** False if the remaining nodes have every acknowledged write. */
   readonly mayMissWrites: boolean;
-  /** Earlier writes are not missing; `null` if nothing is missing, or writes of any time may be. */
+  /**
+   * The Unix time before which no writes are missing. It is `null` if none are missing, or if
+   * writes of any age may be.
+   */
   readonly sinceMs: number | null;
-  /** The share of the keys that had all their copies on lost nodes, from 0 to 1. */
+  /** The fraction of keys, from 0 to 1, whose replicas were all on lost nodes. */
   readonly lostShare: number;
 }
 
-/** Finds what a cluster has lost, and which acknowledged writes may be missing because of it. Changes nothing. */
+/**
+ * Determines which nodes have lost data, and which acknowledged writes may be missing as a result.
+ * It changes nothing.
+ */
 export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): Losses {
   const isLost = (node: NodeReport) => node.opening.status === 'refused' || hasLoss(node, cluster);
   const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
@@ -436,7 +469,8 @@ export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): 
   const addresses = sound.map(({ address }) => address);
   const n = cluster.replicationFactor;
   const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
-  // If the others would have everything but for a disk that went on alone, they lack only what came since.
+  // If the only problem is that a lost disk held sole replicas, then only the writes since it lost
+  // its redundancy are missing.
   const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, left);
   const alone = cluster.cover.alone.find(({ disk }) => others.some((one) => diskOf(one) === disk));
   const orphans = Array.from({ length: ring.partitionCount }, (_, id) =>

@@ -1,6 +1,7 @@
 /**
- * Checks the calls and frames of another process, before the keeper, the host or a thread gets them: a mistake there would end the
- * process that runs the nodes.
+ * Validates the calls and frames of client processes before they reach the map sequencer, the host
+ * or a thread. Those components trust their input, so a malformed message could crash the host
+ * process.
  */
 
 import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
@@ -29,26 +30,26 @@ import type { ClientMethods, ItemMethods, WatchMethods } from '../transport/item
 import { BATCH_COUNT_MAX } from '../transport/read-batches.ts';
 
 /**
- * Calls of a process that have no answer yet. A sound one waits for half as many at most (`clientCountMax`); the others
- * may have been given up.
+ * The maximum number of calls in flight from one process. A correct client waits for at most half
+ * as many (`clientCountMax`), and may have abandoned the rest.
  */
 const CALL_COUNT_MAX = 1024 * 1024;
 
 const REPLICA_COUNT_MAX = 16;
 
-/** Before the entries of all indexes. */
+/** The end of the key range of the internal records, which precedes all index entries. */
 const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 
 const SKEW_MS_MAX = 2 ** 53;
 
-/** True for a value of the shape. Data of another shape is refused before anybody uses it. */
+/** A predicate that is true for values that match the schema. */
 type Schema = (value: unknown) => boolean;
 
 const text: Schema = (value) => typeof value === 'string';
 const flag: Schema = (value) => typeof value === 'boolean';
 const bytes: Schema = (value) => value instanceof Uint8Array;
 
-/** 0 or more, and perhaps without end. */
+/** Matches a number that is 0 or greater, including infinity. */
 export const nonNegative: Schema = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
 
 function integer(min = 0, max = Number.MAX_SAFE_INTEGER): Schema {
@@ -66,13 +67,14 @@ function either(...schemas: readonly Schema[]): Schema {
 function listOf(schema: Schema, countMin = 0): Schema {
   return (value) => {
     if (!Array.isArray(value) || value.length < countMin) return false;
-    // A list may have holes, which its own methods would pass over.
+    // An indexed loop is needed because array methods such as `every` skip the holes of a sparse
+    // array.
     for (let index = 0; index < value.length; index++) if (!schema(value[index])) return false;
     return true;
   };
 }
 
-/** A list with these members and no others. */
+/** Matches an array with exactly these elements. */
 function tuple(...schemas: readonly Schema[]): Schema {
   return (value) =>
     Array.isArray(value) &&
@@ -80,7 +82,7 @@ function tuple(...schemas: readonly Schema[]): Schema {
     schemas.every((schema, index) => schema(value[index]));
 }
 
-/** It may have more members. */
+/** Matches an object with these properties. Additional properties are allowed. */
 function struct(members: Readonly<Record<string, Schema>>): Schema {
   const schemas = Object.entries(members);
   return (value) =>
@@ -91,7 +93,10 @@ function struct(members: Readonly<Record<string, Schema>>): Schema {
 
 const replicaCount = integer(0, REPLICA_COUNT_MAX);
 
-/** The keys of maps, and those of their indexes. No other process touches the keeper's own records. */
+/**
+ * Matches the record keys of maps and their indexes. Client processes must not access the
+ * sequencer's internal records.
+ */
 const recordKey: Schema = (value) =>
   typeof value === 'string' && value >= MAP_START && (value < INTENT_PREFIX || value > INDEXED_END);
 
@@ -102,7 +107,7 @@ const sentValue = struct({
   indexer: either(oneOf(undefined), integer()),
 });
 
-/** What the client answers when it is asked. */
+/** The schemas of the client's responses to calls from the host, by method. */
 const responseSchemas: Readonly<Record<keyof ClientMethods, Schema>> = {
   decide: listOf(either(oneOf(null), sentValue)),
   readIndexed: either(oneOf(null), listOf(listOf(text))),
@@ -111,7 +116,7 @@ const responseSchemas: Readonly<Record<keyof ClientMethods, Schema>> = {
 
 export class CallValidator {
   private readonly requests: Readonly<Record<keyof (ItemMethods & WatchMethods), Schema>>;
-  /** The shapes of answers that the client owes, by the ids of the calls. */
+  /** The schemas of the responses that the client has yet to send, by call ID. */
   private readonly expectedResponses = new Map<number, Schema>();
   private callCount = 0;
 
@@ -119,7 +124,10 @@ export class CallValidator {
     this.requests = requestSchemas(partitionCount);
   }
 
-  /** Notes what the client is sent. */
+  /**
+   * Tracks a message that the host sends to the client, in order to validate the responses and
+   * count the calls in flight.
+   */
   onSent(message: CallMessage): void {
     if (message.type === 'call') {
       this.expectedResponses.set(
@@ -130,12 +138,17 @@ export class CallValidator {
     else this.callCount--;
   }
 
-  /** @throws {MalformedError} if the message of the client is none, or one too many */
+  /**
+   * Validates a message from the client.
+   *
+   * @throws {MalformedError} if the message is invalid, or exceeds the limit of calls in flight
+   */
   check(message: CallMessage): void {
     const { type, id } = message;
     if (!Number.isSafeInteger(id)) throw new MalformedError('Invalid call id');
     if (type === 'answer') {
-      // The others were given up. Nobody looks at their answers.
+      // Responses to abandoned calls have no schema. They need no validation, because nothing reads
+      // them.
       if (this.expectedResponses.get(id)?.(message.value) === false)
         throw new MalformedError('Invalid response');
     } else if (type === 'call') {
@@ -228,9 +241,12 @@ function both(...schemas: readonly Schema[]): Schema {
   return (value) => schemas.every((schema) => schema(value));
 }
 
-// Frames of other processes, which are input from outside: a thread takes those of its own process as they are.
-
-/** @throws {MalformedError} if the frame has anything but requests of this client */
+/**
+ * Validates a frame from a client process. Threads trust all frames, as they normally come from
+ * their own process.
+ *
+ * @throws {MalformedError} if the frame contains anything but requests from this client
+ */
 export function checkClientFrame(frame: Uint8Array, client: ActorAddress): void {
   new FrameReader(frame).deliver({
     deliver(source, _target, message) {
@@ -248,7 +264,7 @@ function isRequest({ kind }: Message): boolean {
   return kind === MessageKind.RoutedRequest || messageTraits[kind].source === 'client';
 }
 
-// Calls of the host that come from another process, with what each of them takes.
+// Matches the address of a node.
 
 const node = integer(0, ADDRESS_MAX);
 const partition = integer();
@@ -271,10 +287,15 @@ const parameterSchemas = {
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
 } satisfies Partial<Record<keyof HostHandle, Schema>>;
 
-/** The methods that another process may call: plain data in, plain data out. */
+/** The host methods that a client process may call. Their parameters and results are plain data. */
 export type ForwardedMethod = keyof typeof parameterSchemas;
 
-/** @throws {MalformedError} unless the method may be called with these parameters; as `resolveCommand` */
+/**
+ * Validates a client process's call of a host method.
+ *
+ * @throws {MalformedError} if the method or its parameters are not allowed; also as
+ * `resolveCommand`
+ */
 export function checkForwardedCall(
   method: ForwardedMethod,
   parameters: readonly unknown[],

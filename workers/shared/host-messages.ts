@@ -1,17 +1,24 @@
-/** What a process with the nodes of a cluster and another one tell each other, besides frames and items. */
+/**
+ * The control protocol between the host process of a shared cluster and its client processes. It
+ * covers everything except frames for nodes and map operations. Different builds exchange these
+ * messages, so their names must not change.
+ */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';
 
-/** The channels of a {@link Wire}. Those of links to threads follow. */
+/** The fixed channel numbers of a {@link Wire}. The channels for links to threads follow them. */
 export const ITEMS_CHANNEL = 0;
 export const HOST_CHANNEL = 1;
 export const NOTIFICATION_CHANNEL = 2;
 export const FIRST_LINK_CHANNEL = 3;
 
-/** The state of the host that its methods return at once. */
+/**
+ * The host state that each client process caches, so that the synchronous methods of the host work
+ * there too.
+ */
 export interface HostView
   extends Pick<
     ClusterHost<unknown>,
@@ -21,28 +28,45 @@ export interface HostView
 }
 
 export type HostNotification =
-  /** How many processes are to take over before this one: those that have opened the folder later. */
+  /**
+   * The client's rank in the failover order: the number of successors that opened the directory
+   * later and go first.
+   */
   | { readonly type: 'heirs'; readonly count: number }
-  /** The nodes are about to stop. Requests under way are still answered, and then the client goes. */
+  /**
+   * The host is shutting down. It still responds to the requests in flight, after which the client
+   * disconnects.
+   */
   | {
       readonly type: 'leaving';
-      /** How long the folder is left to a process that has yet to start. Earlier builds do not say it. */
+      /**
+       * How long successors wait for a replacement process that has yet to start. Earlier builds
+       * omit it.
+       */
       readonly replacementMs?: number;
     }
   | { readonly type: 'view'; readonly view: HostView }
   | { readonly type: 'event'; readonly event: HostEvent }
-  /** Of the backup that this process has asked for. */
+  /** The progress of the backup that this client process requested. */
   | { readonly type: 'backup'; readonly progress: BackupProgress };
 
 export interface HostMethods {
-  /** Comes first. Earlier builds answer with `null`, and take no batches of reads. @throws {RingletError} RINGLET_OTHER_RELEASE */
+  /**
+   * The handshake, which must be the first call. Earlier builds respond with `null`, and do not
+   * accept batched reads.
+   *
+   * @throws {RingletError} RINGLET_OTHER_RELEASE
+   */
   join(request: {
     readonly version: string;
-    /** Whether the process may take over. Those with earlier builds may, and do not say so. */
+    /** Whether the process may become the host. Earlier builds omit this field, and always may. */
     readonly mayHost?: boolean;
-    /** For how long it has had the folder open. */
+    /** How long the client process has had the directory open. */
     readonly ageMs?: number;
-    /** See `packed-values.ts`. Earlier builds read none, at either end. */
+    /**
+     * Whether the process can decode the format of `packed-values.ts`. Earlier builds cannot, as
+     * client or as host.
+     */
     readonly readsPacked?: boolean;
   }): Promise<{ readonly takesBatches: boolean; readonly readsPacked?: boolean } | null>;
   call(request: {
@@ -54,6 +78,9 @@ export interface HostMethods {
     readonly partition: PartitionId;
     readonly key: RecordKey;
   }): Promise<{ readonly record: Uint8Array | null; readonly isDamaged: boolean }>;
-  /** @param name An absolute path: the processes may be in different folders. */
+  /**
+   * Takes a backup. @param name An absolute path, because the processes may have different working
+   * directories.
+   */
   backUp(name: string): Promise<BackupResult>;
 }

@@ -1,4 +1,8 @@
-/** The nodes of a shared folder, if they run in this process. All that open the folder here use the same ones. */
+/**
+ * The host of a shared data directory when it runs in this process. All cluster objects that open
+ * the directory here are its users and share it by reference counting. It also serves the client
+ * processes.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
@@ -17,63 +21,75 @@ import { ProcessServer } from './process-server.ts';
 /** A host that is open, or is being opened. */
 interface Opening {
   readonly own: Promise<InProcessHost>;
-  /** The parts of this process that have the folder open, or are about to. */
+  /**
+   * The number of cluster objects in this process that have the directory open or are opening it.
+   */
   readonly users: { count: number };
 }
 
 const scope = new AsyncLocalStorage<TraceRecorder>();
 
-/** Tells the keeper of all items to which trace a request belongs. Those who close their cluster leave it to the others. */
+/**
+ * Tells the map sequencer which trace a request belongs to. `disable` does nothing, because other
+ * users still need the scope after one has closed its cluster.
+ */
 export const traceScope: TraceScope = {
   run: (recorder, work) => scope.run(recorder, work),
   getStore: () => scope.getStore(),
   disable() {},
 };
 
-/** By the real paths of their folders. */
+/** The hosts in this process, by the real path of their data directory. */
 const openings = new Map<string, Opening>();
 
-/** A cluster object that leaves the nodes when the process has nothing else to do. */
+/** A cluster object that releases the host when the process has no other work. */
 interface IdleUser {
   isInUse(): boolean;
   onIdle(): void;
 }
 
 export class InProcessHost {
-  /** The process got the nodes because another one ended. */
+  /** True if this process became the host by failover. */
   isTakenOver = false;
-  /** Set when the last user leaves. */
+  /** The shutdown of the host, which starts when its last user leaves. */
   closing: Promise<void> | null = null;
   private readonly idleUsers = new Set<IdleUser>();
   private endIdleWatch: (() => void) | null = null;
   readonly host: ThreadHost;
   readonly started: StartedHost;
-  /** The keeper of all items has a client of its own, so that it outlives those who use it. */
+  /** The map sequencer. It has its own client, so that it can outlive any one user of the host. */
   readonly items: OwnItems;
   private readonly client: ClientEndpoint['client'];
-  /** Resolves if another process has taken the folder. The nodes end by themselves then. */
+  /**
+   * Resolves if another process has taken over the directory's lock. The nodes then stop
+   * automatically.
+   */
   readonly lost: Promise<void>;
   private readonly directory: string;
   private readonly users: Opening['users'];
-  /** `null` if other processes cannot reach this one. */
+  /** The server for client processes, or `null` if its socket could not be created. */
   private readonly server: ProcessServer | null;
 
-  /** @returns whether this process runs the nodes of the folder */
+  /** True if this process is the host of the directory. */
   static isIn(directory: string): boolean {
     return openings.has(directory);
   }
 
-  /** @returns the number of other processes that use the nodes of this one; `null` if it is not the host */
+  /**
+   * Returns the number of connected client processes, or `null` if this process is not the host.
+   */
   static async countClientProcesses(directory: string): Promise<number | null> {
     const own = await openings.get(directory)?.own;
     return own === undefined ? null : (own.server?.clientCount ?? 0);
   }
 
   /**
-   * Runs the nodes of a folder. Call {@link leave} in the end.
+   * Starts the host of a directory in this process, or joins the existing one. Call {@link leave}
+   * when done.
    *
-   * @param clusterId The cluster that has to be there; `null` for any, or a new one.
-   * @throws {RingletError} as `Cluster.open`; RINGLET_DATADIR_LOCKED if another process does
+   * @param clusterId The ID of the cluster that the directory must contain, or `null` for any or a
+   * new cluster.
+   * @throws {RingletError} as `Cluster.open`; RINGLET_DATADIR_LOCKED if another process is the host
    */
   static async open(
     directory: string,
@@ -91,7 +107,8 @@ export class InProcessHost {
       opening = { own: InProcessHost.start(directory, folder, options, users), users };
       openings.set(directory, opening);
     }
-    // Counted at once: the first user may leave before this one has entered.
+    // The user is counted before the host is ready, because the first user may leave before this
+    // one has entered.
     opening.users.count++;
     return opening.own;
   }
@@ -102,7 +119,7 @@ export class InProcessHost {
     options: ClusterOptions,
     users: Opening['users'],
   ): Promise<InProcessHost> {
-    // The threads load their code meanwhile.
+    // The workers start first, so that they load their code while the socket is set up.
     const workers = startWorkers(options);
     let server: ProcessServer | null = null;
     let host: ThreadHost | null = null;
@@ -110,20 +127,21 @@ export class InProcessHost {
     const shared: DataDirectory = {
       ...folder,
       close() {
-        // A second time it would remove the socket of the next process.
+        // A second close would remove the socket of the next host process.
         if (isClosed) return;
         isClosed = true;
         openings.delete(directory);
         server?.hide();
         folder.close();
-        // Those that have waited for an answer find the folder free.
+        // Clients are disconnected after the lock is released, so that they find the directory
+        // free.
         server?.close();
       },
     };
     try {
       server = await ProcessServer.listen(() => folder.directories.paths).catch(
         (error: unknown) => {
-          // Some disks have no sockets. What one process can do there goes on.
+          // Some file systems do not support sockets. The cluster then works in this process only.
           folder.directories.stopSharing();
           const text = `Other processes cannot share the data directory ${quote(directory)} while this process has it open, because its socket could not be created: ${messageOf(error)}. To share it, move it to a local file system that supports Unix domain sockets.`;
           process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
@@ -139,7 +157,8 @@ export class InProcessHost {
       server?.start(started.host);
       return own;
     } catch (error) {
-      // The folder stays locked until no node writes to it.
+      // The host is closed first, because the directory must stay locked until no node writes to
+      // it.
       await host?.close().catch(() => {});
       shared.close();
       throw error;
@@ -168,12 +187,17 @@ export class InProcessHost {
     host.clients.items = this.items;
   }
 
-  /** True if other threads of this process have ports to these nodes, which cannot follow them elsewhere. */
+  /**
+   * True if other threads of this process have ports to these nodes. Such clients cannot fail over.
+   */
   private get hasThreadClients(): boolean {
     return this.host.clients.remoteCount > (this.server?.clientCount ?? 0);
   }
 
-  /** @param former The client of this user, if it had another host before. */
+  /**
+   * Opens a client for a user of this host. @param former The user's existing client, if it is
+   * failing over from another host.
+   */
   async enter(former: ClientEndpoint | null): Promise<ClientEndpoint> {
     const endpoint = await this.host.openClient(former);
     endpoint.client.helper = this.client;
@@ -181,9 +205,10 @@ export class InProcessHost {
   }
 
   /**
-   * Tells all users together, since one that stays would keep the process running.
+   * Registers a user to be notified when the process is idle. All users are notified together,
+   * because any one that stayed would keep the process alive.
    *
-   * @returns a function that ends the looks for this user
+   * @returns a function that unregisters the user
    */
   whenIdle(user: IdleUser, intervalMs: number): () => void {
     const { idleUsers } = this;
@@ -202,11 +227,16 @@ export class InProcessHost {
     };
   }
 
-  /** The last one closes the nodes. @param endpoint `null` if the user could not enter, or takes its client elsewhere. */
+  /**
+   * Removes a user, and shuts down the host if it was the last one.
+   *
+   * @param endpoint The user's client to close, or `null` if it has none or is moving it to another
+   * host.
+   */
   async leave(endpoint: ClientEndpoint | null): Promise<void> {
     if (endpoint !== null) this.host.clients.end(endpoint);
     if (--this.users.count > 0) return;
-    // Whoever opens the folder from now on waits until it is free.
+    // From now on, a new user must wait for the lock instead of joining this host.
     if (openings.get(this.directory)?.users === this.users) openings.delete(this.directory);
     this.closing = this.close();
     await this.closing;

@@ -1,10 +1,27 @@
 /**
- * A data folder that several processes share. One of them has its lock and runs the nodes, and the others talk to it
- * through a socket. When it ends, another one takes over, and all go on.
+ * Shares a data directory between processes, with automatic failover. The process that holds the
+ * directory's lock is the host and runs the nodes. The others are clients that connect to it
+ * through a local socket.
+ *
+ * Failover works as follows:
+ *
+ * 1. A client detects that the host has exited when its socket closes. A host that shuts down
+ *    gracefully announces that first, and responds to the requests in flight.
+ * 2. Each client waits for a delay that depends on its rank (`successors.ts`), while it tries to
+ *    connect to a new host. After the delay, it tries to take the lock itself.
+ * 3. The lock decides the election. The winner opens the stores with normal crash recovery and
+ *    starts listening, and the others reconnect to it.
+ *
+ * New requests wait for the next host until their deadlines. A map operation that was in flight is
+ * retried only if it was definitely not applied (`shared-items.ts`), and watches fail. A process
+ * that became the host by failover hands the role on when it has no other work, so that it can
+ * exit.
  *
  * Invariants:
- * 1. Only the process with the folder's lock changes its files.
- * 2. A request that was answered is durable, so whoever takes over finds it.
+ * 1. Only the process that holds the directory's lock modifies its files.
+ * 2. An acknowledged write is durable, so the next host finds it.
+ * 3. A process fails over only to the cluster that it originally opened, as identified by the
+ *    cluster ID.
  */
 
 import fs from 'node:fs';
@@ -47,22 +64,31 @@ import { ProcessClient } from './process-client.ts';
 import { type CurrentHost, SharedHost } from './shared-host.ts';
 import { type ItemSource, SharedItems } from './shared-items.ts';
 
-/** What the cluster rests on now: the nodes of this process, or a connection to another one. */
+/**
+ * The current provider of the cluster's nodes: either this process as the host, or a connection to
+ * the host process.
+ */
 interface Backend {
   readonly config: ClusterConfig;
   readonly endpoint: ClientEndpoint;
   readonly host: CurrentHost;
   readonly items: ItemAccess;
-  /** What happened while the nodes started, if that was for this. */
+  /**
+   * The events that occurred while the nodes started. The array is empty if the host is another
+   * process.
+   */
   readonly openEvents: readonly HostEvent[];
-  /** Resolves when there has to be another one. */
+  /** Resolves when this backend is no longer usable, which triggers a failover. */
   readonly ended: Promise<void>;
   close(): Promise<void>;
-  /** How long other processes may take over before this one when it has ended. */
+  /**
+   * Returns how long this process lets higher-ranked successors take over first, after this backend
+   * has ended.
+   */
   readonly yieldMs: () => number;
 }
 
-/** Why there is no host process, and what to do about it. */
+/** The reason why there is currently no host process, and the advice for the resulting error. */
 interface Outage {
   readonly problem: string;
   readonly advice: string;
@@ -70,31 +96,47 @@ interface Outage {
   readonly cause?: unknown;
 }
 
-/** The pause until the requests under way are counted again. */
+/** The interval at which a client polls its requests in flight while the host is shutting down. */
 const DRAIN_POLL_MS = 2;
 
-/** The pause between two attempts to find the process that has the folder. */
+/** The interval between attempts to find or become the host. */
 const PAUSE_MS = 10;
 
 /** The backoff of a failover while the nodes cannot start, for example on a full disk. */
 const FAILOVER_BACKOFF: Backoff = { firstMs: PAUSE_MS, maxMs: 1000 };
 
-/** A process that has locked the folder listens soon. One that does not share it never does. */
+/**
+ * How long to wait for the lock holder to start listening. A process that does not share the
+ * directory never does.
+ */
 const LISTEN_MS_MAX = 1000;
 
-/** Whoever has locked the folder then writes its name. On a full disk it cannot. */
+/**
+ * How long to wait for the lock holder to write its owner record, which it cannot do on a full
+ * disk.
+ */
 const NAME_MS_MAX = 10_000;
 
-/** A process leaves each one that is to take over before it so much time to do so. */
+/**
+ * The time that a process gives each higher-ranked successor to take over before it tries itself.
+ */
 const SUCCESSOR_DELAY_MS = 250;
 
-/** A process that may not run the nodes waits for one that does, as long as for a request. */
+/**
+ * How long a process that may not be the host waits for a host, unless `requestTimeoutMs` is set.
+ */
 const HOST_MS_MAX = 5000;
 
-/** How often a process that has taken over looks whether it has anything else to do. */
+/**
+ * The initial interval at which a host that took over by failover checks whether its process is
+ * idle.
+ */
 const IDLE_MS = 250;
 
-/** A process that goes on after it has handed the nodes over has work that cannot be seen. It then looks ever more seldom. */
+/**
+ * The factor by which the idleness interval grows after each handover. A process that keeps running
+ * afterward has work that the check cannot see.
+ */
 const IDLE_GROWTH = 8;
 const IDLE_MS_MAX = 120_000;
 
@@ -102,7 +144,11 @@ const CONTROL_TIMEOUT_MS = 20_000;
 
 const AWAIT_FAILOVER = 'Retry when another process has taken over as the host.';
 
-/** @throws {RingletError} as `Cluster.open`; RINGLET_OTHER_RELEASE */
+/**
+ * Opens a cluster with `shared: true`, either as its host or as a client of the host process.
+ *
+ * @throws {RingletError} as `Cluster.open`; RINGLET_OTHER_RELEASE
+ */
 export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   const { dataDir, durability } = resolveConfig(options, { coreCount: 1, randomSeed: 0 });
   if (dataDir === null) {
@@ -138,9 +184,8 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
 }
 
 /**
- * Call this while this process has the directory open with `shared: true`.
- *
- * @returns whether another process has it open too, either as the host or as a client
+ * Returns whether another process also has the directory open, either as the host or as a client.
+ * Call this while this process has it open with `shared: true`.
  */
 export async function hasOtherProcesses(dataDir: string): Promise<boolean> {
   const directory = realPathOf(dataDir);
@@ -149,9 +194,10 @@ export async function hasOtherProcesses(dataDir: string): Promise<boolean> {
 }
 
 /**
- * The folder by which a cluster in several is reached now: one in which somebody listens, if there is any.
+ * Chooses the directory through which to reach a cluster with several directories, preferring one
+ * with a host.
  *
- * @returns its real path; `null` if these are not the folders of such a cluster
+ * @returns the directory's real path, or `null` if the names do not lead to such a cluster
  */
 function findHome(names: readonly string[]): string | null {
   const folders = searchQuietly(names)?.folders.filter(({ trouble }) => trouble === null) ?? [];
@@ -165,7 +211,8 @@ function hasSocket(directory: string): boolean {
 }
 
 /**
- * A process that may not run the nodes makes no folder either: it would stand in the way of one that was moved.
+ * Waits until the directory exists. A process that may not be the host must not create it, because
+ * an empty directory would block the return of one that was moved away.
  *
  * @throws {RingletError} RINGLET_UNAVAILABLE
  */
@@ -184,35 +231,47 @@ async function awaitDirectory(name: string, options: ClusterOptions): Promise<vo
 }
 
 class SharedDirectory implements ItemSource {
-  /** With several folders it changes when this one is lost. */
+  /**
+   * The directory through which the host is reached. With several directories, it changes if this
+   * one is lost.
+   */
   directory: string;
-  /** All folders, as they were last seen. */
+  /** The last known paths of all the cluster's directories. */
   private others: readonly string[] = [];
   readonly listeners = new Set<(event: HostEvent) => void>();
   readonly sharedItems = new SharedItems(this);
   isClosed = false;
   private readonly options: ClusterOptions;
-  /** The user of the last process that ran the nodes, if that was another one than this. */
+  /** The user ID of the last host process, taken from its socket, or `null` if it is unknown. */
   private hostUser: number | null = null;
-  /** Known as soon as this is open: what was read and written there must not be missed in another cluster. */
+  /**
+   * The ID of the opened cluster. Failover requires the same ID, because another cluster would lack
+   * the data that was read and written.
+   */
   private clusterId: string | null = null;
   private backend: Backend | null = null;
-  /** The last one, for what is asked while there is none. */
+  /** The most recent backend, which serves synchronous getters during a failover. */
   private latest: Backend | null = null;
-  /** Called when there is a base again, or when this is closed. */
+  /** Callbacks that end the pending waits when a backend is available again, or on close. */
   private readonly waiting = new Set<() => void>();
   private readonly ringListeners = new Set<() => void>();
   private outage: Outage = { problem: 'no host process has started yet', advice: AWAIT_FAILOVER };
   private failoverLoop: Promise<void> = Promise.resolve();
   private readonly openedMs = hostTime.nowMs;
-  /** How long others may take over first. */
+  /** How long this process lets other successors take over first in the current failover. */
   private yieldMs = 0;
-  /** Since when nobody listens; `null` while the last process may still be closing the nodes. */
+  /**
+   * The time since which no host has been listening, or `null` while the last host may still be
+   * shutting down.
+   */
   private vacantMs: number | null = null;
-  /** When a request that waits has used half of its time. Others get no longer than that to take over. */
+  /**
+   * The time at which the most urgent waiting request has used half of its timeout. This process
+   * then stops yielding to other successors.
+   */
   private urgentMs = Number.POSITIVE_INFINITY;
   private idleMs = IDLE_MS;
-  /** Ends the wait for a process that is slow to start or to close its nodes. */
+  /** Aborted on close, to cancel the wait for a host that is slow to start or shut down. */
   private readonly closing = new AbortController();
 
   constructor(directory: string, options: ClusterOptions) {
@@ -225,7 +284,8 @@ class SharedDirectory implements ItemSource {
     const patienceMs = Math.max(host ? LISTEN_MS_MAX : requestTimeoutMs, lockTimeoutMs);
     const backend = await this.find(hostTime.nowMs + patienceMs);
     try {
-      // This part of the program may have to open the folder itself one day.
+      // The options are checked even in a client process, because it may have to open the directory
+      // after a failover.
       const found = findMatchingCluster(this.directory, shapeOptionsOf(this.options));
       this.clusterId = found?.cluster.clusterId ?? null;
       this.others = found?.folders.map(({ path }) => path) ?? [];
@@ -238,7 +298,9 @@ class SharedDirectory implements ItemSource {
     return backend;
   }
 
-  /** Looks for another base whenever the present one has ended. */
+  /**
+   * Waits for the current backend to end and fails over to a new one, until the cluster is closed.
+   */
   private async runFailoverLoop(first: Backend): Promise<void> {
     for (let backend = first; ; ) {
       await backend.ended;
@@ -255,7 +317,10 @@ class SharedDirectory implements ItemSource {
     }
   }
 
-  /** @returns `null` if this was closed */
+  /**
+   * Retries with exponential backoff until it has found or become the host. Returns `null` if the
+   * cluster was closed first.
+   */
   private async findAgain(): Promise<Backend | null> {
     for (let retryCount = 0; !this.isClosed; retryCount++) {
       try {
@@ -285,7 +350,11 @@ class SharedDirectory implements ItemSource {
     for (const listener of [...this.ringListeners]) listener();
   };
 
-  /** @param endMs When to give up if the folder is locked by a process that does not share it. */
+  /**
+   * Connects to the host process, or becomes the host if the directory is free.
+   *
+   * @param endMs The deadline for waiting on a lock holder that does not share the directory.
+   */
   private async find(endMs: number): Promise<Backend> {
     const { options } = this;
     const former = this.latest?.endpoint ?? null;
@@ -295,7 +364,8 @@ class SharedDirectory implements ItemSource {
       if (this.isClosed) throw hostClosedError();
       this.directory = findHome([this.directory, ...this.others]) ?? this.directory;
       const { directory } = this;
-      // Whoever listens is asked first: an attempt to lock a folder that is in use blocks this thread for a while.
+      // The socket is tried before the lock, because an attempt to lock a directory that is in use
+      // blocks this thread.
       this.hostUser = findSocketUser(directory) ?? this.hostUser;
       const client = InProcessHost.isIn(directory)
         ? null
@@ -304,7 +374,8 @@ class SharedDirectory implements ItemSource {
             ageMs: hostTime.nowMs - this.openedMs,
             signal: this.closing.signal,
           });
-      // Another part of this process may have taken the nodes meanwhile. It needs no socket to reach them.
+      // Another cluster object in this process may have become the host in the meantime, and is
+      // reached without a socket.
       if (InProcessHost.isIn(directory)) client?.close();
       else if (client !== null) {
         this.checkSameCluster(client);
@@ -324,17 +395,25 @@ class SharedDirectory implements ItemSource {
     }
   }
 
-  /** The files of another user, such as root, would lock out the processes of the one who has run the nodes. */
+  /**
+   * True if this process may become the host. It must run as the same user as the last host,
+   * because files created by another user, such as root, would lock that user out.
+   */
   private get mayTakeOver(): boolean {
     const { host = true } = this.options;
     return host && (this.hostUser === null || this.hostUser === process.getuid?.());
   }
 
-  /** @throws {RingletError} RINGLET_UNAVAILABLE if nobody else has come, RINGLET_DATADIR_LOCKED */
+  /**
+   * Returns whether this process should try to become the host now, or keep waiting.
+   *
+   * @throws {RingletError} RINGLET_UNAVAILABLE if it may not be the host and none has appeared by
+   * `endMs`, RINGLET_DATADIR_LOCKED
+   */
   private mayHostNow(endMs: number): boolean {
     const { host = true } = this.options;
     this.vacantMs ??= hostTime.nowMs;
-    // Whoever finds a folder that nobody has opened may do so.
+    // The restriction to the last host's user applies only to a failover, not to the initial open.
     if (this.clusterId === null ? host : this.mayTakeOver) {
       return hostTime.nowMs >= Math.min(this.vacantMs + this.yieldMs, this.urgentMs);
     }
@@ -384,7 +463,11 @@ class SharedDirectory implements ItemSource {
     throw new RingletError('RINGLET_DATADIR_LOCKED', problem, { cause: locked, advice });
   }
 
-  /** @throws {RingletError} RINGLET_DATADIR if a process runs another cluster where the one of this program was */
+  /**
+   * Checks that a new host runs the cluster that this process originally opened.
+   *
+   * @throws {RingletError} RINGLET_DATADIR if the directory now contains a different cluster
+   */
   private checkSameCluster(client: ProcessClient): void {
     const { directory, options, clusterId } = this;
     if (clusterId === null) return;
@@ -419,11 +502,11 @@ class SharedDirectory implements ItemSource {
         advice: AWAIT_FAILOVER,
       };
       own.host.clients.release(endpoint);
-      // The next process finds what is wrong with the files.
+      // Errors from closing are ignored, because the next host detects any problem with the files.
       await leave(null)
         .then(() => own.closing)
         .catch(() => {});
-      // A process without other work ends here.
+      // This wait does not keep the process alive, so a process without other work exits here.
       if (!this.isClosed) await this.wait(PAUSE_MS, { isIdle: true });
       ended.resolve();
     };
@@ -443,9 +526,10 @@ class SharedDirectory implements ItemSource {
   }
 
   /**
-   * A process that has taken over would have ended with its work if it had not. So it hands the nodes over then.
+   * Calls `handOver` when the process is idle. A client process exits when its work is done, and
+   * becoming the host by failover must not prevent that.
    *
-   * @returns a function that ends the looks
+   * @returns a function that stops the idleness checks
    */
   private whenIdle(
     own: InProcessHost,
@@ -471,11 +555,12 @@ class SharedDirectory implements ItemSource {
     });
     client.listen(receive);
     former?.arrive(open);
-    // The other process learns from the first request how fast they are, and by that which ones come too late.
+    // This first request lets the host calibrate its estimate of the transit time, which it uses to
+    // reject requests that arrive too late.
     const { replication, requestTimeoutMs: timeoutMs } = config;
     const settings = { replication, timeoutMs, required: NOTHING, signal: null };
     items.ready({ ...settings, coordinatorId: undefined }).catch(() => {});
-    // An idle client lets its process end: the nodes are elsewhere.
+    // The connection must not keep an idle client process alive, because the nodes run elsewhere.
     client.unref();
     void client.closed.then(() => items.close());
     client.onNotification = (news) => {
@@ -497,7 +582,10 @@ class SharedDirectory implements ItemSource {
     };
   }
 
-  /** Goes when the requests that were sent are answered. The others wait for the next host. */
+  /**
+   * Disconnects from a host that is shutting down, once the requests already sent have responses.
+   * Unsent requests wait for the next host.
+   */
   private async leave(
     client: ProcessClient,
     endpoint: ClientEndpoint,
@@ -517,7 +605,7 @@ class SharedDirectory implements ItemSource {
   }
 
   private readonly onEvent = (event: HostEvent): void => {
-    // A node may have joined in a new folder.
+    // A node with a new store may have joined in a new directory, which a failover needs to know.
     if (event.type === 'up' && event.reason === 'created') this.refreshDirectories();
     for (const listener of [...this.listeners]) listener(event);
   };
@@ -527,11 +615,12 @@ class SharedDirectory implements ItemSource {
   }
 
   get items(): ItemAccess | null {
-    // Those of this process go on for others after this was closed.
+    // A closed cluster object must not use the sequencer, even if that keeps running for other
+    // users in this process.
     return this.isClosed ? null : (this.backend?.items ?? null);
   }
 
-  /** The host as it was last seen. */
+  /** The current host, or the previous one during a failover. */
   get host(): CurrentHost {
     return this.latest!.host;
   }
@@ -564,7 +653,10 @@ class SharedDirectory implements ItemSource {
     throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, ...details });
   }
 
-  /** Waits until there is a base, or this is closed. @param isIdle The process may end meanwhile. */
+  /**
+   * Waits until a backend is available, the cluster is closed, or the timeout expires. With
+   * `isIdle`, the wait does not keep the process alive.
+   */
   private wait(
     timeoutMs: number,
     { signal = null, isIdle = false }: { signal?: AbortSignal | null; isIdle?: boolean },

@@ -1,12 +1,13 @@
 /**
- * A form as bytes for the values that requests about items consist of. For messages as small as these, the
- * serializer of Node.js takes several times as long.
+ * A compact binary encoding for the map requests and responses between processes. For such small
+ * messages, the Node.js serializer is several times slower.
  *
- * A value is a byte for its kind, and then its content. A list has its length and its members, an object the
- * number of its members and each one's name and value. A usual name is one byte.
+ * A value is one byte for its kind, followed by its content. An array has its length and then its
+ * elements. An object has its number of properties and then each name and value. Common names are
+ * encoded as one byte.
  *
- * Invariant: {@link readPacked} returns what {@link writePacked} took, or throws {@link MalformedError}. Bytes
- * are views of the input.
+ * Invariant: {@link readPacked} returns the value that {@link writePacked} encoded, or throws
+ * {@link MalformedError}. Decoded byte arrays are views of the input.
  */
 import { ByteReader, type ByteWriter, MalformedError } from '../../lib/core/base/bytes.ts';
 
@@ -23,7 +24,10 @@ const Kind = {
   Object: 9,
 } as const;
 
-/** Processes of other builds read these numbers, so names are added only at the end. */
+/**
+ * The property names that have one-byte codes. Other builds decode the same codes, so new names
+ * must be appended.
+ */
 const names = [
   ...['type', 'id', 'method', 'request', 'value', 'result', 'isSettled', 'operation', 'locations'],
   ...['partition', 'recordKey', 'replication', 'n', 'r', 'w', 'pr', 'pw', 'strict', 'timeoutMs'],
@@ -32,16 +36,17 @@ const names = [
 ];
 const numberOfName = new Map(names.map((name, index) => [name, index + 1]));
 
-/** Stands before a name that is written out. */
+/** The code that precedes a property name that is written out in full. */
 const OTHER_NAME = 0;
 
 const DEPTH_MAX = 16;
 const WIDE_PATTERN = /[\u0100-\uffff]/;
 
 /**
- * Appends a value.
+ * Appends the encoding of a value.
  *
- * @returns `false` if a part of it has no packed form. The writer then has the beginning of it.
+ * @returns `false` if part of the value cannot be encoded, in which case the writer holds a partial
+ * encoding
  */
 export function writePacked(writer: ByteWriter, value: unknown, depth = 0): boolean {
   if (typeof value === 'number') {
@@ -90,7 +95,7 @@ function writeObject(writer: ByteWriter, value: NonNullable<unknown>, depth: num
   return true;
 }
 
-/** @throws {MalformedError} unless the bytes are one value */
+/** Decodes a value. @throws {MalformedError} unless the bytes are exactly one encoded value */
 export function readPacked(bytes: Uint8Array): unknown {
   const reader = new ByteReader(bytes);
   const value = readValue(reader, 0);

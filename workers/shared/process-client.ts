@@ -1,6 +1,7 @@
 /**
- * A connection to the process that runs the nodes of a shared folder. It stands for the host there:
- * what another process may ask of that is passed on, and the rest is refused by name.
+ * A client process's connection to the host process of a shared data directory. It acts as a proxy
+ * for the host: it forwards the calls that client processes may make, and rejects the others with
+ * RINGLET_ELSEWHERE.
  */
 import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -33,24 +34,30 @@ import {
 import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
 
-/** A copy takes as long as it takes. Its end, or that of the other process, is heard of. */
+/**
+ * The timeout of a backup call, which is effectively unlimited. The call ends when the backup
+ * finishes or the host exits.
+ */
 const BACKUP_MS_MAX = 7 * 86_400_000;
 
 interface JoinOptions {
-  /** This process may take over. */
+  /** Whether this process may become the host after a failover. */
   readonly mayHost?: boolean;
-  /** For how long it has had the folder open. */
+  /** How long this process has had the directory open. */
   readonly ageMs?: number;
   readonly signal?: AbortSignal | null;
 }
 
 export class ProcessClient implements CurrentHost {
-  /** Resolves when the other process has closed the cluster or has ended. */
+  /**
+   * Resolves when the connection has closed, for example because the host closed the cluster or
+   * exited.
+   */
   readonly closed: Promise<void>;
   readonly items: MessageLink;
   private readonly wire: Wire;
   private readonly calls: CallPort<Record<never, never>, HostMethods>;
-  /** For each call that names no other time. */
+  /** The default timeout and abort signal for calls to the host. */
   private readonly wait: Pick<Wait, 'timeoutMs' | 'signal'>;
   /** The following fields are set by the time {@link join} returns. */
   open!: OpenNotice;
@@ -61,24 +68,28 @@ export class ProcessClient implements CurrentHost {
   areTransfersPaused!: boolean;
   private up!: HostView['up'];
   takesBatches = false;
-  /** Notices after the first one, until somebody takes them. */
+  /** The notices after `open`, which are buffered until {@link listen} is called. */
   private waiting: ClientNotice[] = [];
   private takeNotice: ((notice: ClientNotice) => void) | null = null;
-  /** How many other processes are to take over before this one. */
+  /** The number of processes that precede this one in the failover order. */
   successorRank = 0;
-  /** How long all of them wait for a new process first. */
+  /** How long all successors wait for the host's replacement process before they take over. */
   replacementMs = 0;
   onNotification: (news: HostNotification) => void = () => {};
-  /** A cluster makes one backup at a time. */
+  /**
+   * The progress callback of the running backup. One suffices, because a cluster runs one backup at
+   * a time.
+   */
   private onBackupProgress: (progress: BackupProgress) => void = () => {};
   private readonly ringListeners = new Set<() => void>();
 
   /**
-   * Joins the cluster, once its nodes are up.
+   * Connects to the host process, and resolves once its nodes are up.
    *
-   * @param timeoutMs For each call, and for the nodes to start.
-   * @returns `null` if no process has the folder, or if that one has ended meanwhile
-   * @throws {RingletError} RINGLET_OTHER_RELEASE, RINGLET_OVERLOADED, RINGLET_TIMEOUT, RINGLET_ABORTED
+   * @param timeoutMs The timeout for each call, and for the nodes to start.
+   * @returns `null` if the directory has no host, or if the host exited during the handshake
+   * @throws {RingletError} RINGLET_OTHER_RELEASE, RINGLET_OVERLOADED, RINGLET_TIMEOUT,
+   * RINGLET_ABORTED
    */
   static async join(
     directory: string,
@@ -96,7 +107,8 @@ export class ProcessClient implements CurrentHost {
       );
       client.takesBatches = joined?.takesBatches ?? false;
       client.wire.mayPack = joined?.readsPacked === true;
-      // A burst of writes waits here until it has been read. Those that were given up count once more.
+      // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
+      // because abandoned requests may still be in the buffer.
       client.wire.waitingBytesMax = 2 * client.open.config.limits.clientHeldBytesMax;
       return client;
     } catch (error) {
@@ -133,7 +145,9 @@ export class ProcessClient implements CurrentHost {
     void wire.closed.then(() => this.calls.close());
   }
 
-  /** Calls back for all notices after {@link open}. */
+  /**
+   * Sets the callback for all notices after {@link open}, and passes it those that were buffered.
+   */
   listen(take: (notice: ClientNotice) => void): void {
     this.takeNotice = take;
     for (const notice of this.waiting.splice(0)) take(notice);
@@ -224,7 +238,7 @@ export class ProcessClient implements CurrentHost {
       }
     };
     try {
-      // The other process may be in another folder.
+      // The path is made absolute below, because the host may have a different working directory.
       const wait = { signal, timeoutMs: BACKUP_MS_MAX };
       return await this.call('backUp', path.resolve(name), wait);
     } catch (error) {
@@ -239,7 +253,7 @@ export class ProcessClient implements CurrentHost {
   }
 
   learnRing(): void {
-    // The host hears of it from the nodes.
+    // Nothing needs to be forwarded, because the host learns of ring changes from the nodes.
   }
 
   freeAddresses(): never {

@@ -1,6 +1,7 @@
 /**
- * Serves the clients of a cluster that are in other processes. It listens from the moment when the folder is locked, so
- * that they find it, and answers them when the nodes are up.
+ * The host's server for client processes. It listens as soon as the data directory is locked, so
+ * that clients can find it, and completes their handshakes once the nodes are up. It also tells
+ * each client its rank in the failover order, and drains their requests on shutdown.
  */
 import type { Cluster } from 'node:cluster';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -42,27 +43,36 @@ import {
 import { Successors } from './successors.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
-/** The request to join is small, and a process has no other before it has joined. */
+/**
+ * The maximum frame size before the handshake. The only valid frame at that point is the small
+ * `join` request.
+ */
 const JOIN_BYTES_MAX = 4096;
 
-/** Requests take some milliseconds. Those of a process that is busy, or suspended, are given up. */
+/**
+ * The timeout for draining requests on shutdown. Requests take milliseconds, so only a busy or
+ * suspended client exceeds it.
+ */
 const DRAIN_MS_MAX = 1000;
 const DRAIN_POLL_MS = 5;
 
-/** How often to look whether others can still find the socket. */
+/** The interval at which the server checks that its sockets still exist. */
 const CHECK_MS = 500;
 
-/** This module is loaded when a process first opens a shared folder. */
+/**
+ * The time at which this process first opened a shared directory, which is when this module is
+ * loaded.
+ */
 const OPENED_MS = hostTime.nowMs;
 
 export class ProcessServer {
   private readonly paths: () => readonly string[];
-  /** The key of a listener is the real path of its folder. */
+  /** The socket listeners, by the real path of their directory. */
   private readonly listeners = new Map<string, DirectoryListener>();
   private isClosed = false;
   private timer: HostTimer | null = null;
   private readonly wires = new Set<Wire>();
-  /** Where those that have joined hear of the nodes. */
+  /** The notification channel of each client that has joined. */
   private readonly news = new Map<Wire, MessageLink>();
   private readonly successors = new Successors<Wire>();
   private isLeaving = false;
@@ -70,8 +80,11 @@ export class ProcessServer {
   private endNews = () => {};
 
   /**
-   * @param paths The folders of the cluster that can be used now. Others find the nodes by any of them.
-   * @throws what `listen` of Node.js reports, if that fails in all folders
+   * Starts a server that listens in every usable directory of the cluster, so that clients can
+   * connect through any of them.
+   *
+   * @param paths Returns the directories that are currently usable.
+   * @throws the error from the Node.js `listen`, if it fails in all directories
    */
   static async listen(paths: () => readonly string[]): Promise<ProcessServer> {
     const own = new ProcessServer(paths);
@@ -107,7 +120,7 @@ export class ProcessServer {
     this.timer = setTimeout(() => void this.listen().then(again, again), CHECK_MS).unref();
   }
 
-  /** Answers those that wait, and all that follow. */
+  /** Completes the pending handshakes and accepts future ones. Call this when the nodes are up. */
   start(host: ThreadHost): void {
     this.endNews = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
     this.started.resolve(host);
@@ -122,13 +135,14 @@ export class ProcessServer {
     for (const link of this.news.values()) link.postMessage(news);
   }
 
-  /** The processes that have joined. */
+  /** The number of client processes that have joined. */
   get clientCount(): number {
     return this.news.size;
   }
 
   private rankSuccessors(): void {
-    // Those that go now keep their places. Otherwise each one would be the first when it goes.
+    // Ranks are frozen during shutdown. Otherwise each client would move up to first place as the
+    // others disconnect.
     if (this.isLeaving) return;
     for (const [count, successor] of this.successors.ranked().entries()) {
       this.news.get(successor)!.postMessage({ type: 'heirs', count } satisfies HostNotification);
@@ -158,7 +172,8 @@ export class ProcessServer {
         const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs! : 0);
         const started = await this.started.promise;
         if (joined !== null) throw new Error('The client process has already joined');
-        // It may have ended meanwhile, and nobody would notice the end of its client.
+        // The client may have disconnected during the wait, and then nothing would ever clean up
+        // its registration.
         if (!this.wires.has(wire)) throw new Error('The client process has disconnected');
         joined = started;
         wire.frameBytesMax = FRAME_BYTES_MAX;
@@ -196,13 +211,17 @@ export class ProcessServer {
     });
   }
 
-  /** Resolves when the clients have got the answers that they wait for. Whoever joins now waits for {@link close}. */
+  /**
+   * Announces the shutdown, and waits until the clients have received their pending responses and
+   * disconnected, or until a timeout. A client that joins now waits until {@link close}.
+   */
   async drain(requestTimeoutMs: number): Promise<void> {
     this.isLeaving = true;
     this.started = Promise.withResolvers();
     this.started.promise.catch(() => {});
     const { nowMs } = hostTime;
-    // PM2 runs the processes of a server as such workers too.
+    // Only a `node:cluster` worker expects a replacement. PM2 also runs a server's processes as
+    // such workers.
     const { isWorker } = process.getBuiltinModule('node:cluster') as unknown as Cluster;
     const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
     this.broadcast({
@@ -213,14 +232,17 @@ export class ProcessServer {
     while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);
   }
 
-  /** Nobody new finds this from now on. Call it while the folder is locked. */
+  /**
+   * Removes the sockets, so that no new client can connect. Call this while the directory is
+   * locked.
+   */
   hide(): void {
     this.isClosed = true;
     if (this.timer !== null) clearTimeout(this.timer);
     for (const listener of this.listeners.values()) listener.hide();
   }
 
-  /** Lets go of all clients, so that another process can take over. */
+  /** Disconnects all clients, so that another process can take over. */
   close(): void {
     this.endNews();
     this.started.reject(hostClosedError());
@@ -229,7 +251,10 @@ export class ProcessServer {
   }
 }
 
-/** @throws {RingletError} RINGLET_OTHER_RELEASE */
+/**
+ * Checks that a client runs the same release as the host. @throws {RingletError}
+ * RINGLET_OTHER_RELEASE
+ */
 function checkVersion(version: string): void {
   const own = readVersion();
   if (version === own) return;
@@ -245,15 +270,16 @@ function viewOf(host: ThreadHost): HostView {
 }
 
 /**
- * The port of a client that the host talks to. Ports to threads become channels of the client's socket.
+ * The link through which the host talks to a client in another process. Each message port to a
+ * thread is relayed over its own channel of the client's socket.
  *
- * Invariant: a thread gets nothing from another process but requests of a client.
+ * Invariant: a thread receives only that client's requests from the other process.
  */
 class Relay implements MessageLink {
   private readonly wire: Wire;
   private readonly link: MessageLink;
   private lastChannel = FIRST_LINK_CHANNEL - 1;
-  /** These come with the first notice. */
+  /** The client's address and validator, which are set by the `open` notice. */
   private address!: ActorAddress;
   private validator!: CallValidator;
 
@@ -304,21 +330,30 @@ class Relay implements MessageLink {
   }
 }
 
-/** Another process has no part in the memory that threads share. */
+/**
+ * Removes the references to shared memory from a notice, because another process cannot access that
+ * memory.
+ */
 function withoutMemory(notice: ClientNotice<number>): ClientNotice<number> {
   if (notice.type === 'open') return { ...notice, memory: null, unfinishedKeys: null };
   return notice.type === 'node' ? { ...notice, copies: null } : notice;
 }
 
-/** Clients have a limit of their own. This one is for those that say nothing. */
+/**
+ * The maximum number of connections. Joined clients have their own limit, so this one bounds
+ * connections that never join.
+ */
 const CONNECTION_COUNT_MAX = 1024;
 
-/** Listens for other processes in one folder of a cluster, and does so anew if somebody has deleted the socket. */
+/**
+ * Listens for client processes in one data directory of a cluster, and recreates the socket if it
+ * was deleted.
+ */
 class DirectoryListener {
   private readonly directory: string;
   private readonly accept: (socket: Socket) => void;
   private server: Server | null = null;
-  /** The inode of the socket; `null` on Windows, where it is no file. */
+  /** The socket's inode, or `null` on Windows, where the socket is not a file. */
   private socketId: bigint | null = null;
   private isClosed = false;
 
@@ -328,15 +363,15 @@ class DirectoryListener {
   }
 
   /**
-   * Begins to listen, unless others can find the socket. Somebody may have deleted it, or put an older
-   * copy of the folder in its place.
+   * Starts listening, unless the socket is already reachable. The socket may have been deleted, or
+   * the directory replaced by an older copy.
    *
-   * @throws what `listen` of Node.js reports
+   * @throws the error from the Node.js `listen`
    */
   async listen(): Promise<void> {
     if (this.server !== null && (await this.isFound())) return;
-    // The former one answers at the second name until that leads to the new one. A folder that was moved
-    // away may also come back with its socket.
+    // The old server stays open until the new one is listening, because the spare link still leads
+    // to it. A directory that was moved away may also return with the old socket.
     const server = this.createServer();
     try {
       this.socketId = await listenIn(this.directory, server, () => !this.isClosed);
@@ -359,19 +394,22 @@ class DirectoryListener {
     server.maxConnections = CONNECTION_COUNT_MAX;
     server.on('connection', this.accept);
     server.on('error', () => {});
-    // The nodes keep the process running, and the program that has opened them.
+    // The server must not keep the process alive. The nodes and the application do that.
     server.unref();
     return server;
   }
 
-  /** Nobody new finds the server from now on. Call this while the folder is locked. */
+  /**
+   * Removes the socket, so that no new client can connect. Call this while the directory is locked.
+   */
   hide(): void {
     this.isClosed = true;
     try {
-      // If another process has taken the folder, the socket is its own.
+      // If another process has taken over the directory, the socket belongs to that process and
+      // must stay.
       if ([null, this.socketId].includes(findSocket(this.directory))) removeSocket(this.directory);
     } catch {
-      // The disk has failed. A socket at which nobody listens does no harm.
+      // The disk has failed. A stale socket without a listener is harmless.
     }
   }
 

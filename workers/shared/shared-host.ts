@@ -1,4 +1,7 @@
-/** The host of a shared cluster, whichever process runs the nodes now. */
+/**
+ * A host interface that survives failover. It forwards each call to the current host of a shared
+ * cluster, whichever process that is, and retries read-only calls on the next host.
+ */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
@@ -6,13 +9,16 @@ import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { stoppedError } from './shared-items.ts';
 
-/** The host in one process. The folder closes it, because other users may share it. */
+/**
+ * The current host, in this or another process. It has no `close`, because other cluster objects
+ * may share it.
+ */
 export type CurrentHost = Omit<HostHandle, 'close' | 'isClosed'>;
 
-/** Finds the present host. */
+/** Provides the current host, and waits for the next one during a failover. */
 interface HostSource {
   readonly isClosed: boolean;
-  /** The host as it was last seen. */
+  /** The current host, or the previous one during a failover. */
   readonly host: CurrentHost;
   nextHost(operation: string): Promise<CurrentHost>;
   onRingNews(listener: () => void): () => void;
@@ -25,7 +31,10 @@ type AsyncMethod = {
     : never;
 }[keyof CurrentHost];
 
-/** These change nothing, so the next host is asked if one ends before it has answered. */
+/**
+ * The methods that change nothing, and are therefore retried on the next host if the current one
+ * exits before responding.
+ */
 const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'networkCounters',
   'stats',

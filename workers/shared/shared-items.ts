@@ -1,8 +1,10 @@
 /**
- * The items of a shared cluster, whichever process has their keeper now. When that one ends, requests wait for the next
- * until their deadlines.
+ * Access to the map items of a shared cluster across failovers. Each request goes to the sequencer
+ * in the current host process. If that process exits, requests wait for the next host until their
+ * deadlines.
  *
- * Invariant: a request is sent to a second keeper only if the first one has certainly done nothing for it.
+ * Invariant: a request is retried on the next host only if the previous host has definitely not
+ * applied it.
  */
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import type { ClusterItems } from '../../lib/api/cluster/cluster.ts';
@@ -13,26 +15,36 @@ import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { partsOf } from '../transport/remote-items.ts';
 
-/** Finds the present keeper. */
+/** Provides the sequencer of the current host, and waits for the next one during a failover. */
 export interface ItemSource {
   readonly isClosed: boolean;
-  /** The keeper is in this process, and stays while it is asked. */
+  /**
+   * True if this process is the host. The sequencer then stays available while it has requests in
+   * flight.
+   */
   readonly hasNodes: boolean;
-  /** `null` while there is none. */
+  /** The access to the current sequencer, or `null` during a failover. */
   readonly items: ItemAccess | null;
-  /** Waits for a keeper. @throws {RingletError} definite, at the deadline or when the signal is aborted */
+  /**
+   * Waits until a sequencer is available.
+   *
+   * @throws {RingletError} a definite error at the deadline, or when the signal is aborted
+   */
   nextItems(operation: string, settings: RequestSettings): Promise<ItemAccess>;
 }
 
-/** Whoever waits for changes has no deadline. Timers cannot be longer. */
+/**
+ * The longest delay that a timer supports. It is used because a watch waits for a host without a
+ * deadline.
+ */
 const WATCH_MS_MAX = 2 ** 31 - 1;
 
 export class SharedItems implements ClusterItems {
   private readonly source: ItemSource;
-  /** Ends each list of changes that is open. */
+  /** The functions that close the open watches. */
   private readonly watches = new Set<() => void>();
 
-  /** Requests that have not ended. */
+  /** The number of requests in flight. */
   private inFlightCount = 0;
   private wasUsed = false;
 
@@ -40,7 +52,7 @@ export class SharedItems implements ClusterItems {
     this.source = source;
   }
 
-  /** True if a request or a watch is under way, or has begun since the last call. */
+  /** True if a request or watch is active, or if a request has started since the last call. */
   checkInUse(): boolean {
     const { wasUsed } = this;
     this.wasUsed = false;
@@ -64,7 +76,8 @@ export class SharedItems implements ClusterItems {
         .finally(() => this.inFlightCount--);
     }
     let index = firstIndex;
-    // A part that the keeper has stored must not be written again: others may have changed its items.
+    // Each part is retried separately. A part that was stored must not be written again, because
+    // other writers may have changed its items since.
     for (const part of partsOf(writes)) {
       await this.withFailover('setMany', settings, (items, left) =>
         items.setMany(part, left, index),
@@ -126,19 +139,23 @@ export class SharedItems implements ClusterItems {
     }
   }
 
-  /** A stream of changes cannot go on with another keeper: nobody knows what it would have missed. */
+  /**
+   * Starts a watch. It fails on failover instead of resuming, because the new host cannot know
+   * which changes it missed.
+   */
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
     const { source } = this;
     const items = source.items;
     const begin = async (found: ItemAccess) => ({ found, changes: found.watch(wanted, settings) });
-    // With a keeper it begins at once, or a write that follows the call would be there first.
+    // If a sequencer is available, the watch starts synchronously. Otherwise it could miss a write
+    // that follows this call.
     const begun =
       items === null
         ? source.nextItems('watch', { ...settings, timeoutMs: WATCH_MS_MAX }).then(begin)
         : begin(items);
     begun.catch(() => {});
     let isClosed = false;
-    /** Ends the {@link take} that waits. */
+    /** This callback resolves the pending `take` with `null` when the watch is closed. */
     let end = () => {};
     const close = () => {
       this.watches.delete(close);
@@ -167,19 +184,22 @@ export class SharedItems implements ClusterItems {
     };
   };
 
-  /** Ends what this part of the process waits for. The keeper goes on for the others. */
+  /** Closes the watches of this cluster object. The sequencer keeps running for other users. */
   close(): null {
     for (const close of [...this.watches]) close();
     return null;
   }
 }
 
-/** The keeper has gone, or its client was closed with it. */
+/**
+ * True if an error means that the host's sequencer has exited, or that its client was closed with
+ * it.
+ */
 function isHostLoss(error: unknown): error is RingletError {
   return isRingletError(error, 'RINGLET_INTERRUPTED') || isRingletError(error, 'RINGLET_CLOSED');
 }
 
-/** The error of what another process was doing when it ended. */
+/** Returns the indefinite error for a request that was in flight when the host process exited. */
 export function stoppedError(operation: string): RingletError {
   const problem = `${callName(operation)}: the host process of the shared cluster exited while the request was in flight`;
   const advice =

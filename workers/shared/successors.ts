@@ -1,24 +1,40 @@
 /**
- * The order in which processes take over a shared folder. Each move of the nodes holds up all requests and ends all
- * watches. So when the workers of a server are replaced one after the other, the nodes go to a new one, which stays.
+ * The failover order of the client processes of a shared data directory. Each failover stalls all
+ * requests and ends all watches, so the newest process is preferred. During a rolling restart of a
+ * server's workers, the nodes then move once, to a worker that stays.
  */
 
-/** A process counts as new for so long, if it came so much later than the one with the nodes. */
+/**
+ * A process counts as new if it opened the directory within this time, and at least this long after
+ * the host did.
+ */
 const NEW_MS = 30_000;
 
-/** A worker ends, its supervisor hears of it, and starts the next one. */
+/**
+ * The estimated time for a supervisor to notice that a worker has exited, and to spawn its
+ * replacement.
+ */
 const REPLACE_MS = 1000;
 
-/** The process that is about to close the nodes. Its times count from its start. */
+/**
+ * The host process that is about to shut down. Its times are measured from the start of the
+ * process.
+ */
 interface LeavingHost {
   readonly nowMs: number;
-  /** When it opened the folder. Its replacement needs about as long. */
+  /**
+   * The time at which the host opened the directory. Its replacement will need about as long to
+   * start.
+   */
   readonly openedMs: number;
   readonly requestTimeoutMs: number;
 }
 
 export class Successors<Successor> {
-  /** When each of them opened the folder. The order of their connections changes with each move. */
+  /**
+   * The time at which each successor opened the directory. Connection order cannot be used, because
+   * it changes with each failover.
+   */
   private readonly openedMs = new Map<Successor, number>();
 
   add(successor: Successor, openedMs: number): void {
@@ -29,7 +45,7 @@ export class Successors<Successor> {
     return this.openedMs.delete(successor);
   }
 
-  /** The youngest comes first. */
+  /** Returns the successors in failover order, with the newest process first. */
   ranked(): Successor[] {
     return [...this.openedMs]
       .sort(([, one], [, other]) => other - one)

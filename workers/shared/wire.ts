@@ -1,9 +1,11 @@
 /**
- * A socket between two processes, with channels for messages as message ports have them.
+ * Multiplexes message channels over one socket between two processes. Each channel behaves like a
+ * message port.
  *
  * Invariants:
- * 1. What comes in is checked: a frame that is too long, or that is none, ends the connection.
- * 2. Memory is bounded: a process that reads nothing is cut off, and finds out when it goes on.
+ * 1. Input is validated. A frame that is too long or malformed closes the connection.
+ * 2. Memory is bounded. A peer that stops reading is disconnected, and notices that when it
+ *    resumes.
  */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
@@ -13,21 +15,29 @@ import { setImmediate } from '../system/host-time.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { readPacked, writePacked } from './packed-values.ts';
 
-/** The length of the frame without this head in four bytes, and its channel in two. */
+/**
+ * The size of a frame's header: four bytes for the length of the payload, and two for the channel
+ * number.
+ */
 const HEAD_BYTES = 6;
 
-/** A transaction may have 256 large items. */
+/** The maximum size of a frame, which must fit a transaction with 256 large items. */
 export const FRAME_BYTES_MAX = 1024 * 1024 * 1024;
 
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Frames that wait leave when they have this many bytes, so that the other process can begin. */
+/**
+ * Batched frames are flushed once they reach this size, so that the peer can start processing them.
+ */
 const ROUND_BYTES_MAX = 64 * 1024;
 
-/** The first byte of a value that Node.js has serialized. No packed one begins with it. */
+/** The first byte of every value from the Node.js serializer. No packed value begins with it. */
 const SERIALIZED = 0xff;
 
-/** How a channel turns messages into bytes. `plain` values are packed if the other end reads that. */
+/**
+ * How a channel encodes its messages. `values` uses the Node.js serializer, `plain` uses the packed
+ * encoding if the peer supports it, and `bytes` sends raw bytes.
+ */
 type Form = 'values' | 'plain' | 'bytes';
 
 export class Wire {
@@ -35,15 +45,17 @@ export class Wire {
   private readonly channels = new Map<number, EventEmitter & { readonly form: Form }>();
   private chunks: Buffer[] = [];
   private heldBytes = 0;
-  /** Bytes that the next frame needs, as far as that is known. */
+  /**
+   * The number of bytes needed for the next frame, or for its header while the length is unknown.
+   */
   private neededBytes = HEAD_BYTES;
-  /** The frames of this round of the event loop, which travel together. */
+  /** The frames of the current event loop iteration, which are sent in one write. */
   private readonly round = new ByteWriter();
-  /** The other end reads packed values. */
+  /** True if the peer can decode packed values. */
   mayPack = false;
-  /** A longer frame ends the connection. */
+  /** The maximum size of an incoming frame. A larger frame closes the connection. */
   frameBytesMax = FRAME_BYTES_MAX;
-  /** What may wait for a process that does not read, beside one frame. */
+  /** The maximum number of bytes to buffer for a peer that is not reading, plus one frame. */
   waitingBytesMax = WAITING_BYTES_MAX;
   /** Resolves when the socket has closed, for whatever reason. */
   readonly closed: Promise<void>;
@@ -53,7 +65,7 @@ export class Wire {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.closed = promise;
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
-    // The end of the connection tells all that there is to know.
+    // Socket errors are ignored, because the `close` event that follows handles them.
     socket.on('error', () => {});
     socket.once('close', () => {
       for (const channel of this.channels.values()) channel.emit('close');
@@ -62,7 +74,7 @@ export class Wire {
     });
   }
 
-  /** Opens a channel. Both ends open it with the same form. */
+  /** Opens a channel. Both ends must open it with the same encoding. */
   open(channel: number, form: Form): MessageLink {
     const opened = Object.assign(new EventEmitter(), {
       form,
@@ -128,7 +140,10 @@ export class Wire {
     }
   }
 
-  /** The other end may still use a channel that was closed here. */
+  /**
+   * Delivers a frame to its channel. Frames for a channel that was closed here are dropped, because
+   * the peer may still use it.
+   */
   private deliver(number: number, content: Buffer): void {
     const channel = this.channels.get(number);
     if (channel === undefined) return;
