@@ -214,9 +214,9 @@ test('another copy of the package in this process is kept out', async (t) => {
   const directory = usedDirectory(t);
   const lock = lockDirectory(directory);
   const other = await import('../../../workers/directory/directory-lock.ts?other' as string);
-  t.is(other.noteOpen(directory), null);
+  t.is(other.registerOpen(directory), null);
   lock.close();
-  const forget = other.noteOpen(directory);
+  const forget = other.registerOpen(directory);
   t.is(registerOpen(directory), null);
   forget();
 });

@@ -30,7 +30,7 @@ function openSlowHost(deadThread: number | null = null) {
     discard: (ids: readonly string[]) => steps.push(`discard ${ids}`),
   };
   const host = {
-    directory: { beginCopy: () => copy },
+    directory: { createBackupDirectory: () => copy },
     phase,
     nodes: () =>
       ['a', 'b'].map((id, index) => ({
@@ -89,12 +89,12 @@ function openHost(missedCount: number) {
   };
   const copy = { path: 'copy', filesOf: () => ({}), finish() {}, discard() {} };
   const host = {
-    directory: { beginCopy: () => copy },
+    directory: { createBackupDirectory: () => copy },
     nodes: () => [{ address: 0, id: 'a', threadIndex: 0, life: 1, isUp: true }],
     phase: new HostPhase(),
     controlOf: () => ({ call }),
     members: () => ({}),
-    async askAll(name: string) {
+    async callAll(name: string) {
       if (name !== 'releaseTurns') return [];
       cutCount++;
       const late = { wasHeld: cutCount > missedCount, commitNumbers: new Map([[0, cutCount]]) };

@@ -1,4 +1,4 @@
-/** A follower's earlier state is saved only if the interval has passed and something has changed. */
+/** A restore point is saved only if the interval has passed and something has changed. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -7,7 +7,7 @@ import { timedName } from '../../../workers/host/backup-retention.ts';
 import type { Follower } from '../../../workers/internal.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
-test('a state is due after the interval, unless the last one has the same content', async (t) => {
+test('a restore point is due after the interval, unless the last one has the same content', async (t) => {
   const isDue = async (ageMs: number, content: string, isReadable = true) => {
     const folder = quickFolder(t);
     const last = timedName(Date.now() - ageMs);
@@ -16,15 +16,15 @@ test('a state is due after the interval, unless the last one has the same conten
     if (isReadable) fs.writeFileSync(lastFile, `${last} saved`);
     else fs.mkdirSync(lastFile);
     let wasAsked = false;
-    const saveState = async () => {
+    const saveSnapshot = async () => {
       wasAsked = true;
       return false;
     };
-    const follower = { content, paths: { path: folder, copiesPath: folder }, saveState };
+    const follower = { content, paths: { path: folder, copiesPath: folder }, saveSnapshot };
     const options = { keep: 2, everyMs: 3_600_000 };
-    const states = new RestorePoints(follower as unknown as Follower, options, () => {});
-    states.saveIfDue();
-    await states.close();
+    const restorePoints = new RestorePoints(follower as unknown as Follower, options, () => {});
+    restorePoints.saveIfDue();
+    await restorePoints.close();
     return wasAsked;
   };
   t.true(await isDue(4_000_000, 'changed'));
