@@ -1,6 +1,7 @@
 /**
- * Buckets: what an application reads and writes through. A bucket has a name, a codec for its
- * values, quorums for its requests and a way to reconcile siblings (Dynamo §4.1, §6).
+ * The public API of buckets. A bucket has a name, a codec for its values, quorums for its requests,
+ * and a way to resolve siblings (Dynamo §4.1, §6). This class validates arguments, and
+ * `lib/api/bucket/requests.ts` makes the requests.
  */
 
 import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
@@ -85,14 +86,14 @@ import {
 } from './scan.ts';
 import { ValueFormat } from './value-format.ts';
 
-/** A key that was written with fewer copies than its bucket is now opened with. */
+/** Describes a key that was written with a lower replication factor than its bucket now has. */
 export interface FewerCopies {
   readonly bucket: string;
-  /** A node that has the key. */
+  /** A node that stores the key. */
   readonly node: ActorAddress;
-  /** N that the key was written with. */
+  /** The replication factor that the key was written with. */
   readonly written: number;
-  /** N that the bucket is opened with. */
+  /** The replication factor that the bucket was opened with. */
   readonly opened: number;
 }
 
@@ -104,8 +105,8 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
   /**
-   * Called when a read finds a key that was written with fewer copies than its bucket is opened
-   * with.
+   * Called when a read finds a key that was written with a lower replication factor than its bucket
+   * now has.
    */
   readonly onFewerCopies?: (found: FewerCopies) => void;
 }
@@ -149,9 +150,9 @@ export class Bucket<T> {
   private readonly valueFormat: ValueFormat<T>;
   private readonly resolve: BucketOptions<T>['resolve'];
   private readonly requests: BucketRequests;
-  /** Milliseconds until a value expires. */
+  /** The default time to live of values, in milliseconds. */
   private readonly ttlMs: number;
-  /** The settings of requests without options. */
+  /** The settings of a request that passes no options. */
   private readonly settings: Settings;
 
   /** For internal use. Applications open a bucket with `cluster.bucket(name, options)`. */
@@ -378,7 +379,10 @@ export class Bucket<T> {
     );
   }
 
-  /** A change that returns nothing is a common slip, and the codec's error would not tell. */
+  /**
+   * Encodes the result of an update callback. A missing `return` is a common mistake, so it gets a
+   * clearer error than the codec's.
+   */
   private encodeChanged(changed: T): Uint8Array {
     try {
       return this.valueFormat.encode(changed);
@@ -444,7 +448,7 @@ export class Bucket<T> {
               expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs,
             },
       );
-      // The last value may have expired since the scan looked at it.
+      // The key's last value may have expired since the scan checked it.
       if (siblings.length === 0) return null;
       const { replicationFactor: n, lastWriterWins } = set;
       const context = tokenOf(contextOf(set), coordinator, hash);
@@ -491,7 +495,11 @@ export class Bucket<T> {
     return { items, cursor: page.cursor };
   }
 
-  /** @param view Makes of a record what the application gets; `null` leaves the key out. */
+  /**
+   * Scans the bucket and yields a view of each record.
+   *
+   * @param view Converts a record into the value to yield, or returns `null` to skip the key.
+   */
   private async *list<Listed>(
     options: ScanOptions,
     view: (located: Located, found: ScannedRecord) => Listed | null,
@@ -535,9 +543,9 @@ export class Bucket<T> {
   }
 
   /**
-   * Checks what a write is about.
+   * Validates the key, context and TTL of a write.
    *
-   * @param value Encoded; `null` for a tombstone.
+   * @param value The encoded value, or `null` for a tombstone.
    */
   private writeOf(
     key: Key,
@@ -559,7 +567,7 @@ export class Bucket<T> {
     };
   }
 
-  /** Decodes a context token. Fails if it belongs to another key. */
+  /** Decodes a context token, and throws if it belongs to another key. */
   private seenOf({ hash }: Located, token: string): SeenContext {
     return decodeContextToken(token, hash, this.environment.limits.contextBytesMax);
   }
@@ -608,7 +616,7 @@ export class Bucket<T> {
       if (value !== null) siblings.push(this.valueFormat.decode(value, key));
     const { replicationFactor: written } = set;
     const { n: opened } = this.settings.replication;
-    // A deleted key has no value that a read could miss.
+    // Deleted keys are not reported, because they have no value that a read could miss.
     if (written < opened && siblings.length > 0) {
       this.environment.onFewerCopies?.({ bucket: this.name, node: preferred, written, opened });
     }

@@ -1,19 +1,18 @@
 /**
- * Counters: no addition is lost when siblings merge, and none counts twice because a write was
- * retried.
+ * PN-counters (a CRDT) on a bucket. No increment is lost when siblings merge, and none is counted
+ * twice when a write is retried.
  *
- * The record of a counter holds a total for each writer: what it has added, and what it has taken
- * away. Each total has a name that only one writer uses. The counter's value is the sum of all
- * totals. Two records are merged by taking the greater total of each name. This is right because:
- * 1. A writer has one write of a counter under way at a time, and writes its total, not the
- *    difference. So the greater of two totals includes the smaller, and writing a total twice
- *    changes nothing.
- * 2. A writer remembers its total. A read that misses its last write takes nothing away.
- * 3. A total whose write failed for certain is stored nowhere and never will be. The next write
- *    continues from the total before it.
- * 4. If it is not certain whether a write was stored, the writer continues under a new name. The
- *    uncertain total then counts if it was stored, and does not if it was not, whatever is added
- *    later.
+ * A counter's record holds a total for each writer, which is the sum of its increments and the sum
+ * of its decrements. Each total has a name that only one writer uses. The counter's value is the
+ * sum of all totals, and a merge keeps the greater total for each name. This is correct because:
+ *
+ * 1. A writer has only one write per counter in flight, and writes its total rather than a delta.
+ *    So the greater of two totals includes the smaller, and writes are idempotent.
+ * 2. A writer remembers its own total, so a stale read cannot reduce it.
+ * 3. A total whose write failed with a definite error is not stored anywhere and never will be. The
+ *    next write continues from the previous total.
+ * 4. After an indefinite error, the writer continues under a new name. The in-doubt total then
+ *    counts if and only if it was stored, regardless of later increments.
  */
 import { checkWhole, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
@@ -26,10 +25,10 @@ import { isRingletError, RingletError, typeName } from '../../core/errors.ts';
 import type { Bucket } from './bucket.ts';
 import type { BucketOptions } from './options.ts';
 
-/** The sums that one writer has added and taken away. */
+/** The sums of one writer's increments and decrements. */
 type Total = readonly [added: number, taken: number];
 
-/** The record of a counter: the total of each writer, by its name. */
+/** A counter's record, which maps each writer's name to its total. */
 export type Count = Readonly<Record<string, Total>>;
 
 /** The options of the {@link Counters} constructor. */
@@ -61,18 +60,18 @@ export interface BucketSource {
 
 const ZERO: Total = Object.freeze([0, 0]);
 
-/** A number that is never reached, because the deadline ends the attempts first. */
+/** A retry limit that is never reached, because the deadline comes first. */
 const RETRY_COUNT = 1000;
 
 /**
- * Counters whose totals are remembered. If one is forgotten, its next addition starts a new name,
- * which makes the record some forty bytes longer.
+ * The maximum number of counters whose totals are cached. After an eviction, the counter's next
+ * increment uses a new name, which adds about 40 bytes to its record.
  */
 const WRITER_COUNT_MAX = 65_536;
 
 const jsonCodec = json<Count>();
 
-/** Refuses whatever is no counter: its sum would be 0, or no number. */
+/** A JSON codec that rejects values that are not counters, whose sum would be 0 or NaN. */
 const codec: Codec<Count> = Object.freeze({
   name: 'counter',
   encode: jsonCodec.encode,
@@ -87,7 +86,7 @@ function isTotal(total: unknown): total is Total {
   return Array.isArray(total) && total.length === 2 && total.every(Number.isSafeInteger);
 }
 
-/** Merges the siblings of a counter: of each writer the greatest totals. */
+/** Merges the siblings of a counter by keeping the greatest sums of each writer. */
 export function mergeCounts(siblings: readonly Count[]): Count {
   const merged = new Map<string, Total>();
   for (const [writer, [added, taken]] of siblings.flatMap((count) => Object.entries(count))) {
@@ -117,7 +116,7 @@ function sumOf(count: Count): number {
 export class Counters {
   private readonly bucket: Bucket<Count>;
   private readonly request: { readonly timeoutMs?: number };
-  /** By key; the least recently used comes first. */
+  /** The writer of each counter by key, with the least recently used first. */
   private readonly writers = new Map<string, CounterWriter>();
 
   /**
@@ -211,17 +210,17 @@ interface CounterWriterOptions {
   readonly store: (name: string, total: Total) => Promise<void>;
 }
 
-/** The total that this thread has added to one counter. One write at a time stores it. */
+/** Holds this instance's total for one counter, and stores it with one write at a time. */
 class CounterWriter {
   private readonly options: CounterWriterOptions;
   private name: string;
-  /** The total that is stored under the present name. */
+  /** The total that is stored under the current name. */
   private total: Total = ZERO;
-  /** Amounts that the next write will include. */
+  /** The increments and decrements that the next write will include. */
   private waiting: Total = ZERO;
-  /** The next write; `null` if none is due. */
+  /** The write that has not started yet, or `null` if none is scheduled. */
   private next: Promise<void> | null = null;
-  /** Settles when the last write that is due has ended. Never rejects. */
+  /** Resolves when the latest scheduled write has finished, even if it failed. */
   private last: Promise<void> = Promise.resolve();
 
   constructor(options: CounterWriterOptions) {

@@ -1,16 +1,16 @@
 /**
- * Reads the sound copies of a key whose other copies are damaged, so that the key can be replaced
- * or deleted. An ordinary read fails there, because what it returns must come from a whole quorum.
+ * Reads the intact replicas of a key whose other replicas are corrupt, so that the key can be
+ * overwritten or deleted. A normal read fails for such a key, because it needs a full quorum.
  *
- * Invariant: a key counts as empty only while every owner is up. A sound copy on an owner that is
- * down would come back later.
+ * Invariant: a key is reported as empty only if all of its replica nodes are up. Otherwise, an
+ * intact replica on a node that is down could reappear later.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 
-/** Like a `GetResult`, but `preferred` is `null` if no node answered with a record. */
+/** Like a `GetResult`, but `preferred` is `null` if no node returned a record. */
 export interface SoundCopies {
   readonly record: Uint8Array | null;
   readonly preferred: ActorAddress | null;
@@ -23,12 +23,12 @@ export interface SoundCopiesEnvironment {
 }
 
 /**
- * Merges the sound copies, even if they are too few for a quorum.
+ * Reads and merges the intact replicas, even if they are too few for a quorum.
  *
- * @param error What a read of the key has just failed with.
- * @param endMs When the read that failed would have timed out, by the environment's clock.
+ * @param error The error of the normal read that has just failed.
+ * @param endMs The deadline of that read, on the environment's clock.
  * @throws `error`, unless it is RINGLET_RECORD_CORRUPT; {RingletError} RINGLET_UNAVAILABLE if no
- * copy is sound and an owner is down
+ * replica is intact and a replica node is down
  */
 export async function readSoundCopies(
   error: unknown,
@@ -40,8 +40,8 @@ export async function readSoundCopies(
   if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
   const { replication } = settings;
   const ownerCount = Math.min(replication.n, ring.members.length);
-  // Smaller quorums, the greatest first; the first that succeeds returns all sound copies. The last
-  // attempt asks every owner, and is refused if one is down.
+  // Try smaller quorums in descending order, so the first success includes all intact replicas. The
+  // last attempt requires every replica node, and fails if one is down.
   const fewer = Array.from({ length: replication.r - 1 }, (_, index) => replication.r - 1 - index);
   const quorums = [
     ...fewer.map((r) => ({ r, pr: Math.min(r, replication.pr) })),

@@ -1,4 +1,4 @@
-/** The results of a bucket's requests. */
+/** The results of bucket reads and writes, and the resolution of siblings. */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { show } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
@@ -19,14 +19,14 @@ export interface PutResult {
 }
 
 /**
- * Reads private members for a getter that all entries share. Objects with getters of their own are
- * slow to create.
+ * Gives the getter that all entries share access to private members. A shared getter is used
+ * because objects with their own getters are slow to create.
  */
 let contextOfEntry: (entry: Entry<unknown>) => string;
 
 /**
- * Contexts are encoded when they are asked for. Most never are, and encoding takes a fifth of the
- * time of a read from shared memory.
+ * The `context` property, which is encoded lazily. Most contexts are never used, and encoding one
+ * takes a fifth of the time of a direct read.
  */
 const entryContext = {
   get(this: Entry<unknown>): string {
@@ -116,7 +116,7 @@ function resolveSiblings<T>(
 }
 
 /**
- * Returns what a function of the application returned, unless that is a promise.
+ * Returns the result of an application's callback, and throws if it is a promise.
  *
  * @param name The method that took the callback, or `resolve` for a bucket's resolver.
  * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
@@ -124,7 +124,7 @@ function resolveSiblings<T>(
 export function refusePromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
   if (typeof value !== 'object' || value === null || !('then' in value)) return value;
   if (typeof value.then !== 'function') return value;
-  // Nobody else waits for this promise, so its rejection would end the process.
+  // Nothing awaits this promise, so an unhandled rejection would crash the process.
   value.then(undefined, () => {});
   if (name === 'resolve') {
     const problem =

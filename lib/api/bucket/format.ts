@@ -1,4 +1,7 @@
-/** How a bucket stores its keys: with its name in front. `lib/api/map/map-format.ts` has those of maps. */
+/**
+ * The record keys of a bucket, which are the application's keys prefixed with the bucket's name.
+ * `lib/api/map/map-format.ts` has the format for maps.
+ */
 import {
   bucketPrefix,
   mapPrefix,
@@ -14,7 +17,7 @@ import { binaryKey, type Key, publicKey } from '../../core/base/key.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 
-/** A key with all that is derived from it. */
+/** An application's key, with its record key and its partition. */
 export class Located {
   readonly key: Key;
   readonly recordKey: RecordKey;
@@ -28,7 +31,10 @@ export class Located {
     this.ring = ring;
   }
 
-  /** Computed each time: only context tokens need it, and most are never made. */
+  /**
+   * The key's hash. It is not cached, because only context tokens need it and most are never
+   * created.
+   */
   get hash(): KeyHash {
     return hashKey(this.recordKey, this.ring.hashSeed);
   }
@@ -43,7 +49,7 @@ const encoder = new TextEncoder();
 const NAME_BYTES_MAX = 64;
 
 export class BucketFormat {
-  /** The beginning of all keys of this bucket in records. */
+  /** The prefix of all record keys of this bucket. */
   readonly prefix: string;
   private readonly environment: FormatEnvironment;
 
@@ -53,14 +59,18 @@ export class BucketFormat {
     this.environment = environment;
   }
 
-  /** @throws {RingletError} what is wrong with the key */
+  /**
+   * Validates a key, and computes its record key and partition.
+   *
+   * @throws {RingletError} a RINGLET_KEY_* error if the key is invalid
+   */
   locate(key: Key): Located {
     const { limits, ring } = this.environment;
     const full = recordKey(this.prefix, binaryKey(key, limits.keyBytesMax));
     return new Located(key, full, partitionOf(ring, full), ring);
   }
 
-  /** {@link locate} for a record that was found in `partition`. */
+  /** Like {@link locate}, but for the key of a record that a scan found in `partition`. */
   locateRecord(recordKey: RecordKey, partition: PartitionId): Located {
     const key = publicKey(splitRecordKey(recordKey).key);
     return new Located(key, recordKey, partition, this.environment.ring);
@@ -68,7 +78,7 @@ export class BucketFormat {
 }
 
 /**
- * The beginning of all keys of a bucket in records.
+ * Returns the prefix of all record keys of a bucket.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
@@ -76,13 +86,13 @@ export function bucketKeyPrefix(name: unknown): string {
   return bucketPrefix(binaryName('bucket', name));
 }
 
-/** {@link bucketKeyPrefix} for a map. */
+/** Returns the prefix of all record keys of a map. */
 export function mapKeyPrefix(name: unknown): string {
   return mapPrefix(binaryName('map', name));
 }
 
 /**
- * Checks the name of a bucket or a map.
+ * Validates the name of a bucket or map, and returns it as a binary string.
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */

@@ -1,6 +1,6 @@
 /**
- * Lists the buckets or the maps that have keys. Nodes keep no list of them, so this looks for the
- * first key, then for the first key after that bucket or map, and so on.
+ * Lists the buckets or maps that have keys. Nodes keep no catalog, so this is a skip scan: it finds
+ * the first key, then the first key after that bucket or map, and so on.
  */
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { readOptions } from '../../core/base/check.ts';
@@ -50,7 +50,7 @@ export async function listNames(
     from = null;
     for await (const { key } of scanRecords(environment, first, settings)) {
       const { name } = splitRecordKey(key);
-      // Names are always text.
+      // Names are validated as UTF-8 on creation, so this is always a string.
       names.push(publicKey(name) as string);
       from = keyAfterPrefix(key.slice(0, 1 + name.length)) as RecordKey;
     }

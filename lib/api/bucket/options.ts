@@ -1,6 +1,6 @@
 /**
- * Options of buckets and of single requests. `readOptions` refuses names that are not in the tables
- * below.
+ * The options of buckets and of their requests. `readOptions` rejects any name that is not in the
+ * tables at the end of this file.
  */
 import { checkSignal, invalidOption } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
@@ -230,12 +230,12 @@ export interface Settings extends RequestSettings {
 }
 
 /**
- * Checks the options of a request.
+ * Validates the options of a request, and applies the defaults.
  *
- * @param given May have other options besides.
- * @param usual The settings of requests without options.
- * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_DEADLINE, RINGLET_QUORUM_IMPOSSIBLE,
- * RINGLET_SESSION_INVALID
+ * @param given The caller's options. Unrelated ones are ignored.
+ * @param defaults The settings of a request that passes no options.
+ * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_DEADLINE,
+ * RINGLET_QUORUM_IMPOSSIBLE, RINGLET_SESSION_INVALID
  */
 export function requestSettings(given: RequestOptions, defaults: Settings, ring: Ring): Settings {
   const { r, w, pr, pw, dw, strict, timeoutMs, signal, session, coordinator } = given;

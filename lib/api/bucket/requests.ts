@@ -1,22 +1,22 @@
 /**
- * How a bucket reads and writes a key, once the arguments were checked: which writes read first,
- * which context a write is sent with, and what a session learns from it.
+ * The reads and writes of a bucket, after their arguments have been validated. This file decides
+ * which writes read first, which context a write carries, and what a session records.
  *
- * The way of a write:
- * 1. `Bucket` checks the arguments, encodes the value and finds the key's partition.
- * 2. {@link BucketRequests} reads the key if it must, and says what the write replaces.
- * 3. `ClientRequests.open` chooses an owner of the key, waits for room, and adds the message to the
- *    next frame for the owner's thread.
- * 4. `ClientRequests.receive` gets the answer.
+ * A write takes these steps:
+ * 1. `Bucket` validates the arguments, encodes the value and computes the key's partition.
+ * 2. {@link BucketRequests} reads the key if necessary, and determines which versions to replace.
+ * 3. `ClientRequests.open` selects a coordinator, applies backpressure, and adds the message to the
+ *    next frame for the coordinator's thread.
+ * 4. `ClientRequests.receive` handles the reply.
  *
  * | write | replaces | reads first | waits for earlier sets, deletes and updates |
  * | --- | --- | --- | --- |
- * | `put` | what its context has seen | with `ifContext` | no |
- * | `set` | whatever is there | yes | yes |
- * | `delete` | what its context has seen; without one, what it reads | without a context | yes |
- * | `update` | what it reads | yes | yes |
+ * | `put` | the versions in its context | with `ifContext` | no |
+ * | `set` | all versions | yes | yes |
+ * | `delete` | the versions in its context, or else those it reads | without a context | yes |
+ * | `update` | the versions it reads | yes | yes |
  *
- * Where the last writer wins, the nodes keep the newest value alone. All else is the same.
+ * In last-writer-wins mode, the only difference is that nodes keep just the newest value.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
@@ -41,24 +41,27 @@ export interface RequestEnvironment extends SoundCopiesEnvironment {
 /** The versions of a key that a writer has read, from its context token. */
 export interface SeenContext {
   readonly vector: VersionVector;
-  /** The node that the next write should go to; `null` if nothing was read. */
+  /** The node that should coordinate the next write, or `null` if nothing was read. */
   readonly preferred: ActorAddress | null;
 }
 
 /** A value to write to a key, or a tombstone. */
 interface KeyWrite {
   readonly located: Located;
-  /** `null` for a tombstone. Nobody changes the bytes any more. */
+  /** The encoded value, which must not be modified afterward, or `null` for a tombstone. */
   readonly value: Uint8Array | null;
-  /** Milliseconds from the moment when the write is sent until the value expires. */
+  /** The value's time to live in milliseconds, counted from when the write is sent. */
   readonly ttlMs: number;
 }
 
-/** A write whose arguments were checked. */
+/** A write whose arguments have been validated. */
 export interface CheckedWrite extends KeyWrite {
-  /** `null` if the caller gave no context. */
+  /** The caller's context, or `null` if none was given. */
   readonly seen: SeenContext | null;
-  /** The write fails if the key was written after the read that {@link seen} is of. */
+  /**
+   * True if the write must fail when the key was modified after the read that returned
+   * {@link seen}.
+   */
   readonly isConditional: boolean;
 }
 
@@ -76,7 +79,8 @@ export class BucketRequests {
   /**
    * Reads a key.
    *
-   * @param view Makes what the application gets. If it throws, a session does not count the read.
+   * @param view Converts the record into the caller's result. If it throws, the session does not
+   * record the read.
    */
   read<Seen>(
     located: Located,
@@ -114,7 +118,8 @@ export class BucketRequests {
       const bound = { ...settings, required, session: null };
       return await this.read(located, fanout, bound, (result) => {
         const seen = view(result);
-        // Only after `view`: the application has not seen a value that cannot be decoded.
+        // Record the read only after `view`, because the application never sees a value that cannot
+        // be decoded.
         known.onRead(vectorOf(result.record), required);
         return seen;
       });
@@ -142,7 +147,7 @@ export class BucketRequests {
     );
   }
 
-  /** Makes a request after all earlier requests of this client for the same key have ended. */
+  /** Runs a request after this client's earlier requests for the same key have finished. */
   inOrder<Result>(
     operation: string,
     { located, value }: Pick<KeyWrite, 'located' | 'value'>,
@@ -157,7 +162,7 @@ export class BucketRequests {
     );
   }
 
-  /** Writes with the context of the caller, or else with that of a read. */
+  /** Reads the key, and then writes with the caller's context or else with that of the read. */
   private async readThenWrite(
     write: CheckedWrite,
     settings: Settings,
@@ -190,8 +195,8 @@ export class BucketRequests {
   /**
    * Writes to W nodes.
    *
-   * @param seen The write replaces this.
-   * @param isReplacing The write also replaces what its coordinator has besides.
+   * @param seen The versions that the write replaces.
+   * @param isReplacing True to also replace any other versions that the coordinator has.
    */
   write(
     write: KeyWrite,
@@ -205,7 +210,7 @@ export class BucketRequests {
       : this.writeInSession(session, write, seen, settings, isReplacing);
   }
 
-  /** Also replaces what the session has seen. */
+  /** Writes in a session, so the write also replaces the versions that the session has seen. */
   private async writeInSession(
     session: Session,
     write: KeyWrite,
@@ -224,9 +229,9 @@ export class BucketRequests {
   }
 
   /**
-   * All writes of buckets end here.
+   * Sends a write to its coordinator. Every bucket write goes through this method.
    *
-   * @param known What a session knows of the key. It learns of the write.
+   * @param known The session's state for the key, which is updated if the write succeeds.
    */
   private send(
     { located, value, ttlMs }: KeyWrite,
@@ -239,10 +244,10 @@ export class BucketRequests {
     const sent: ClientWrite = {
       value,
       context: vector,
-      // Writes that replace everything meet at one node, so that they leave no siblings.
+      // Writes that replace all versions go through the same node, so that they create no siblings.
       preferred: isReplacing ? 'first' : preferred,
       lastWriterWins: this.lastWriterWins,
-      // A whole number, and the same in every copy that is sent.
+      // The client computes the expiry time as an integer, so every resend carries the same one.
       expiresMs: ttlMs === NO_EXPIRY ? NO_EXPIRY : Math.ceil(time.wallMs + ttlMs),
       isReplacing,
     };
@@ -258,9 +263,9 @@ export class BucketRequests {
 }
 
 /**
- * Fails with an error whose stack names the code that awaits the request. An error that is made at once
- * would not: its caller awaits this promise only after two ticks, and from then on the engine adds
- * that code to the stack.
+ * Rejects with an error whose stack trace includes the code that awaits the request. The caller
+ * starts to await this promise only after two microtasks, and V8 can add its async frames only from
+ * then on.
  */
 export async function rejected(error: unknown): Promise<never> {
   await null;
@@ -268,7 +273,9 @@ export async function rejected(error: unknown): Promise<never> {
   throw withCaller(error);
 }
 
-/** @throws {RingletError} RINGLET_CONTEXT_STALE if `found` has a write that `given` has not seen */
+/**
+ * @throws {RingletError} RINGLET_CONTEXT_STALE if `found` includes a write that `given` does not
+ */
 function checkCurrent(given: VersionVector, found: VersionVector): void {
   if (descends(given, found)) return;
   throw new RingletError(
@@ -280,7 +287,10 @@ function checkCurrent(given: VersionVector, found: VersionVector): void {
 
 // ------------------------------------------------------------------------------------- results
 
-/** Reads private members for a getter that all results share: see `lib/api/bucket/entry.ts`. */
+/**
+ * Gives the getter that all results share access to private members, as in
+ * `lib/api/bucket/entry.ts`.
+ */
 let contextOfPut: (put: StoredPut) => string | undefined;
 
 const putContext = {
@@ -290,7 +300,7 @@ const putContext = {
   enumerable: true,
 } as const;
 
-/** `context` is an own property, so that copies such as `{ ...result }` have it too. */
+/** The result of a write. Its lazy `context` is an own property, so `{ ...result }` includes it. */
 export class StoredPut implements PutResult {
   declare readonly context: string | undefined;
   readonly #result: ClientPutResult;

@@ -1,8 +1,8 @@
 /**
- * Resolvers for common values: for `resolve` of a bucket, as they are or combined.
+ * Built-in conflict resolvers for a bucket's `resolve` option, which can also be combined.
  *
- * Invariant: the result depends neither on the order of the siblings nor on how often they were
- * merged before. So all readers get the same value.
+ * Invariant: each resolver is commutative, associative and idempotent, so all readers get the same
+ * value regardless of the order of the siblings and of earlier merges.
  */
 
 import { invalidOption, show } from '../../core/base/check.ts';
@@ -94,7 +94,7 @@ function fields<T extends object>(
   };
 }
 
-/** Siblings may come from writers that stored another kind of value. */
+/** Throws if a sibling has an unexpected type, because another writer may have stored any value. */
 function checkSiblings(
   siblings: readonly unknown[],
   expected: string,
@@ -116,7 +116,7 @@ function checkResolver(name: string, resolver: unknown): void {
   throw invalidOption(`resolver for ${name}`, resolver, 'a function');
 }
 
-/** The value of a field as a list; an empty list if there is none. */
+/** Returns a field's value as a one-element array, or an empty array if the field is missing. */
 function valuesOf(sibling: object, name: string): unknown[] {
   const value = Object.hasOwn(sibling, name)
     ? (sibling as Record<string, unknown>)[name]
@@ -124,7 +124,7 @@ function valuesOf(sibling: object, name: string): unknown[] {
   return value === undefined ? [] : [value];
 }
 
-/** JSON with the members of objects in order, so that equal values have equal texts. */
+/** Returns canonical JSON with sorted object keys, so that equal values give equal strings. */
 function textOf(value: unknown): string {
   const sorted = (_: string, member: unknown) => {
     if (typeof member !== 'object' || member === null || Array.isArray(member)) return member;
@@ -137,7 +137,7 @@ function compareText(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
-/** Numbers come before text, and anything else before both. */
+/** Orders values of other types first, then numbers, then strings. */
 function compareScalars(a: unknown, b: unknown): number {
   const [rankA, rankB] = [rankOf(a), rankOf(b)];
   if (rankA !== rankB || rankA === 0) return rankA - rankB;

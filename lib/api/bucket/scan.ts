@@ -1,13 +1,13 @@
 /**
- * Scans: the keys of a bucket in order. A bucket's keys are spread over all partitions, and each
- * partition has its own in order. A scan reads a page of every partition and returns the keys that
- * come before anything unread. Where few keys are left it reads the next page.
+ * Ordered scans of a bucket. A bucket's keys are spread over all partitions, and are sorted within
+ * each one. A scan therefore merges pages from every partition, and yields the keys that sort
+ * before all unread ranges. It fetches a partition's next page when few of its keys are left.
  *
  * Invariants:
- * 1. A key that exists during the whole scan comes once, in order. One that is written or
- *    deleted meanwhile may come or not.
- * 2. Memory does not grow with the bucket: a scan holds a few pages of limited size for each
- *    partition.
+ * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is written
+ *    or deleted concurrently may or may not be yielded.
+ * 2. Memory use does not grow with the bucket, because a scan holds only a few bounded pages for
+ *    each partition.
  */
 import {
   type ActorAddress,
@@ -68,26 +68,28 @@ export interface ScanOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The range of a scan: from `from` to just before `to`. */
+/** The parameters of a scan. Its range includes `from` and excludes `to`. */
 export interface Scan {
   readonly from: RecordKey;
   readonly to: RecordKey;
   readonly order: KeyOrder;
   readonly limit: number;
-  /** Replicas send records with empty values. */
+  /** True if replicas should omit the values from the records that they return. */
   readonly keysOnly: boolean;
-  /** The only partition that can have the first key. @default the one of its hash */
+  /**
+   * The only partition that can contain the key `from`. @default the partition of that key's hash
+   */
   readonly home?: PartitionId;
-  /** All keys are in that partition. @default false */
+  /** True if all keys of the range are in the partition `home`. @default false */
   readonly isHomeOnly?: boolean;
 }
 
-/** A key that exists, with its record. */
+/** A live key that a scan has found, with its record. */
 export interface ScannedRecord {
   readonly key: RecordKey;
   readonly partition: PartitionId;
   readonly record: Uint8Array;
-  /** The node that answered for this key. */
+  /** The coordinator that returned this key. */
   readonly coordinator: ActorAddress;
 }
 
@@ -97,11 +99,11 @@ export interface ScanEnvironment {
   readonly time: Pick<HostTime, 'wallMs'>;
 }
 
-/** The parts that a scan of all buckets uses. The N of buckets may differ. */
+/** The environment of a scan across all buckets, which may have different replication factors. */
 export interface AllBucketsEnvironment extends ScanEnvironment {
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
-  /** Nodes that share the ring. */
+  /** The number of nodes in the ring. */
   readonly memberCount: number;
 }
 
@@ -111,7 +113,7 @@ const ALL: Omit<Scan, 'from' | 'to'> = {
   keysOnly: false,
 };
 
-/** All keys of all buckets, of all maps, and of all transactions that are under way. */
+/** The key ranges of all buckets, of all maps, and of the intents of unfinished transactions. */
 export const allKeys: Readonly<Record<'buckets' | 'maps' | 'transactions', Scan>> = {
   buckets: { ...ALL, from: '\x01' as RecordKey, to: MAP_START as RecordKey },
   maps: { ...ALL, from: MAP_START as RecordKey, to: INTENT_PREFIX as RecordKey },
@@ -135,34 +137,34 @@ export const scanOptionNames: Record<keyof ScanOptions, true> = {
   signal: true,
 };
 
-/** Partitions that are read at the same time. */
+/** The maximum number of partitions that a scan reads concurrently. */
 const PARALLEL_COUNT = 64;
 
 /**
- * Keys of a page. Without a limit the first pages are small, for callers that stop after a few
- * keys; each following page is twice as large.
+ * The bounds for the number of keys in a page. A scan without a limit starts with small pages, in
+ * case the caller stops early, and doubles their size each time.
  */
 const PAGE_COUNT_MIN = 4;
 const PAGE_COUNT_MAX = 64;
 
-/** The same for a scan of one partition alone. */
+/** The bounds for the number of keys in a page if the scan covers only one partition. */
 const HOME_PAGE_COUNT_MIN = 128;
 const HOME_PAGE_COUNT_MAX = 256;
 
 /**
- * Bytes of one page of each partition, all together. With many partitions pages still have at least
- * {@link PAGE_BYTES_MIN}, since smaller ones are not worth a message.
+ * The total size of one page from every partition. A page may still have {@link PAGE_BYTES_MIN}
+ * bytes, because a smaller one is not worth a message.
  */
 const PAGES_BYTES = 8 * 1024 * 1024;
 const PAGE_BYTES_MIN = 1024;
 const PAGE_BYTES_MAX = 64 * 1024;
 
 /**
- * Splits options into the range of keys and the options of the requests.
+ * Validates scan options, and splits them into the key range and the request options.
  *
- * @param bucketStart The beginning of all keys of the bucket.
- * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, and what is wrong with a
- * key
+ * @param bucketStart The prefix of the bucket's record keys.
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, or a RINGLET_KEY_* error
+ * for an invalid bound
  */
 export function readScanOptions(bucketStart: string, options: ScanOptions, keyBytesMax: number) {
   const given = readOptions('scan option', options, scanOptionNames);
@@ -189,7 +191,8 @@ export function readScanOptions(bucketStart: string, options: ScanOptions, keyBy
 }
 
 /**
- * Settings of a scan over buckets whose N is not known. All owners are asked, unless `r` is given.
+ * Returns the settings for a scan of buckets whose replication factors are unknown. It reads all
+ * replicas unless `r` is given.
  */
 export function readAllBucketsSettings(
   { replication, memberCount, requestTimeoutMs }: AllBucketsEnvironment,
@@ -205,8 +208,8 @@ export function readAllBucketsSettings(
 }
 
 /**
- * The first key after all that begin with `start`. There always is one: `start` has a bucket's
- * name, which is text and so not all 0xff.
+ * Returns the smallest key that is greater than all keys with the prefix `start`. Such a key exists
+ * because `start` contains a bucket name, which is UTF-8 and so cannot be all 0xff.
  */
 export function keyAfterPrefix(start: string): string {
   const kept = start.replace(/\xff+$/, '');
@@ -216,22 +219,22 @@ export function keyAfterPrefix(start: string): string {
 /** The state of a scan in one partition. */
 interface Cursor {
   readonly partition: PartitionId;
-  /** The keys from here up to `to` have not been read yet. */
+  /** The start of the unread range, which ends before `to`. */
   from: RecordKey;
   to: RecordKey;
   isComplete: boolean;
-  /** Records that were read and not returned yet, in order. */
+  /** The records that have been fetched but not yet yielded, in scan order. */
   found: FoundRecord[];
 }
 
-/** A record of a page. `null`: it is read by itself, see {@link ScanReader.readAlone}. */
+/** An entry of a page. Its record is `null` if it must be fetched with a separate get. */
 type FoundRecord = Omit<ScannedRecord, 'record'> & { readonly record: Uint8Array | null };
 
 /**
- * Yields the keys that exist, in order.
+ * Yields the live keys of a range in order.
  *
- * @throws {RingletError} as `Client.scan`; RINGLET_RECORD_CORRUPT at a key of which every copy is
- * damaged
+ * @throws {RingletError} the errors of `Client.scan`, and RINGLET_RECORD_CORRUPT for a key whose
+ * replicas are all corrupt
  */
 export async function* scanRecords(
   environment: ScanEnvironment,
@@ -255,9 +258,9 @@ export async function* scanRecords(
 }
 
 /**
- * Keys of a scan's first pages. With a limit, one page of each partition is nearly always enough:
- * keys are spread by chance, so a partition hardly ever has more of the wanted keys than the mean
- * and four standard deviations.
+ * Returns the number of keys for the first page of each partition. With a limit, one page is almost
+ * always enough: keys are distributed randomly, so a partition rarely has more than the mean plus
+ * four standard deviations of them.
  */
 function firstPageCount(limit: number, partitionCount: number, countMax: number): number {
   if (limit === Number.POSITIVE_INFINITY) {
@@ -272,13 +275,13 @@ function partitionsOf({ partitionCount }: Ring): PartitionId[] {
   return Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
 }
 
-/** Reads all partitions side by side. */
+/** Fetches pages from all partitions concurrently, and merges them in key order. */
 class ScanReader {
   private readonly client: ScanEnvironment['client'];
   private readonly order: KeyOrder;
   private readonly keysOnly: boolean;
   private readonly settings: RequestSettings;
-  /** Partitions that still have something to read or to return. */
+  /** The partitions that still have keys to fetch or to yield. */
   private cursors: readonly Cursor[];
   private countMax: number;
   private readonly pageCountMax: number;
@@ -290,8 +293,8 @@ class ScanReader {
     this.order = order;
     this.keysOnly = keysOnly;
     this.settings = settings;
-    // Only one partition can have the first key. In the others the range begins after it, which is
-    // less work for a store.
+    // Only one partition can contain the key `from`. The others start after it, which is less work
+    // for their stores.
     const { home = partitionOf(ring, from), isHomeOnly = false } = scan;
     const afterFirst = keyAfter(from);
     const partitions = isHomeOnly ? [home] : partitionsOf(ring);
@@ -310,9 +313,9 @@ class ScanReader {
   }
 
   /**
-   * Reads the next page of partitions with few records left.
+   * Fetches the next page of each partition that has few records left.
    *
-   * @returns the next records in order, up to the first key that may be unread
+   * @returns the next records in order, up to the first key that might not have been fetched
    */
   async read(): Promise<FoundRecord[]> {
     const isLow = ({ isComplete, found }: Cursor) =>
@@ -359,8 +362,7 @@ class ScanReader {
   }
 
   /**
-   * Reads a record that no page has, because it is large or because the copy that was read is
-   * damaged.
+   * Fetches a record that its page omitted, because it is large or the scanned replica is corrupt.
    */
   async readAlone({ partition, key }: FoundRecord): Promise<Uint8Array | null> {
     const { record } = await this.ask(() =>
@@ -369,7 +371,10 @@ class ScanReader {
     return record;
   }
 
-  /** Retries when the coordinator stops, so that a long scan survives the death of a node. */
+  /**
+   * Runs a request, and retries it if its coordinator stops, so a long scan survives a node
+   * failure.
+   */
   private async ask<Result>(begin: () => Promise<Result>): Promise<Result> {
     for (;;) {
       try {

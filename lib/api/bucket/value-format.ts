@@ -1,11 +1,16 @@
-/** How buckets and maps turn values into bytes, and back: with their codec. */
+/**
+ * Encodes and decodes the values of a bucket or map with its codec, and enforces the size limit.
+ */
 import { copyBytes, isBytes } from '../../core/base/bytes.ts';
 import { invalidOption, show } from '../../core/base/check.ts';
 import { type Codec, isExclusive } from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
 
-/** A codec of this package. Others may take something else as their second argument. */
+/**
+ * The signature of a built-in codec's `encode`. Custom codecs do not get the size limit, because
+ * their second parameter may mean something else.
+ */
 type SizedEncode<T> = (value: T, bytesMax: number) => Uint8Array;
 
 export class ValueFormat<T> {
@@ -13,11 +18,11 @@ export class ValueFormat<T> {
   private readonly kind: 'bucket' | 'map';
   private readonly name: string;
   private readonly valueBytesMax: number;
-  /** Nobody else has the bytes that the codec returns. */
+  /** True if the codec returns bytes that nothing else references, so they need not be copied. */
   private readonly isExclusive: boolean;
 
   /**
-   * @param kind With `name`, whose values these are, for errors.
+   * @param kind Identifies the bucket or map in error messages, together with `name`.
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
   constructor(kind: 'bucket' | 'map', name: string, codec: Codec<T>, valueBytesMax: number) {
@@ -32,10 +37,10 @@ export class ValueFormat<T> {
   }
 
   /**
-   * Turns a value into bytes that nobody changes afterwards, so that a write may wait or be sent
-   * again.
+   * Encodes a value into bytes that the application cannot modify, so the write can safely be
+   * queued or resent.
    *
-   * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_TOO_LARGE, and what the codec throws
+   * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_TOO_LARGE, and any error of the codec
    */
   encode(value: T): Uint8Array {
     const { codec, valueBytesMax } = this;
@@ -45,7 +50,7 @@ export class ValueFormat<T> {
         ? (codec.encode as SizedEncode<T>)(value, valueBytesMax)
         : codec.encode(value);
     } catch (cause) {
-      // The codec may be the application's own, and values may have getters: anything can be thrown.
+      // A custom codec or a getter in the value can throw anything.
       if (isRingletError(cause)) throw withCaller(cause);
       const problem = `The codec ${show(codec.name)} threw an error while encoding the value`;
       throw new RingletError('RINGLET_VALUE_TYPE', problem, {
@@ -69,7 +74,9 @@ export class ValueFormat<T> {
   }
 
   /**
-   * @param key The value's key, for the error.
+   * Decodes a stored value.
+   *
+   * @param key The value's key, for the error message.
    * @throws {RingletError} RINGLET_VALUE_UNREADABLE
    */
   decode(value: Uint8Array, key: ItemKey): T {
