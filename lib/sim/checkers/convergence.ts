@@ -105,9 +105,9 @@ export class Convergence {
     const records = world.recordsOf(partition, key);
     // A corrupt record has no readable replication factor, so a node keeps it if the node would be
     // a replica node under any factor in use.
-    const keepers = world.preferenceLists.of(partition, this.factorMax);
+    const possibleOwners = world.preferenceLists.of(partition, this.factorMax);
     const isStray = records.some(({ node, record }) => {
-      return record !== null && !(record === CORRUPT ? keepers : owners).includes(node);
+      return record !== null && !(record === CORRUPT ? possibleOwners : owners).includes(node);
     });
     if (isStray) return false;
     const replicas = records.filter(({ node }) => owners.includes(node));

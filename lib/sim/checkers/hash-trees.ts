@@ -28,7 +28,7 @@ export function checkHashTrees({ world, report }: CheckedRun): void {
 
 function differentTrees(world: World, node: ActorAddress): string[] {
   const { trees } = world.node(node);
-  const { damaged: corrupt, byPartition } = treesOfRecords(world, node);
+  const { corrupt, byPartition } = treesOfRecords(world, node);
   const different: string[] = [];
   for (const partition of new Set([...trees.heldPartitions(), ...byPartition.keys()])) {
     // A tree keeps the old hash of a corrupt record until the node detects the corruption.
@@ -64,5 +64,5 @@ function treesOfRecords(world: World, node: ActorAddress) {
     byFactor.set(replicationFactor, tree);
     byPartition.set(partition, byFactor);
   }
-  return { damaged: corrupt, byPartition };
+  return { corrupt, byPartition };
 }

@@ -72,8 +72,8 @@ export function missingEntry(
     if (value === null) return null;
     for (const index of whole) {
       const entries = sessionIndexer(value, [index]) as [[string]];
-      const [place] = entryPlaces(ring, location.recordKey, [index], entries).values();
-      const found = yield* sequencer.read(place!, timed);
+      const [entryLocation] = entryPlaces(ring, location.recordKey, [index], entries).values();
+      const found = yield* sequencer.read(entryLocation!, timed);
       if (found.value !== null) continue;
       return `the index ${index.name} has no entry for ${describeKey(location.recordKey)}`;
     }

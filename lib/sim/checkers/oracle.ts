@@ -94,7 +94,7 @@ type Where = string | (() => string);
 export class Oracle {
   private readonly options: OracleOptions;
   private readonly histories = new Map<string, KeyHistory>();
-  private readonly story = new Timeline();
+  private readonly timeline = new Timeline();
   private eventCount = 0;
   private nowMs = 0;
   private waiver: string | null = null;
@@ -140,7 +140,7 @@ export class Oracle {
     const history = this.historyOf(key);
     for (const write of seen) assert(write.history === history, 'a context of another key');
     const write = new Write(this.eventCount++, history, value, seen, session, timeMs);
-    this.story.record(write);
+    this.timeline.record(write);
     this.options.onWrite?.(write);
     return write;
   }
@@ -246,7 +246,7 @@ export class Oracle {
     read.outcome = outcome;
     read.endedAt = this.eventCount++;
     read.endedMs = timeMs;
-    this.story.record(read);
+    this.timeline.record(read);
   }
 
   private checkRegularity(read: Read, missed: readonly Write[]): void {
@@ -422,7 +422,7 @@ export class Oracle {
     if (history.waiver !== null) return;
     history.waiver = reason;
     const text = `durability is no longer checked for this key, because ${reason}`;
-    this.story.record({ id: this.eventCount++, history, timeMs: this.nowMs, text });
+    this.timeline.record({ id: this.eventCount++, history, timeMs: this.nowMs, text });
   }
 
   /**
@@ -466,7 +466,7 @@ export class Oracle {
     message: string,
     writes: readonly Write[],
   ): void {
-    const story = this.story.format(history, writes);
+    const story = this.timeline.format(history, writes);
     this.options.report({ checker, key: history.key, message, story });
   }
 }

@@ -86,7 +86,7 @@ interface FaultModelOptions {
    * Returns false while the node's disk may hold the sole replica of an acknowledged write.
    * @default always true
    */
-  readonly isCovered?: (node: ActorAddress) => boolean;
+  readonly isDiskRedundant?: (node: ActorAddress) => boolean;
   /** True if every key has a replica node on every disk. @default false */
   readonly isOnAllDisks?: boolean;
 }
@@ -123,15 +123,15 @@ export class FaultModel {
   /** Returns true if a fault may destroy data on this node's disk now. */
   mayDegrade(node: ActorAddress): boolean {
     if (!this.options.isWithinModel) return true;
-    if (!this.isCovered(node)) return false;
+    if (!this.isDiskRedundant(node)) return false;
     for (const state of this.partitions.values()) {
       if (isHolder(state, node) && !hasRoom(state, node)) return false;
     }
     return true;
   }
 
-  private isCovered(node: ActorAddress): boolean {
-    return !this.hasLostDisk && (this.options.isCovered?.(node) ?? true);
+  private isDiskRedundant(node: ActorAddress): boolean {
+    return !this.hasLostDisk && (this.options.isDiskRedundant?.(node) ?? true);
   }
 
   /**
@@ -171,7 +171,7 @@ export class FaultModel {
     state.degraded.add(node);
     if (
       state.isModelExceeded ||
-      (state.degraded.size < state.syncedCountMin && this.isCovered(node))
+      (state.degraded.size < state.syncedCountMin && this.isDiskRedundant(node))
     )
       return;
     state.isModelExceeded = true;

@@ -41,8 +41,8 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   log(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
-  const isExcused = cover.excludableDisk === lost;
-  sometimes('disks: one of two is gone for good', isExcused);
+  const isExcluded = cover.excludableDisk === lost;
+  sometimes('disks: one of two is gone for good', isExcluded);
   for (const located of keys) {
     const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;
     if (!isOver() && (isGuaranteed || isServable(world, located, left)))

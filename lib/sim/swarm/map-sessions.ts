@@ -381,11 +381,11 @@ export class MapSessions {
     const { random } = this.options;
     // An operation only reads, aborts in its callback, or writes some or all of the items that it
     // read.
-    const drawn = random.pick(['read', 'refuse', 'some', 'all', 'all', 'all'] as const);
+    const drawn = random.pick(['read', 'abort', 'some', 'all', 'all', 'all'] as const);
     const kind = isReading ? 'read' : drawn;
     const decide = (items: readonly Item[]): (NewValue | null)[] => {
       operation.found = items.map(foundValueOf);
-      if (kind === 'refuse') throw ABORTED_UPDATE;
+      if (kind === 'abort') throw ABORTED_UPDATE;
       const isKept = (index: number) => kind === 'read' || (kind === 'some' && index > 0);
       operation.writes = operation.keys.filter((_, index) => !isKept(index));
       operation.deletes = operation.writes.filter(() => random.chance(0.1));

@@ -380,10 +380,16 @@ class Run {
     };
     const { plan } = this;
     if (!hasDisks(plan)) return new FaultModel({ isWithinModel, partitions, onModelExceeded });
-    const isCovered = (node: ActorAddress) =>
+    const isDiskRedundant = (node: ActorAddress) =>
       world.diskWatch!.cover.canLose(plannedDiskOf(plan, node)!);
     const isOnAllDisks = keys.every(({ bucket }) => bucket.replication.n >= plan.disks!);
-    return new FaultModel({ isWithinModel, partitions, onModelExceeded, isCovered, isOnAllDisks });
+    return new FaultModel({
+      isWithinModel,
+      partitions,
+      onModelExceeded,
+      isDiskRedundant,
+      isOnAllDisks,
+    });
   }
 
   /**

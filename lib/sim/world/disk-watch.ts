@@ -24,12 +24,12 @@ interface DiskWatchOptions {
   readonly schedule: (timeMs: number, action: () => void) => void;
 }
 
-const LOOK_MS = 1000;
+const CHECK_MS = 1000;
 /**
  * The delay between the decision to exclude nodes from quorums and the exclusion. It simulates the
  * fsync of that decision.
  */
-const EXCUSE_MS = 2;
+const EXCLUDE_MS = 2;
 
 /**
  * Tracks which simulated disks can fail without data loss. When such a disk fails, it excuses the
@@ -51,7 +51,7 @@ export class DiskWatch {
   start(): void {
     const { clock, schedule } = this.options;
     this.look();
-    schedule(clock.nowMs + LOOK_MS, () => this.start());
+    schedule(clock.nowMs + CHECK_MS, () => this.start());
   }
 
   /** Returns the disk of a member of the current ring, or `null` for any other node. */
@@ -81,10 +81,10 @@ export class DiskWatch {
       this.excused.delete(node);
       onStatus(node, 'down');
     }
-    if (excludableDisk !== null) schedule(clock.nowMs + EXCUSE_MS, () => this.excuse());
+    if (excludableDisk !== null) schedule(clock.nowMs + EXCLUDE_MS, () => this.exclude());
   }
 
-  private excuse(): void {
+  private exclude(): void {
     const { statsOf, stop, onStatus } = this.options;
     for (const { address, disk } of this.nodes) {
       if (disk !== this.cover.excludableDisk || this.excused.has(address)) continue;
