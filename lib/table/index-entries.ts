@@ -115,7 +115,7 @@ export class IndexEntries {
       const found = await records.getMany(locations, () => call);
       const all = locations.map((location, at) => ({ location, before: found[at]! }));
       await Promise.all(added.map(({ record }, at) => this.put(all[at]!, record.expiresMs, call)));
-      const left = all.slice(added.length).filter(({ before }) => before.ticket !== 0);
+      const left = all.slice(added.length).filter(({ before }) => before.etag !== 0);
       return () => Promise.allSettled(left.map((entry) => records.delete(entry, call)));
     } catch (error) {
       throw asDefinite(error);
@@ -127,7 +127,7 @@ export class IndexEntries {
     const { records } = this;
     for (let found: TableRecord | null = before; found !== null; ) {
       const record = {
-        ticket: records.newEtag(),
+        etag: records.newEtag(),
         value: NO_BYTES,
         expiresMs: Math.max(endMs, found.expiresMs),
         writers: NO_BYTES,
@@ -175,8 +175,8 @@ export class IndexEntries {
     call: Call,
   ): Promise<void> {
     const before = await this.records.get(entry, call);
-    const { ticket, writtenMs = 0 } = before;
-    if (ticket === 0 || hostTime.wallMs < writtenMs + REQUEST_MS_MAX) return;
+    const { etag, writtenMs = 0 } = before;
+    if (etag === 0 || hostTime.wallMs < writtenMs + REQUEST_MS_MAX) return;
     // Entries from transactions of earlier releases have no write time, so they may be new.
     const [item] = await this.records.getIsolated([location], call);
     const places = await this.placesOf(location, item!.value, indexes, indexer);

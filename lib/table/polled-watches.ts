@@ -17,7 +17,7 @@ import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import type { RecordKey } from '../core/base/address.ts';
 import { isTransient } from '../core/base/transient.ts';
-import { NO_RECORD } from './table-format.ts';
+import { NO_RECORD, recordAsItem } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import type { RecordWrite } from './table-records.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
@@ -67,8 +67,9 @@ export class PolledWatches {
       if (recordKey < from || recordKey >= to) continue;
       if (isInitial) {
         watch.written.add(recordKey);
-        report(watch, recordKey, record);
-      } else watch.queue.add({ recordKey, item: record, before: before.value, isInitial });
+        report(watch, recordKey, recordAsItem(record));
+      } else
+        watch.queue.add({ recordKey, item: recordAsItem(record), before: before.value, isInitial });
     }
   }
 
@@ -97,16 +98,20 @@ export class PolledWatches {
     const { request, known, written } = watch;
     const { from, to, partition: home } = request;
     const range = { from, to, ...(home !== null && { home, isHomeOnly: true }) };
-    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isConsistent: true } as const;
+    const all = {
+      order: 'ascending',
+      limit: Number.POSITIVE_INFINITY,
+      isConsistent: true,
+    } as const;
     const missing = new Set(known.keys());
     written.clear();
     const listing = this.options.lists.list({ ...range, ...all, keysOnly: false }, settings);
     for await (const { key, record } of listing) {
       if (record.expiresMs <= hostTime.wallMs) continue;
       missing.delete(key);
-      if (!written.has(key)) report(watch, key, record, isFirst);
+      if (!written.has(key)) report(watch, key, recordAsItem(record), isFirst);
     }
-    for (const key of missing) if (!written.has(key)) report(watch, key, NO_RECORD);
+    for (const key of missing) if (!written.has(key)) report(watch, key, recordAsItem(NO_RECORD));
   }
 }
 

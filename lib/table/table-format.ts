@@ -20,7 +20,7 @@
  * A change of any of this, or of the hash that gives partitions, raises {@link FORMAT_VERSION}.
  */
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
-import type { ItemWrite } from '../api/map/item.ts';
+import type { Item, ItemValue } from '../api/map/item.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import {
   INDEXED_PREFIX,
@@ -41,7 +41,9 @@ export const FORMAT_VERSION = 2;
 export type Attributes = Record<string, AttributeValue>;
 
 /** A record as the table has it, ended or not. */
-export interface TableRecord extends ItemWrite {
+export interface TableRecord extends ItemValue {
+  /** A random number that identifies the last write, or 0 if there is no record. */
+  readonly etag: number;
   readonly writers: Uint8Array;
   readonly replacesExpired?: boolean;
   readonly writtenMs?: number | undefined;
@@ -60,11 +62,21 @@ export function archivedAt({ partition, recordKey }: ItemLocation): TableLocatio
 }
 
 export const NO_RECORD: TableRecord = Object.freeze({
-  ticket: 0,
+  etag: 0,
   value: null,
   expiresMs: 0,
   writers: NO_BYTES,
 });
+
+/** Returns a record as an item, whose version is the etag. */
+export function recordAsItem({ etag, value, expiresMs }: TableRecord): Item {
+  return { ticket: etag, value, expiresMs };
+}
+
+/** Returns a record as an item as of the given time, with a `null` value if it has expired by then. */
+export function recordAt({ etag, value, expiresMs }: TableRecord, wallMs: number): Item {
+  return { ticket: etag, value: expiresMs > wallMs ? value : null, expiresMs };
+}
 
 export const TIME_TO_LIVE = 'e';
 
@@ -156,10 +168,10 @@ export function itemLocationOf({ p, s }: Attributes): ItemLocation | null {
 
 export function attributesOf(
   location: ItemLocation,
-  { ticket, value, expiresMs, writers, replacesExpired, writtenMs, isGuarded }: TableRecord,
+  { etag, value, expiresMs, writers, replacesExpired, writtenMs, isGuarded }: TableRecord,
   wallMs: number,
 ): Attributes {
-  const attributes: Attributes = { ...keyOf(location), t: numberOf(ticket) };
+  const attributes: Attributes = { ...keyOf(location), t: numberOf(etag) };
   if (value !== null && value.length > 0) attributes.v = { B: value };
   if (value === null || expiresMs !== NO_EXPIRY) {
     const forgottenMs = Math.max(wallMs, value === null ? 0 : expiresMs) + REQUEST_MS_MAX;
@@ -188,7 +200,7 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
   }
   const expiresMs = x === undefined ? NO_EXPIRY : Number(x.N);
   return {
-    ticket: Number(t!.N),
+    etag: Number(t!.N),
     value: expiresMs === 0 ? null : (v?.B ?? NO_BYTES),
     expiresMs,
     writers: w?.B ?? NO_BYTES,
@@ -200,9 +212,9 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
 }
 
 /** The condition that a record is still as it was found. */
-export function conditionOf({ ticket }: TableRecord) {
-  if (ticket === 0) return { ConditionExpression: 'attribute_not_exists(p)' };
-  return { ConditionExpression: 't = :t', ExpressionAttributeValues: { ':t': numberOf(ticket) } };
+export function conditionOf({ etag }: TableRecord) {
+  if (etag === 0) return { ConditionExpression: 'attribute_not_exists(p)' };
+  return { ConditionExpression: 't = :t', ExpressionAttributeValues: { ':t': numberOf(etag) } };
 }
 
 function numberOf(value: number): AttributeValue {

@@ -10,7 +10,7 @@
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { Indexer } from '../api/map/index/item-indexes.ts';
-import { type Item, itemAt } from '../api/map/item.ts';
+import type { Item } from '../api/map/item.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type ItemWriter, type PlannedWrite, writeMany } from '../api/map/many-writes.ts';
 import type { Decide, Decision, NewValue } from '../api/map/sequencer.ts';
@@ -21,7 +21,7 @@ import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { indefinite, isRingletError, RingletError } from '../core/errors.ts';
 import { type IndexEntries, NO_ENTRIES } from './index-entries.ts';
 import type { CachedMap, MapCatalog } from './map-catalog.ts';
-import { checkFits, NO_RECORD, type TableRecord } from './table-format.ts';
+import { checkFits, NO_RECORD, recordAt, type TableRecord } from './table-format.ts';
 import {
   type FoundRecord,
   isWithinLimits,
@@ -89,8 +89,8 @@ export class TableItems {
     settings: RequestSettings,
   ): Promise<number> {
     const bytes = next.value?.length;
-    const [ticket] = await this.change(operation, [location], () => [next], settings, { bytes });
-    return ticket!;
+    const [etag] = await this.change(operation, [location], () => [next], settings, { bytes });
+    return etag!;
   }
 
   /** As long as items turn out to be new, the next ones are written without a read. */
@@ -154,8 +154,8 @@ export class TableItems {
   private async retryOnConflict(change: Change): Promise<readonly number[]> {
     const { call } = change;
     for (let count = 0; ; count++) {
-      const tickets = await this.attempt(change);
-      if (tickets !== null) return tickets;
+      const etags = await this.attempt(change);
+      if (etags !== null) return etags;
       // The first attempts may only have found out how things are.
       if (count >= 2) {
         change.guess = undefined;
@@ -179,11 +179,9 @@ export class TableItems {
     const isConfirmed = async () => {
       if (locations.length === 1 && call.operation === 'transaction') {
         // A plain get can miss a transaction whose other writes the caller has already seen.
-        return (await records.getIsolated(locations, call))[0]!.ticket === found[0]!.ticket;
+        return (await records.getIsolated(locations, call))[0]!.etag === found[0]!.etag;
       }
-      return (
-        guess === undefined || (await records.get(locations[0]!, call)).ticket === guess.ticket
-      );
+      return guess === undefined || (await records.get(locations[0]!, call)).etag === guess.etag;
     };
     let decision: Decision;
     try {
@@ -192,34 +190,34 @@ export class TableItems {
       if (await isConfirmed()) throw error;
       return null;
     }
-    const ticket = records.newEtag();
-    const tickets = found.map((record, at) => (decision[at] === null ? record.ticket : ticket));
+    const etag = records.newEtag();
+    const etags = found.map((record, at) => (decision[at] === null ? record.etag : etag));
     const writes: IndexedWrite[] = [];
     const checks: FoundRecord[] = [];
     for (const [at, next] of decision.entries()) {
       const item = { location: locations[at]!, before: found[at]! };
       if (next === null) checks.push(item);
-      else writes.push(this.writeOf(item, next, ticket, wallMs));
+      else writes.push(this.writeOf(item, next, etag, wallMs));
     }
     try {
-      if (writes.length > 0) return (await this.store(change, writes, checks)) ? tickets : null;
+      if (writes.length > 0) return (await this.store(change, writes, checks)) ? etags : null;
     } catch (error) {
       // An index may refuse a value that was made from a wrong guess.
       const isOfValue =
         isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
       if (!isOfValue || (await isConfirmed())) throw error;
     }
-    return writes.length === 0 && (await isConfirmed()) ? tickets : null;
+    return writes.length === 0 && (await isConfirmed()) ? etags : null;
   }
 
-  private writeOf(item: FoundRecord, next: NewValue, ticket: number, wallMs: number): IndexedWrite {
+  private writeOf(item: FoundRecord, next: NewValue, etag: number, wallMs: number): IndexedWrite {
     const { before } = item;
     const endMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
     const isGone = next.value === null || endMs <= wallMs;
     const value = isGone ? { value: null, expiresMs: 0 } : { value: next.value, expiresMs: endMs };
     const replacesExpired = before.value !== null && before.expiresMs <= wallMs;
     const record = {
-      ...this.options.records.next(before, value, ticket),
+      ...this.options.records.next(before, value, etag),
       followsEnd: replacesExpired,
     };
     return { ...item, record, indexer: next.indexer };
@@ -339,6 +337,6 @@ export class TableItems {
 
 /** The application may change the bytes that it gets, and the entries of the old value are found by them later. */
 function itemOf(record: TableRecord, wallMs: number): Item {
-  const item = itemAt(record, wallMs);
+  const item = recordAt(record, wallMs);
   return { ...item, value: item.value && Uint8Array.from(item.value) };
 }

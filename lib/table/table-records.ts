@@ -155,16 +155,16 @@ export class TableRecords {
         await this.getIsolated(locations, call),
         call,
       );
-      if (again.tickets === found.tickets) return again.items;
+      if (again.etags === found.etags) return again.items;
       found = again;
     }
   }
 
   /** An absent item may have been created and deleted since the last read. Its archived tombstone shows that. */
   private async withHistory(locations: readonly ItemLocation[], items: TableRecord[], call: Call) {
-    const absent = locations.filter((_, at) => this.hasTransactions && items[at]!.ticket === 0);
+    const absent = locations.filter((_, at) => this.hasTransactions && items[at]!.etag === 0);
     const archived = await this.getMany(absent.map(archivedAt), () => call);
-    return { items, tickets: [...items, ...archived].map(({ ticket }) => ticket).join() };
+    return { items, etags: [...items, ...archived].map(({ etag }) => etag).join() };
   }
 
   /**
@@ -215,9 +215,9 @@ export class TableRecords {
   }
 
   /** The record that follows another. */
-  next(before: TableRecord, { value, expiresMs }: ItemValue, ticket = this.newEtag()): TableRecord {
-    const writers = withWrite(before.writers, this.writer, ticket);
-    return { ticket, value, expiresMs, writers, isGuarded: before.isGuarded };
+  next(before: TableRecord, { value, expiresMs }: ItemValue, etag = this.newEtag()): TableRecord {
+    const writers = withWrite(before.writers, this.writer, etag);
+    return { etag, value, expiresMs, writers, isGuarded: before.isGuarded };
   }
 
   /**
@@ -254,14 +254,14 @@ export class TableRecords {
     let latest: TableRecord;
     try {
       present = returned === undefined ? await this.get(location, call) : recordOf(returned);
-      const mayBeArchived = present.ticket === 0 && record.isGuarded === true;
+      const mayBeArchived = present.etag === 0 && record.isGuarded === true;
       latest = mayBeArchived ? await this.get(archivedAt(location), call) : present;
     } catch (error) {
       throw doubt.mayHaveApplied ? indefinite(error) : error;
     }
     // Even without a doubt: something on the way may have sent it twice.
     const isWritten =
-      latest.ticket === record.ticket ||
+      latest.etag === record.etag ||
       (record.writers.length > 0 && wasApplied(record.writers, latest.writers));
     if (isWritten === null && doubt.mayHaveApplied) {
       throw tableError(call.operation, this.requests.table, null, false);
@@ -356,11 +356,11 @@ const WRITE_BYTES = 12;
 const COUNT_MAX = 32;
 
 /** The writes of a record after one more. */
-function withWrite(writes: Uint8Array, writer: number, ticket: number): Uint8Array {
+function withWrite(writes: Uint8Array, writer: number, etag: number): Uint8Array {
   const next = new Uint8Array(Math.min(writes.length + WRITE_BYTES, COUNT_MAX * WRITE_BYTES));
   const view = new DataView(next.buffer);
   view.setUint32(0, writer);
-  view.setFloat64(4, ticket);
+  view.setFloat64(4, etag);
   const old = new DataView(writes.buffer, writes.byteOffset, writes.length);
   let end = WRITE_BYTES;
   for (let at = 0; at < writes.length && end < next.length; at += WRITE_BYTES) {

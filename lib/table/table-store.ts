@@ -6,7 +6,6 @@ import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
-import { itemAt } from '../api/map/item.ts';
 import type { ItemAccess } from '../api/map/item-access.ts';
 import type { ItemReader, ItemReads, ItemScan } from '../api/map/item-reads.ts';
 import { MapAccess, type MapStore } from '../api/map/map-access.ts';
@@ -36,7 +35,7 @@ import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
 import { PolledWatches } from './polled-watches.ts';
 import type { StreamAccess } from './stream-reader.ts';
-import { createTableRing, keyOf, VALUE_BYTES_MAX } from './table-format.ts';
+import { createTableRing, keyOf, recordAt, VALUE_BYTES_MAX } from './table-format.ts';
 import { openTableIndexes } from './table-indexes.ts';
 import { TableItems } from './table-items.ts';
 import { TableLists } from './table-lists.ts';
@@ -400,7 +399,7 @@ function openTableReads(
       await watches.awaitStart(scan.from, scan.to, callOf('scan', settings));
       let count = 0;
       for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
-        const item = itemAt(found.record, hostTime.wallMs);
+        const item = recordAt(found.record, hostTime.wallMs);
         if (item.value === null) continue;
         yield { key: found.key, partition: found.partition, item, isKnownToExist: true };
         if (++count === scan.limit) return;
@@ -412,7 +411,7 @@ function openTableReads(
       async read(location) {
         const call = nextCall();
         await watches.awaitStart(location.recordKey, keyAfter(location.recordKey), call);
-        return itemAt(await records.get(location, call, isConsistent), hostTime.wallMs);
+        return recordAt(await records.get(location, call, isConsistent), hostTime.wallMs);
       },
       async readMany(locations, name) {
         if (locations.length === 0) return [];
@@ -420,7 +419,7 @@ function openTableReads(
         const keys: RecordKey[] = locations.map(({ recordKey }) => recordKey).sort();
         await watches.awaitStart(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
         const found = await records.getMany(locations, nextCall, isConsistent);
-        return found.map((record) => itemAt(record, hostTime.wallMs));
+        return found.map((record) => recordAt(record, hostTime.wallMs));
       },
       mayBeStale: !isConsistent,
     };

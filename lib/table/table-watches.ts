@@ -8,7 +8,7 @@
 
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
-import type { Item } from '../api/map/item.ts';
+import type { Item, ItemValue } from '../api/map/item.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
@@ -20,7 +20,7 @@ import { problemOf, RingletError } from '../core/errors.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { type StreamAccess, type StreamedWrite, StreamReader } from './stream-reader.ts';
 import { rewatchAdvice } from './table-errors.ts';
-import type { TableRecord } from './table-format.ts';
+import { recordAsItem, type TableRecord } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
 import { type Call, callOf, type TableRequests } from './table-requests.ts';
 
@@ -228,7 +228,11 @@ export class TableWatches {
     if (queue.hasEnded) return;
     const { from, to, partition: home } = request;
     const range = { from, to, ...(home !== null && { home, isHomeOnly: true }) };
-    const all = { order: 'ascending', limit: Number.POSITIVE_INFINITY, isConsistent: true } as const;
+    const all = {
+      order: 'ascending',
+      limit: Number.POSITIVE_INFINITY,
+      isConsistent: true,
+    } as const;
     for await (const found of this.options.lists.list({ ...range, ...all, keysOnly }, settings)) {
       if (queue.hasEnded) return;
       const { key: recordKey, partition, record } = found;
@@ -244,7 +248,11 @@ export class TableWatches {
    * @param isRead The item was read beside the stream, and may be older than what that has told. Then its end may only
    * bring the next look closer.
    */
-  private trackExpiry(location: ItemLocation, { value, expiresMs }: Item, isRead = false): void {
+  private trackExpiry(
+    location: ItemLocation,
+    { value, expiresMs }: ItemValue,
+    isRead = false,
+  ): void {
     const endMs = value === null ? NO_EXPIRY : expiresMs;
     if (isRead) this.expiries.scheduleIfEarlier(location, endMs);
     else this.expiries.schedule(location, endMs);
@@ -313,9 +321,9 @@ class TableWatch {
 
   /** Takes a record that a list has found, also that of a deleted item. */
   list(recordKey: RecordKey, record: TableRecord): void {
-    this.listed!.set(recordKey, record.ticket);
+    this.listed!.set(recordKey, record.etag);
     if (record.expiresMs <= this.sinceMs) return;
-    this.queue.add({ recordKey, item: record, before: null, isInitial: true });
+    this.queue.add({ recordKey, item: recordAsItem(record), before: null, isInitial: true });
   }
 
   endList(): void {
@@ -336,8 +344,8 @@ class TableWatch {
       this.hold(write);
       return;
     }
-    const ticket = this.listed === null ? REACHED : (this.listed.get(recordKey) ?? 0);
-    if (ticket !== REACHED && ticket !== write.before.ticket) return;
+    const etag = this.listed === null ? REACHED : (this.listed.get(recordKey) ?? 0);
+    if (etag !== REACHED && etag !== write.before.etag) return;
     this.listed?.set(recordKey, REACHED);
     this.notify(write);
   }
@@ -354,14 +362,14 @@ class TableWatch {
   }
 
   private notify({ location: { recordKey }, before: old, record }: StreamedWrite): void {
-    const isForgotten = record.ticket === 0 && old.expiresMs <= hostTime.wallMs;
+    const isForgotten = record.etag === 0 && old.expiresMs <= hostTime.wallMs;
     const hadExpired = old.value !== null && (record.replacesExpired === true || isForgotten);
     if (hadExpired && old.expiresMs > this.sinceMs) {
-      const item = { ...old, value: null };
+      const item = { ...recordAsItem(old), value: null };
       this.queue.add({ recordKey, item, before: old.value, isInitial: false });
     }
     const before = hadExpired ? null : old.value;
     if (before === null && record.value === null) return;
-    this.queue.add({ recordKey, item: record, before, isInitial: false });
+    this.queue.add({ recordKey, item: recordAsItem(record), before, isInitial: false });
   }
 }

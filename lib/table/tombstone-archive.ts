@@ -64,10 +64,10 @@ export class TombstoneArchive {
     const { records } = this;
     if (!records.hasTransactions) return { writes, checks };
     const absent: FoundRecord[] = writes.filter(
-      ({ before }, at) => before.ticket === 0 && maps[at]?.archivesFromMs !== undefined,
+      ({ before }, at) => before.etag === 0 && maps[at]?.archivesFromMs !== undefined,
     );
     for (const check of checks) {
-      if (check.before.ticket !== 0) continue;
+      if (check.before.etag !== 0) continue;
       const map = await this.mapOf(check.location, call);
       // A map that has no record yet can become a queue without any delay.
       if (map === NO_MAP || map.archivesFromMs !== undefined) absent.push(check);
@@ -91,7 +91,7 @@ export class TombstoneArchive {
       if (archived === undefined) return write;
       return {
         ...write,
-        record: { ...records.next(archived, record, record.ticket), isGuarded: true },
+        record: { ...records.next(archived, record, record.etag), isGuarded: true },
       };
     });
     return { writes: guarded, checks: [...checks, ...guards.values()] };
@@ -119,12 +119,12 @@ export class TombstoneArchive {
   /** Archives a tombstone or an expired item, unless the item has been written since. */
   async move(location: ItemLocation, ended: TableRecord, call: Call): Promise<void> {
     const { records } = this;
-    const record = { ...DELETED, ticket: ended.ticket, writers: ended.writers };
+    const record = { ...DELETED, etag: ended.etag, writers: ended.writers };
     const write = { location: archivedAt(location), record };
     let archived = await records.put({ ...write, before: NO_RECORD }, call);
     while (archived !== null) {
       // The archived tombstone is the older one only if this one is still in place.
-      if ((await records.get(location, call)).ticket !== ended.ticket) return;
+      if ((await records.get(location, call)).etag !== ended.etag) return;
       archived = await records.put({ ...write, before: archived }, call);
     }
     await records.delete({ location, before: ended }, call);

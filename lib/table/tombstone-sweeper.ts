@@ -81,6 +81,6 @@ export class TombstoneSweeper {
     if (!mayArchive(await archive.mapOf(location, call))) return;
     // A scan of keys does not return the list of writers.
     const record = await records.get(location, call);
-    if (record.ticket === listed.ticket) await archive.move(location, record, call);
+    if (record.etag === listed.etag) await archive.move(location, record, call);
   }
 }

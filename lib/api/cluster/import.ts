@@ -245,7 +245,7 @@ class Importer {
     const wanted = { value, ttlMs: NO_EXPIRY, expiresMs };
     let isNew = true;
     const decide = ([item]: readonly Item[]) => {
-      isNew = !hasSameValue(item!, itemAt({ value, expiresMs, ticket: 0 }, time.wallMs));
+      isNew = !hasSameValue(item!, itemAt({ value, expiresMs, sequenceNumber: 0 }, time.wallMs));
       return [isNew ? wanted : null];
     };
     try {

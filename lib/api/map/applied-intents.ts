@@ -32,7 +32,7 @@ import type { LocatedWrite } from './transaction.ts';
 interface AppliedIntentsOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly tickets: Pick<SequenceNumbers, 'take'>;
+  readonly sequenceNumbers: Pick<SequenceNumbers, 'take'>;
   readonly records: Pick<IntentRecords, 'release'>;
   /** The settings of background requests. */
   readonly settings: () => TimedSettings;
@@ -79,7 +79,7 @@ export class AppliedIntents {
 
   /** Call this when all writes of a transaction are stored. */
   add({ location, context }: FreeRecord, writes: readonly LocatedWrite[]): void {
-    const { time, tickets } = this.options;
+    const { time, sequenceNumbers } = this.options;
     const replaced = this.byRecord.get(location.recordKey);
     if (replaced !== undefined) this.forget(replaced);
     const keys: RecordKey[] = [];
@@ -87,7 +87,7 @@ export class AppliedIntents {
       location,
       context,
       keys,
-      removalSequenceNumber: tickets.take(0),
+      removalSequenceNumber: sequenceNumbers.take(0),
       isInDoubt: false,
     };
     this.byRecord.set(location.recordKey, intent);

@@ -254,8 +254,8 @@ export class ClusterMap<T> {
       checkVersion(ifVersion, item!);
       return [next];
     };
-    const [ticket] = await items.change('set', [location], decide, settings);
-    return versionOf(ticket!);
+    const [version] = await items.change('set', [location], decide, settings);
+    return versionOf(version!);
   }
 
   /**
@@ -732,8 +732,8 @@ function isQuery(options: ItemListOptions | IndexQuery): options is IndexQuery {
 }
 
 /** A version is the ticket of a write, in letters and digits. */
-function versionOf(ticket: number): string {
-  return ticket.toString(36);
+function versionOf(version: number): string {
+  return version.toString(36);
 }
 
 function checkVersion(version: string, { value, ticket }: Item): void {

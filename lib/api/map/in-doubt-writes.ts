@@ -97,7 +97,7 @@ export class InDoubtWrites {
         countsExcused: true,
       });
       // If no owner has a record of the item, none can turn up later.
-      return found.ticket === 0 ? { ...found, isOnMajority: true } : found;
+      return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;
     } catch (error) {
       if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       if (time.nowMs >= endMs) this.unresponsiveUntilMs = time.nowMs + UNRESPONSIVE_MS;
@@ -111,13 +111,13 @@ export class InDoubtWrites {
     const fromAll = yield* this.readAllReplicas(location, settings);
     const found = fromAll ?? (yield* requests.read(location, settings));
     // Nothing that an owner may still bring is newer than a write of this process.
-    const isNewest = fromAll !== null || found.ticket > this.earlierMax;
+    const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
     const { value, context } = found;
-    const ticket = nextSequenceNumber(found.ticket, settings);
+    const sequenceNumber = nextSequenceNumber(found.sequenceNumber, settings);
     const expiresMs = value === null ? Math.ceil(time.wallMs) : found.expiresMs;
-    return yield* requests.store(location, { value, expiresMs, ticket }, context, settings);
+    return yield* requests.store(location, { value, expiresMs, sequenceNumber }, context, settings);
   }
 
   private *compareAll(): Steps<void> {

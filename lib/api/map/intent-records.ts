@@ -98,9 +98,9 @@ export class IntentRecords {
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
     const found = yield* this.requests.read(location, settings);
-    const { value, ticket, context, isOnMajority: isStored } = found;
+    const { value, sequenceNumber, context, isOnMajority: isStored } = found;
     if (value === null) return null;
-    return { location, isStored, ticket, context, writes: decodeWrites(copyBytes(value)) };
+    return { location, isStored, sequenceNumber, context, writes: decodeWrites(copyBytes(value)) };
   }
 
   private locationOf(recordKey: RecordKey): ItemLocation {

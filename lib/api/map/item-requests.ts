@@ -85,7 +85,7 @@ export class ItemRequests {
 
   /** Makes sure that every later read finds what was found, or something newer. */
   *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
-    const isNothing = found.ticket === 0;
+    const isNothing = found.sequenceNumber === 0;
     if (!found.isOnMajority && !isNothing) {
       yield* this.store(location, found, found.context, settings);
     }
@@ -94,7 +94,8 @@ export class ItemRequests {
   /** Makes sure that a write is stored, unless there is a newer one. */
   *ensureStored(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<void> {
     const found = yield* this.read(location, settings);
-    if (found.ticket >= write.ticket) yield* this.writeBack(location, found, settings);
+    if (found.sequenceNumber >= write.sequenceNumber)
+      yield* this.writeBack(location, found, settings);
     else yield* this.store(location, write, found.context, settings);
   }
 
@@ -159,7 +160,7 @@ export class ItemRequests {
       yield* sleep(this.time, delayMs);
       try {
         const found = yield* this.read(location, settings);
-        if (found.ticket >= newest.ticket) {
+        if (found.sequenceNumber >= newest.sequenceNumber) {
           if (found.isOnMajority) return found;
           newest = found;
         }
@@ -176,7 +177,7 @@ export class ItemRequests {
     context: FoundItem['context'],
     settings: TimedSettings,
   ): Steps<FoundItem> {
-    const { ticket, value, expiresMs } = write;
+    const { sequenceNumber, value, expiresMs } = write;
     const sent: ClientWrite = {
       head: headOf(write),
       value: value ?? NO_BYTES,
@@ -194,7 +195,7 @@ export class ItemRequests {
       this.client.startPut(partition, recordKey, sent, own, onDone, onFailed),
     );
     this.coordinators[partition] = stored.coordinator;
-    return { ticket, value, expiresMs, context: stored.context, isOnMajority: true };
+    return { sequenceNumber, value, expiresMs, context: stored.context, isOnMajority: true };
   }
 
   /** The settings of the next request: it has the time that is left. */

@@ -20,11 +20,17 @@ export interface ItemValue {
 
 /** A write to an item. */
 export interface ItemWrite extends ItemValue {
-  readonly ticket: number;
+  readonly sequenceNumber: number;
 }
 
 /** An item as readers and decisions get it: as its last write has left it, unless that has expired. */
-export type Item = ItemWrite;
+export interface Item extends ItemValue {
+  /**
+   * The item's version: the sequence number of its last write in a cluster, or its etag in a table.
+   * It is 0 if there is no record. The name `ticket` is part of the protocol between processes.
+   */
+  readonly ticket: number;
+}
 
 /** The newest write to an item, and what was seen of its record. */
 export interface FoundItem extends ItemWrite {
@@ -37,15 +43,15 @@ export interface FoundItem extends ItemWrite {
 const writer = new ByteWriter();
 
 /** The bytes that are stored before the value of an item: its kind and its ticket. */
-export function headOf({ ticket, value }: ItemWrite): Uint8Array {
+export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
   writer.uint8(value === null ? ItemMark.deleted : ItemMark.held);
-  writer.varint(ticket);
+  writer.varint(sequenceNumber);
   return writer.take();
 }
 
 /** The newest write in a record. Its value is a view of `record`. @throws {MalformedError} */
 export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
-  const none = { ticket: 0, value: null, expiresMs: 0 };
+  const none = { sequenceNumber: 0, value: null, expiresMs: 0 };
   if (record === null) return { ...none, context: NOTHING, isOnMajority };
   const set = decodeVersionSet(record);
   let newest: ItemWrite = none;
@@ -53,17 +59,17 @@ export function findItem(record: Uint8Array | null, isOnMajority: boolean): Foun
     if (value === null) throw new MalformedError('an item without a ticket');
     const reader = new ByteReader(value);
     const isHeld = reader.uint8() === ItemMark.held;
-    const ticket = reader.varint();
-    if (ticket <= newest.ticket) continue;
+    const sequenceNumber = reader.varint();
+    if (sequenceNumber <= newest.sequenceNumber) continue;
     const held = isHeld ? reader.raw(reader.remaining) : null;
-    newest = { ticket, value: held, expiresMs };
+    newest = { sequenceNumber, value: held, expiresMs };
   }
   return { ...newest, context: contextOf(set), isOnMajority };
 }
 
 /** A write that deletes an item. */
-export function removalWith(ticket: number, wallMs: number): ItemWrite {
-  return { ticket, value: null, expiresMs: Math.ceil(wallMs) };
+export function removalWith(sequenceNumber: number, wallMs: number): ItemWrite {
+  return { sequenceNumber, value: null, expiresMs: Math.ceil(wallMs) };
 }
 
 export function hasSameValue(one: ItemValue, other: ItemValue): boolean {
@@ -72,6 +78,11 @@ export function hasSameValue(one: ItemValue, other: ItemValue): boolean {
 }
 
 /** The item as it is at a moment. Its value is `null` if it does not exist. */
-export function itemAt({ ticket, value, expiresMs }: ItemWrite, wallMs: number): Item {
-  return { ticket, value: expiresMs > wallMs ? value : null, expiresMs };
+export function itemAt({ sequenceNumber, value, expiresMs }: ItemWrite, wallMs: number): Item {
+  return { ticket: sequenceNumber, value: expiresMs > wallMs ? value : null, expiresMs };
+}
+
+/** Returns a write as an item, without checking whether it has expired. */
+export function writeAsItem({ sequenceNumber, value, expiresMs }: ItemWrite): Item {
+  return { ticket: sequenceNumber, value, expiresMs };
 }

@@ -27,7 +27,7 @@ interface CachedWrite {
   readonly capacity: number;
   /** -1 if the item was deleted. */
   length: number;
-  ticket: number;
+  sequenceNumber: number;
   expiresMs: number;
   context: FoundItem['context'];
   isOnMajority: boolean;
@@ -45,7 +45,10 @@ class Generation {
   private longBytes = 0;
 
   /** @returns false if there is no room for it */
-  add(key: RecordKey, { value, ticket, expiresMs, context, isOnMajority }: FoundItem): boolean {
+  add(
+    key: RecordKey,
+    { value, sequenceNumber, expiresMs, context, isOnMajority }: FoundItem,
+  ): boolean {
     const length = value === null ? -1 : value.length;
     if (this.writes.size >= COUNT_MAX) return false;
     if (this.end + this.longBytes + length > BYTES_MAX) return false;
@@ -60,7 +63,7 @@ class Generation {
         start: this.end,
         capacity,
         length,
-        ticket,
+        sequenceNumber,
         expiresMs,
         context,
         isOnMajority,
@@ -72,7 +75,7 @@ class Generation {
       cached.isTaken = false;
       cached.long = long;
       cached.length = length;
-      cached.ticket = ticket;
+      cached.sequenceNumber = sequenceNumber;
       cached.expiresMs = expiresMs;
       cached.context = context;
       cached.isOnMajority = isOnMajority;
@@ -100,11 +103,11 @@ class Generation {
     const cached = this.take(key);
     if (cached === null) return null;
     cached.isTaken = isTaken;
-    const { long, start, length, ticket, expiresMs, context, isOnMajority } = cached;
+    const { long, start, length, sequenceNumber, expiresMs, context, isOnMajority } = cached;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
     // A codec may change the bytes that it decodes, so no reader gets those that stay here.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
-    return { value, ticket, expiresMs, context, isOnMajority };
+    return { value, sequenceNumber, expiresMs, context, isOnMajority };
   }
 
   clear(): void {
@@ -147,7 +150,7 @@ export class LatestWrites {
   }
 
   /** As {@link take}, without the value. */
-  takeVersion(key: RecordKey): Pick<FoundItem, 'ticket' | 'context'> | null {
+  takeVersion(key: RecordKey): Pick<FoundItem, 'sequenceNumber' | 'context'> | null {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.take(key) ?? this.old.take(key);
   }

@@ -20,7 +20,7 @@ import { type Intent, Transaction } from './transaction.ts';
 interface RecoveryOptions {
   readonly time: StepTime;
   readonly requests: ItemRequests;
-  readonly tickets: SequenceNumbers;
+  readonly sequenceNumbers: SequenceNumbers;
   readonly intents: IntentRecords;
   readonly indexes: Pick<ItemIndexes, 'load'>;
   readonly inDoubtWrites: InDoubtWrites;
@@ -87,21 +87,21 @@ export class Recovery {
   }
 
   private *recover(change: TimedSettings): Steps<void> {
-    const { time, tickets, intents, indexes, inDoubtWrites, settings } = this.options;
+    const { time, sequenceNumbers, intents, indexes, inDoubtWrites, settings } = this.options;
     yield* sleep(time, 0);
     this.firstYieldMs ||= time.nowMs;
     const { caller, timeoutMs, endMs } = this.extendDeadline(change);
     const own = { ...settings(), caller, timeoutMs, endMs };
-    yield* tickets.reserve(own);
+    yield* sequenceNumbers.reserve(own);
     const left = yield* intents.findRemaining(own);
     for (const location of left.indexed) yield* indexes.load(location, own);
     for (const location of left.intents) yield* this.replayIntent(location, own);
-    yield* tickets.markEarlierResolved(own);
-    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierMax);
+    yield* sequenceNumbers.markEarlierResolved(own);
+    if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);
   }
 
   private *replayIntent(location: ItemLocation, settings: TimedSettings): Steps<void> {
-    const { requests, tickets, intents } = this.options;
+    const { requests, sequenceNumbers, intents } = this.options;
     let intent: Intent | null;
     try {
       intent = yield* intents.read(location, settings);
@@ -112,16 +112,16 @@ export class Recovery {
       return;
     }
     if (intent === null) return;
-    if (intent.ticket > tickets.resolvedUpTo) {
+    if (intent.sequenceNumber > sequenceNumbers.resolvedUpTo) {
       yield* new Transaction(requests, intent).complete(settings);
     }
     // Transactions of this process will use the record, and then nobody else may remove it.
     const { context } = yield* requests.read(location, settings);
-    yield* requests.store(location, this.removalAfter(intent.ticket), context, settings);
+    yield* requests.store(location, this.removalAfter(intent.sequenceNumber), context, settings);
   }
 
-  private removalAfter(ticket: number): ItemWrite {
-    const { tickets, time } = this.options;
-    return removalWith(tickets.take(ticket), time.wallMs);
+  private removalAfter(sequenceNumber: number): ItemWrite {
+    const { sequenceNumbers, time } = this.options;
+    return removalWith(sequenceNumbers.take(sequenceNumber), time.wallMs);
   }
 }

@@ -22,7 +22,7 @@ const RESERVED_COUNT = 600_000 * NUMBERS_PER_MS;
 const CLOSED = 1;
 
 const NONE: FoundItem = {
-  ticket: 0,
+  sequenceNumber: 0,
   value: null,
   expiresMs: 0,
   context: null,
@@ -92,22 +92,22 @@ export class SequenceNumbers {
       const before = decodeRecord(found.value);
       checkReplicationFactor(before.replicationFactor ?? replicationFactor, replicationFactor);
       this.resolvedUpTo = Math.max(this.resolvedUpTo, before.resolvedUpTo);
-      const isOwn = found.ticket === this.reserved;
+      const isOwn = found.sequenceNumber === this.reserved;
       const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
-      const from = Math.max(this.last, atLeast, isOwn ? 0 : found.ticket);
+      const from = Math.max(this.last, atLeast, isOwn ? 0 : found.sequenceNumber);
       // The first attempt may have been stored although it failed.
-      if (this.reserved === 0 && (this.tried === 0 || found.ticket !== this.tried)) {
+      if (this.reserved === 0 && (this.tried === 0 || found.sequenceNumber !== this.tried)) {
         this.earlierMax = from;
-        this.isFirst = found.ticket === 0 && found.isOnMajority;
-        this.isClean = found.ticket === 0 ? found.isOnMajority : before.isClosed;
+        this.isFirst = found.sequenceNumber === 0 && found.isOnMajority;
+        this.isClean = found.sequenceNumber === 0 ? found.isOnMajority : before.isClosed;
       }
       const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
-      const write = { ticket: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
-      this.tried = write.ticket;
+      const write = { sequenceNumber: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
+      this.tried = write.sequenceNumber;
       const stored = yield* requests.store(this.location, write, found.context, settings);
       this.context = stored.context;
       this.last = Math.max(this.last, from);
-      this.reserved = write.ticket;
+      this.reserved = write.sequenceNumber;
     } finally {
       this.isReserving = false;
     }
@@ -118,7 +118,7 @@ export class SequenceNumbers {
     if (this.isReserving) return;
     const { requests, replicationFactor } = this.options;
     const value = encodeRecord(replicationFactor, this.resolvedUpTo, true);
-    const write = { ticket: this.reserved + 1, value, expiresMs: NO_EXPIRY };
+    const write = { sequenceNumber: this.reserved + 1, value, expiresMs: NO_EXPIRY };
     yield* requests.store(this.location, write, this.context, settings);
   }
 
@@ -141,7 +141,7 @@ export class SequenceNumbers {
     let none: FoundItem;
     try {
       none = yield* requests.read(this.location, settings);
-      if (none.ticket > 0) return none;
+      if (none.sequenceNumber > 0) return none;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       return yield* this.findIntact(settings);

@@ -33,7 +33,14 @@ import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
-import { type FoundItem, type Item, type ItemWrite, itemAt, removalWith } from './item.ts';
+import {
+  type FoundItem,
+  type Item,
+  type ItemWrite,
+  itemAt,
+  removalWith,
+  writeAsItem,
+} from './item.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { majorityOf } from './quorum.ts';
@@ -96,7 +103,7 @@ export class Sequencer {
   private readonly environment: SequencerEnvironment;
   private readonly queue: KeyQueue;
   private readonly requests: ItemRequests;
-  private readonly tickets: SequenceNumbers;
+  private readonly sequenceNumbers: SequenceNumbers;
   private readonly intents: IntentRecords;
   private readonly appliedIntents: AppliedIntents;
   /** Tells of each change that has taken effect. */
@@ -125,7 +132,7 @@ export class Sequencer {
     this.intents = new IntentRecords(client, this.requests, partition);
     const settings = () => this.backgroundSettings(FINISH_TIMEOUT_MS);
     const { requests } = this;
-    this.tickets = new SequenceNumbers({
+    this.sequenceNumbers = new SequenceNumbers({
       requests,
       time,
       partition,
@@ -135,7 +142,7 @@ export class Sequencer {
     this.appliedIntents = new AppliedIntents({
       time,
       requests,
-      tickets: this.tickets,
+      sequenceNumbers: this.sequenceNumbers,
       records: this.intents,
       settings,
       retry: (location, complete) => this.completeLater({ location, complete }),
@@ -165,7 +172,7 @@ export class Sequencer {
       time,
       requests,
       indexes: this.indexes,
-      tickets: this.tickets,
+      sequenceNumbers: this.sequenceNumbers,
       intents: this.intents,
       inDoubtWrites: this.inDoubtWrites,
       settings,
@@ -236,7 +243,10 @@ export class Sequencer {
       const seenMs = this.environment.time.wallMs;
       // 4. This write gets a ticket. It is greater than all before, so this is the newest write.
       const latest = found ?? this.latest.takeVersion(recordKey);
-      const write = this.writeOf(next, this.nextSequenceNumber(latest?.ticket ?? 0, withDeadline));
+      const write = this.writeOf(
+        next,
+        this.nextSequenceNumber(latest?.sequenceNumber ?? 0, withDeadline),
+      );
       // 5. Most owners store it. It replaces the last write if its context is remembered, else
       //    everything that the coordinator has.
       const cleanups =
@@ -246,7 +256,7 @@ export class Sequencer {
       const stored = yield* this.store(written, latest?.context ?? null, withDeadline);
       if (shouldCache) this.latest.put(recordKey, stored);
       for (const remove of cleanups ?? []) remove();
-      return write.ticket;
+      return write.sequenceNumber;
     } finally {
       // 6. The next change of the item begins.
       this.queue.free(keys);
@@ -293,16 +303,16 @@ export class Sequencer {
       const writes = this.writesOf(decision, locations, found, seenMs, withDeadline);
       const first = writes[0];
       if (first === undefined) return items.map((item) => item.ticket);
-      const { ticket } = first.write;
+      const { sequenceNumber } = first.write;
       const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, withDeadline);
-      if (writes.length > 1) yield* this.storeAtomically(ticket, writes, withDeadline);
+      if (writes.length > 1) yield* this.storeAtomically(sequenceNumber, writes, withDeadline);
       else
         this.latest.put(
           first.location.recordKey,
           yield* this.store(first, first.context, withDeadline),
         );
       for (const remove of cleanups) remove();
-      return items.map((item, index) => (decision[index] === null ? item.ticket : ticket));
+      return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
       this.queue.free(keys);
     }
@@ -317,14 +327,14 @@ export class Sequencer {
     settings: TimedSettings,
   ): DecidedWrite[] {
     let above = 0;
-    for (const item of found) above = Math.max(above, item.ticket);
+    for (const item of found) above = Math.max(above, item.sequenceNumber);
     const writes: DecidedWrite[] = [];
     for (let index = 0; index < decision.length; index++) {
       const next = decision[index]!;
       if (next === null) continue;
       const write = this.writeOf(
         next,
-        writes[0]?.write.ticket ?? this.nextSequenceNumber(above, settings),
+        writes[0]?.write.sequenceNumber ?? this.nextSequenceNumber(above, settings),
       );
       const before = found[index]!;
       const { context } = before;
@@ -372,10 +382,10 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<Item> {
     const { wallMs } = this.environment.time;
-    if (found.value === null || found.expiresMs > wallMs) return found;
-    const write = removalWith(this.nextSequenceNumber(found.ticket, settings), wallMs);
+    if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
+    const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
     yield* this.store({ location, write, before: found, seenMs: wallMs }, found.context, settings);
-    return write;
+    return writeAsItem(write);
   }
 
   /** Does something with an item while nobody else changes it. */
@@ -430,12 +440,12 @@ export class Sequencer {
 
   /** True if it is known that {@link changes} has told of all items that there are. */
   get hasWrittenAll(): boolean {
-    return this.recovery.isDone && this.tickets.isFirst;
+    return this.recovery.isDone && this.sequenceNumbers.isFirst;
   }
 
   /** All tickets of earlier processes are at most this. `Infinity` until that is known. */
   get earlierMax(): number {
-    return this.tickets.earlierMax;
+    return this.sequenceNumbers.earlierMax;
   }
 
   /** False as long as what nodes hold of an item may not be what {@link read} returns. */
@@ -458,7 +468,7 @@ export class Sequencer {
   }
 
   recordCleanShutdown(): Steps<void> {
-    return this.tickets.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
+    return this.sequenceNumbers.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
   }
 
   // --------------------------------------------------------------------------------- changes
@@ -571,14 +581,14 @@ export class Sequencer {
         'Check `cluster.events.recent` for nodes that are down, and retry when they are back.';
       throw rejection(settings, 'RINGLET_OVERLOADED', problem, advice);
     }
-    return this.tickets.take(above);
+    return this.sequenceNumbers.take(above);
   }
 
-  private writeOf({ value, ttlMs, expiresMs }: NewValue, ticket: number): ItemWrite {
+  private writeOf({ value, ttlMs, expiresMs }: NewValue, sequenceNumber: number): ItemWrite {
     const { wallMs } = this.environment.time;
     const endMs = Math.min(expiresMs, wallMs + ttlMs);
-    if (value === null || endMs <= wallMs) return removalWith(ticket, wallMs);
-    return { ticket, value, expiresMs: Math.ceil(endMs) };
+    if (value === null || endMs <= wallMs) return removalWith(sequenceNumber, wallMs);
+    return { sequenceNumber, value, expiresMs: Math.ceil(endMs) };
   }
 
   private itemOf(found: ItemWrite): Item {
@@ -622,7 +632,7 @@ export class Sequencer {
   }
 
   private *storeAtomically(
-    ticket: number,
+    sequenceNumber: number,
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
   ): Steps<void> {
@@ -634,8 +644,8 @@ export class Sequencer {
     const replaced = yield* this.appliedIntents.take(expiringKeys, settings);
     const { location: record, context } = replaced ?? this.intents.allocate();
     // The record may have got a greater ticket than that of the items while their entries were stored.
-    const own = this.tickets.take(ticket);
-    const intent = { location: record, context, isStored: false, ticket: own, writes };
+    const own = this.sequenceNumbers.take(sequenceNumber);
+    const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
     const transaction = new Transaction(this.requests, intent, (context) => {
       this.appliedIntents.add({ location: record, context }, writes);
       for (const written of writes) this.changes.publish(written);

@@ -62,7 +62,7 @@ export class SingleReplicaReads {
       return { ...rest, record: record === null ? null : copyBytes(record) };
     };
     const replicas = this.owners(partition).map(readAndKeep);
-    return oldestOf(replicas, ({ record }) => findItem(record, false).ticket);
+    return oldestOf(replicas, ({ record }) => findItem(record, false).sequenceNumber);
   }
 
   private async scan(
@@ -75,7 +75,7 @@ export class SingleReplicaReads {
     const owners = this.owners(wanted.partition);
     if (choice === 'any') return ask(this.random.pick(owners));
     return oldestOf(owners.map(ask), ({ page }) =>
-      page.records.reduce((sum, record) => sum + findItem(record, false).ticket, 0),
+      page.records.reduce((sum, record) => sum + findItem(record, false).sequenceNumber, 0),
     );
   }
 
@@ -99,9 +99,11 @@ async function oldestOf<Result>(
   const outcomes = await Promise.allSettled(results);
   const found = outcomes.flatMap((outcome) =>
     outcome.status === 'fulfilled'
-      ? [{ result: outcome.value, tickets: sequenceNumberOf(outcome.value) }]
+      ? [{ result: outcome.value, sequenceNumbers: sequenceNumberOf(outcome.value) }]
       : [],
   );
   if (found.length === 0) return results[0]!;
-  return found.reduce((oldest, other) => (other.tickets < oldest.tickets ? other : oldest)).result;
+  return found.reduce((oldest, other) =>
+    other.sequenceNumbers < oldest.sequenceNumbers ? other : oldest,
+  ).result;
 }

@@ -33,7 +33,7 @@ export interface Intent {
   readonly location: ItemLocation;
   /** More than half of the owners have the record. */
   readonly isStored: boolean;
-  readonly ticket: number;
+  readonly sequenceNumber: number;
   readonly writes: readonly LocatedWrite[];
   /** The writes that the record replaces: see {@link FoundItem}. */
   readonly context: FoundItem['context'];
@@ -103,8 +103,8 @@ export class Transaction {
   }
 
   private *storeIntent(settings: TimedSettings): Steps<void> {
-    const { location, ticket, writes, context } = this.intent;
-    const write = { ticket, value: encodeWrites(writes), expiresMs: NO_EXPIRY };
+    const { location, sequenceNumber, writes, context } = this.intent;
+    const write = { sequenceNumber, value: encodeWrites(writes), expiresMs: NO_EXPIRY };
     try {
       const stored =
         this.state === 'no'
@@ -122,7 +122,7 @@ export class Transaction {
   private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
     const { location } = this.intent;
     const found = yield* this.requests.read(location, settings);
-    const newest = found.ticket > write.ticket ? found : write;
+    const newest = found.sequenceNumber > write.sequenceNumber ? found : write;
     return yield* this.requests.store(location, newest, found.context, settings);
   }
 }
@@ -133,10 +133,10 @@ function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
   writer.reset();
   writer.varint(writes.length);
   for (const { location, write } of writes) {
-    const { ticket, value, expiresMs } = write;
+    const { sequenceNumber, value, expiresMs } = write;
     writer.uint16(location.partition);
     writer.binaryString(location.recordKey);
-    writer.varint(ticket);
+    writer.varint(sequenceNumber);
     writer.varint(expiresMs === NO_EXPIRY ? 0 : expiresMs);
     writer.varint(value === null ? 0 : value.length + 1);
     if (value !== null) writer.raw(value);
@@ -150,11 +150,11 @@ export function decodeWrites(bytes: Uint8Array): LocatedWrite[] {
   return Array.from({ length: reader.varint() }, () => {
     const partition = reader.uint16() as PartitionId;
     const recordKey = reader.binaryString() as RecordKey;
-    const ticket = reader.varint();
+    const sequenceNumber = reader.varint();
     const expiresMs = reader.varint() || NO_EXPIRY;
     const size = reader.varint();
     const value = size === 0 ? null : reader.raw(size - 1);
     const location = { partition, recordKey };
-    return { location, write: { ticket, value, expiresMs } };
+    return { location, write: { sequenceNumber, value, expiresMs } };
   });
 }

@@ -20,12 +20,12 @@
  * garbage collected.
  */
 
-import type { ItemWrite } from '../../api/map/item.ts';
+import type { Item } from '../../api/map/item.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
 
 /** The version of an item that an operation read. */
-export type FoundValue = Pick<ItemWrite, 'ticket'> & {
+export type FoundValue = Pick<Item, 'ticket'> & {
   /** The ID of the operation that wrote the value, or -1 if the item had no value. */
   readonly writer: number;
 };

@@ -47,14 +47,14 @@ export class SimulatedProcess extends MapAccess {
       read: (...request) => this.awake(() => sequencer.read(...request)),
       set: async (...request) => {
         const startMs = cluster.nowMs;
-        const ticket = await this.awake(() => sequencer.set(...request));
+        const sequenceNumber = await this.awake(() => sequencer.set(...request));
         this.onSet(startMs);
-        return ticket;
+        return sequenceNumber;
       },
       change: async (...request) => {
-        const tickets = await this.awake(() => sequencer.change(...request));
+        const sequenceNumbers = await this.awake(() => sequencer.change(...request));
         this.onAnswer();
-        return tickets;
+        return sequenceNumbers;
       },
       setEphemeral: (location, isTied, settings) =>
         this.awake(() => {

@@ -132,7 +132,7 @@ export async function fillMap(folder: string): Promise<void> {
   ];
   for (const store of stores.values()) {
     for (const [key, text, expiresMs] of items) {
-      const item = { ticket: 1, value: text === null ? null : bytesOf(text), expiresMs };
+      const item = { sequenceNumber: 1, value: text === null ? null : bytesOf(text), expiresMs };
       const value = Buffer.concat([headOf(item), item.value ?? NO_BYTES]);
       const write = { value, expiresMs, timestamp: 0 };
       const set = updateVersionSet(emptyVersionSet(false, 3), [], createActorId(0, 1), write);

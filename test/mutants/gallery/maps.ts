@@ -152,7 +152,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: requests,
         replace:
-          '    if (found.ticket >= write.ticket) yield* this.writeBack(location, found, settings);\n    else yield*',
+          '    if (found.sequenceNumber >= write.sequenceNumber) yield* this.writeBack(location, found, settings);\n    else yield*',
         by: '    yield*',
       },
     ],
@@ -206,7 +206,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: recovery,
-        replace: '    if (!tickets.isClean) inDoubtWrites.begin(tickets.earlierMax);\n',
+        replace:
+          '    if (!sequenceNumbers.isClean) inDoubtWrites.begin(sequenceNumbers.earlierMax);\n',
         by: '',
       },
     ],
@@ -220,7 +221,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: leftovers,
-        replace: 'const isNewest = fromAll !== null || found.ticket > this.earlierMax;',
+        replace: 'const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;',
         by: 'const isNewest = true;',
       },
     ],

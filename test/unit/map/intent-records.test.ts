@@ -15,7 +15,7 @@ for (const isOnMajority of [true, false]) {
   test(`a record that ${isOnMajority ? 'most owners have' : 'one owner has'} is ${isOnMajority ? 'carried out' : 'stored anew first'}`, (t) => {
     const found: FoundItem = {
       value: noWrites,
-      ticket: 7,
+      sequenceNumber: 7,
       context: null,
       isOnMajority,
       expiresMs: 0,

@@ -4,8 +4,8 @@ import type { FoundItem } from '../../../lib/api/map/item.ts';
 import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
-const write = (ticket: number, value: Uint8Array | null): FoundItem => ({
-  ...{ ticket, value, expiresMs: 7, context: [], isOnMajority: true },
+const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => ({
+  ...{ sequenceNumber, value, expiresMs: 7, context: [], isOnMajority: true },
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
 
@@ -25,7 +25,7 @@ test('readers find a write until the next change takes it, or a node goes down',
   const latest = new LatestWrites(outages);
   for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
   t.deepEqual(latest.peek(keyOf(1)), write(5, null));
-  t.is(latest.takeVersion(keyOf(1))?.ticket, 5);
+  t.is(latest.takeVersion(keyOf(1))?.sequenceNumber, 5);
   t.is(latest.peek(keyOf(1)), null);
   outages.outageCount++;
   t.is(latest.peek(keyOf(2)), null);
@@ -57,9 +57,10 @@ test('a key that is written again and again leaves room for others', (t) => {
   latest.put(keyOf(0), write(1, Uint8Array.of(1)));
   for (const length of [1024 * 1024, 7]) {
     const value = new Uint8Array(length);
-    for (let ticket = 2; ticket < 100; ticket++) latest.put(keyOf(1), write(ticket, value));
+    for (let sequenceNumber = 2; sequenceNumber < 100; sequenceNumber++)
+      latest.put(keyOf(1), write(sequenceNumber, value));
   }
-  t.is(latest.take(keyOf(0))?.ticket, 1);
+  t.is(latest.take(keyOf(0))?.sequenceNumber, 1);
 });
 
 test('a later write has its own bytes and version, longer or shorter than those before', (t) => {
@@ -67,12 +68,18 @@ test('a later write has its own bytes and version, longer or shorter than those 
   const lengths = [3, 1, 3, 0, 5000, null, 2, 9000, 9, null, 4, 9];
   for (const [round, length] of lengths.entries()) {
     const writes = [0, 1, 2].map((index): FoundItem => {
-      const ticket = 3 * round + index + 1;
-      const value = length === null ? null : new Uint8Array(length + index).fill(ticket);
-      return { value, ticket, expiresMs: ticket, context: [], isOnMajority: ticket % 2 === 0 };
+      const sequenceNumber = 3 * round + index + 1;
+      const value = length === null ? null : new Uint8Array(length + index).fill(sequenceNumber);
+      return {
+        value,
+        sequenceNumber,
+        expiresMs: sequenceNumber,
+        context: [],
+        isOnMajority: sequenceNumber % 2 === 0,
+      };
     });
     for (const [index, one] of writes.entries()) latest.put(keyOf(index), one);
-    t.is(latest.takeVersion(keyOf(1))?.ticket, writes[1]!.ticket);
+    t.is(latest.takeVersion(keyOf(1))?.sequenceNumber, writes[1]!.sequenceNumber);
     t.deepEqual(
       [0, 1, 2].map((index) => latest.take(keyOf(index))),
       [writes[0], null, writes[2]],
@@ -84,9 +91,9 @@ test('the oldest writes go when there is no more room', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array(1024 * 1024).fill(1);
   for (let index = 0; index < 100; index++) latest.put(keyOf(index), write(index, value));
-  const kept = Array.from({ length: 100 }, (_, index) => latest.take(keyOf(index))?.ticket);
+  const kept = Array.from({ length: 100 }, (_, index) => latest.take(keyOf(index))?.sequenceNumber);
   t.is(kept[99], 99);
-  const oldest = kept.findIndex((ticket) => ticket !== undefined);
+  const oldest = kept.findIndex((sequenceNumber) => sequenceNumber !== undefined);
   t.true(oldest >= 100 - 32 && oldest <= 100 - 16, `${oldest}`);
   latest.put(keyOf(0), write(0, new Uint8Array(100 * 1024 * 1024)));
   t.is(latest.take(keyOf(0)), null, 'it is too large');

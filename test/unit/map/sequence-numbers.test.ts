@@ -25,7 +25,7 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
   const settings = () => ({}) as TimedSettings;
   const open = () => {
     const partition = 0 as PartitionId;
-    const tickets = new SequenceNumbers({
+    const sequenceNumbers = new SequenceNumbers({
       requests,
       time,
       partition,
@@ -33,11 +33,11 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
       settings,
     });
     run(
-      tickets.reserve(settings()),
+      sequenceNumbers.reserve(settings()),
       () => {},
       (error) => t.fail(String(error)),
     );
-    return tickets;
+    return sequenceNumbers;
   };
   const first = open();
   isDown = true;
@@ -67,9 +67,9 @@ test('an owner that does not answer leaves the first write half of its time', (t
   } as unknown as ItemRequests;
   const settings = { endMs: 1100 } as TimedSettings;
   const options = { requests, time, partition: 0 as PartitionId, replicationFactor: 3 };
-  const tickets = new SequenceNumbers({ ...options, settings: () => settings });
+  const sequenceNumbers = new SequenceNumbers({ ...options, settings: () => settings });
   run(
-    tickets.reserve(settings),
+    sequenceNumbers.reserve(settings),
     () => {},
     (error) => t.fail(String(error)),
   );

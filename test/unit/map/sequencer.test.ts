@@ -183,7 +183,10 @@ test('a reader gets an item that only some owners have once most of them have it
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   const held = Uint8Array.of(7);
-  const value = Buffer.concat([headOf({ ticket: 1, value: held, expiresMs: NO_EXPIRY }), held]);
+  const value = Buffer.concat([
+    headOf({ sequenceNumber: 1, value: held, expiresMs: NO_EXPIRY }),
+    held,
+  ]);
   const actor = 1 as ActorId;
   const sibling = { actor, counter: 1, value, expiresMs: NO_EXPIRY };
   fixture.record = encodeVersionSet({

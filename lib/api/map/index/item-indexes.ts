@@ -130,7 +130,8 @@ export class ItemIndexes {
     }
     const left = [...old].filter(([key]) => !next.has(key));
     return () => {
-      for (const [, place] of left) runInBackground(this.remove(place, write.ticket, settings));
+      for (const [, place] of left)
+        runInBackground(this.remove(place, write.sequenceNumber, settings));
     };
   }
 
@@ -168,10 +169,10 @@ export class ItemIndexes {
     return entryPlaces(this.options.ring, recordKey, indexes, entries);
   }
 
-  /** @param ticket Of the write that has made the entry wrong. */
-  *remove(place: ItemLocation, ticket: number, settings: TimedSettings): Steps<void> {
+  /** @param sequenceNumber Of the write that has made the entry wrong. */
+  *remove(place: ItemLocation, sequenceNumber: number, settings: TimedSettings): Steps<void> {
     const { latest, requests, time } = this.options;
-    const write = removalWith(ticket, time.wallMs);
+    const write = removalWith(sequenceNumber, time.wallMs);
     // Without the context of the entry it would have to be read, or a newer one could be replaced.
     const known = latest.takeVersion(place.recordKey);
     if (known === null) yield* requests.ensureStored(place, write, settings);
@@ -204,7 +205,11 @@ export class ItemIndexes {
       const own = yield* this.readOld(alone, found, indexer);
       places.push(...this.placesOf(alone, location, own).values());
     }
-    const entry = { ticket: found.ticket, value: NO_BYTES, expiresMs: found.expiresMs };
+    const entry = {
+      sequenceNumber: found.sequenceNumber,
+      value: NO_BYTES,
+      expiresMs: found.expiresMs,
+    };
     const { requests } = this.options;
     yield* all(places.map((place) => requests.ensureStored(place, entry, settings)));
   }
@@ -223,7 +228,7 @@ export class ItemIndexes {
     const isThere = found.expiresMs > time.wallMs;
     const entries = isThere ? yield* this.readOld(map, found, indexer) : null;
     if (this.placesOf(map, location, entries).has(entry.recordKey)) return;
-    yield* this.remove(entry, nextSequenceNumber(found.ticket, settings), settings);
+    yield* this.remove(entry, nextSequenceNumber(found.sequenceNumber, settings), settings);
   }
 
   // ------------------------------------------------------------------------------ which there are
@@ -348,15 +353,15 @@ export class ItemIndexes {
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
     const { requests, nextSequenceNumber, time } = this.options;
     const place = this.placeOf(map.name);
-    const { ticket, context } = yield* requests.read(place, settings);
-    const next = nextSequenceNumber(ticket, settings);
+    const { sequenceNumber, context } = yield* requests.read(place, settings);
+    const next = nextSequenceNumber(sequenceNumber, settings);
     if (map.indexes.length + map.dropped.length === 0) {
       yield* requests.store(place, removalWith(next, time.wallMs), context, settings);
       this.maps.delete(map.name);
       return;
     }
     const value = encoder.encode(JSON.stringify(map));
-    const write = { ticket: next, value, expiresMs: NO_EXPIRY };
+    const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
     yield* requests.store(place, write, context, settings);
     this.maps.set(map.name, map);
   }

@@ -4,7 +4,7 @@
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
-import type { FoundItem, Item, ItemWrite } from '../item.ts';
+import { type FoundItem, type Item, type ItemWrite, writeAsItem } from '../item.ts';
 import type { ItemLocation } from '../item-requests.ts';
 
 /** A change of an item, with its value before. */
@@ -69,12 +69,12 @@ export class ChangeFeed {
     let before = found?.value ?? null;
     if (before !== null && found!.expiresMs <= seenMs) {
       // The item had expired before, and nobody was told.
-      const item = { ticket: found!.ticket, value: null, expiresMs: found!.expiresMs };
+      const item = { ticket: found!.sequenceNumber, value: null, expiresMs: found!.expiresMs };
       this.notify({ recordKey, item, before, isInitial: false }, location, true);
       before = null;
     }
     if (before === null && write.value === null) return;
-    this.notify({ recordKey, item: write, before, isInitial: false }, location, false);
+    this.notify({ recordKey, item: writeAsItem(write), before, isInitial: false }, location, false);
   }
 
   private notify(change: StoredChange, location: ItemLocation, isExpiry: boolean): void {
