@@ -20,12 +20,12 @@
  * garbage collected.
  */
 
-import type { Item } from '../../api/map/item.ts';
+import type { ItemWrite } from '../../api/map/item.ts';
 import type { RecordKey } from '../../core/base/address.ts';
 import { firstIndexOf } from '../../core/base/search.ts';
 
 /** The version of an item that an operation read. */
-export type FoundValue = Pick<Item, 'ticket'> & {
+export type FoundValue = Pick<ItemWrite, 'sequenceNumber'> & {
   /** The ID of the operation that wrote the value, or -1 if the item had no value. */
   readonly writer: number;
 };
@@ -45,7 +45,7 @@ export class ItemOperation {
   /** The keys that the operation deletes, which are a subset of {@link writes}. */
   deletes: readonly RecordKey[] = [];
   /** The sequence number of the operation's writes, or 0 while it is unknown. */
-  ticket = 0;
+  sequenceNumber = 0;
   endedMs = Number.POSITIVE_INFINITY;
   outcome: 'open' | 'done' | 'failed' = 'open';
   /**
@@ -63,12 +63,12 @@ export class ItemOperation {
 
   /** Returns the sequence number that this operation read for the key, or 0 if there is none. */
   foundAt(key: RecordKey): number {
-    return this.found?.[this.keys.indexOf(key)]?.ticket ?? 0;
+    return this.found?.[this.keys.indexOf(key)]?.sequenceNumber ?? 0;
   }
 
   /** Returns the sequence number that the key had after this operation. */
   resultAt(key: RecordKey): number {
-    return this.writes.includes(key) ? this.ticket : this.foundAt(key);
+    return this.writes.includes(key) ? this.sequenceNumber : this.foundAt(key);
   }
 
   /**
@@ -94,7 +94,8 @@ export class ItemOperation {
    */
   isBefore(other: ItemOperation, key: RecordKey, all: readonly ItemOperation[]): boolean {
     const known = other.resultAt(key);
-    if (this.ticket > 0 && this.writes.includes(key) && this.ticket <= known) return true;
+    if (this.sequenceNumber > 0 && this.writes.includes(key) && this.sequenceNumber <= known)
+      return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
     if (this.foundAt(key) > 0) return true;
     // The item may have been deleted and garbage collected, even while this operation was in
@@ -109,7 +110,9 @@ export class ItemOperation {
   mayFollowDelete(other: ItemOperation, key: RecordKey, above: number): boolean {
     const isDelete = other !== this && other.outcome !== 'failed' && other.deletes.includes(key);
     return (
-      isDelete && other.beganMs <= this.endedMs && (other.ticket === 0 || other.ticket > above)
+      isDelete &&
+      other.beganMs <= this.endedMs &&
+      (other.sequenceNumber === 0 || other.sequenceNumber > above)
     );
   }
 
@@ -124,10 +127,10 @@ export class ItemOperation {
    * @param outcome `open` means that the operation is in doubt: it may or may not have been
    * applied.
    */
-  end(outcome: ItemOperation['outcome'], nowMs: number, ticket = 0): void {
+  end(outcome: ItemOperation['outcome'], nowMs: number, sequenceNumber = 0): void {
     this.outcome = outcome;
     this.endedMs = nowMs;
-    if (ticket > 0 && this.writes.length > 0) this.ticket = ticket;
+    if (sequenceNumber > 0 && this.writes.length > 0) this.sequenceNumber = sequenceNumber;
   }
 }
 
@@ -273,7 +276,7 @@ function bindSequenceNumbers(
   for (const operation of certain) operation.isCertain = true;
   // The loop also visits the operations that it appends to the array.
   for (const operation of certain) {
-    for (const { ticket, writer } of operation.found ?? []) {
+    for (const { sequenceNumber, writer } of operation.found ?? []) {
       const written = byId.get(writer);
       if (written === undefined) continue;
       if (written.outcome === 'failed') {
@@ -283,12 +286,13 @@ function bindSequenceNumbers(
       written.isCertain = true;
       if (
         earlierMaxima.some(
-          (last, processIndex) => processIndex > written.processIndex && ticket > last,
+          (last, processIndex) => processIndex > written.processIndex && sequenceNumber > last,
         )
       )
         continue;
-      if (written.ticket === 0) written.ticket = ticket;
-      if (written.ticket !== ticket) return `o${writer} was observed with two different versions`;
+      if (written.sequenceNumber === 0) written.sequenceNumber = sequenceNumber;
+      if (written.sequenceNumber !== sequenceNumber)
+        return `o${writer} was observed with two different versions`;
     }
   }
   return null;
@@ -299,23 +303,24 @@ function bindSequenceNumbers(
  * `null`.
  */
 function findLostUpdate(key: RecordKey, operations: readonly ItemOperation[]): string | null {
-  const isWriter = ({ ticket, writes }: ItemOperation) => ticket > 0 && writes.includes(key);
+  const isWriter = ({ sequenceNumber, writes }: ItemOperation) =>
+    sequenceNumber > 0 && writes.includes(key);
   const writers = operations.filter(isWriter);
-  const tickets = new Set([
-    ...writers.map(({ ticket }) => ticket),
+  const sequenceNumbers = new Set([
+    ...writers.map(({ sequenceNumber }) => sequenceNumber),
     ...operations.filter(({ isCertain }) => isCertain).map((operation) => operation.foundAt(key)),
   ]);
   const previous = new Map<number, number>();
-  const inOrder = [...tickets].sort((a, b) => a - b);
+  const inOrder = [...sequenceNumbers].sort((a, b) => a - b);
   for (let index = 1; index < inOrder.length; index++) {
     previous.set(inOrder[index]!, inOrder[index - 1]!);
   }
   for (const writer of writers) {
     if (writer.found === null) continue;
-    const before = previous.get(writer.ticket);
+    const before = previous.get(writer.sequenceNumber);
     const found = writer.foundAt(key);
     if (before === undefined || before === found) continue;
-    const last = writers.find(({ ticket }) => ticket === before);
+    const last = writers.find(({ sequenceNumber }) => sequenceNumber === before);
     const isDeleted = (one: ItemOperation) => writer.mayFollowDelete(one, key, before);
     if (found === 0 && (last === undefined || last.deletes.includes(key))) continue;
     if (found === 0 && operations.some(isDeleted)) continue;
@@ -341,16 +346,16 @@ function findFracturedRead(
     const { found, keys } = reader;
     if (found === null || keys.length < 2) continue;
     for (const [index, older] of keys.entries()) {
-      const after = found[index]!.ticket;
+      const after = found[index]!.sequenceNumber;
       // An item without a sequence number may have been deleted by the transaction or before it, so
       // it proves nothing.
       if (after === 0) continue;
       for (const [newerIndex, newer] of keys.entries()) {
-        const last = found[newerIndex]!.ticket;
+        const last = found[newerIndex]!.sequenceNumber;
         if (last <= after) continue;
         const both = transactions.get(older)?.get(newer) ?? [];
         const half = firstAfter(both, after, reader);
-        if (half === undefined || half.ticket > last) continue;
+        if (half === undefined || half.sequenceNumber > last) continue;
         return `o${reader.id} read only part of the transaction o${half.id}`;
       }
     }
@@ -364,8 +369,10 @@ function transactionsByPair(
   isChecked: (key: RecordKey) => boolean,
 ): ReadonlyMap<RecordKey, ReadonlyMap<RecordKey, readonly ItemOperation[]>> {
   const byPair = new Map<RecordKey, Map<RecordKey, ItemOperation[]>>();
-  const transactions = operations.filter(({ ticket, writes }) => ticket > 0 && writes.length > 1);
-  for (const transaction of transactions.sort((a, b) => a.ticket - b.ticket)) {
+  const transactions = operations.filter(
+    ({ sequenceNumber, writes }) => sequenceNumber > 0 && writes.length > 1,
+  );
+  for (const transaction of transactions.sort((a, b) => a.sequenceNumber - b.sequenceNumber)) {
     const checked = transaction.writes.filter(isChecked);
     for (const first of checked) {
       const bySecond = byPair.get(first) ?? new Map<RecordKey, ItemOperation[]>();
@@ -386,10 +393,10 @@ function transactionsByPair(
  */
 function firstAfter(
   sorted: readonly ItemOperation[],
-  ticket: number,
+  sequenceNumber: number,
   except: ItemOperation,
 ): ItemOperation | undefined {
-  const index = firstIndexOf(sorted, (operation) => operation.ticket > ticket);
+  const index = firstIndexOf(sorted, (operation) => operation.sequenceNumber > sequenceNumber);
   return sorted[index] === except ? sorted[index + 1] : sorted[index];
 }
 

@@ -12,7 +12,7 @@ import { equalBytes, NO_BYTES } from '../../core/base/bytes.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 
 interface DeliveredChanges {
-  readonly tickets: Set<number>;
+  readonly sequenceNumbers: Set<number>;
   item: Item;
 }
 
@@ -40,23 +40,23 @@ export class WatchChecker {
   ): void => {
     const last = this.delivered.get(recordKey);
     if (last === undefined || !this.isIntact(partition)) {
-      this.delivered.set(recordKey, { tickets: new Set([item.ticket]), item });
+      this.delivered.set(recordKey, { sequenceNumbers: new Set([item.ticket]), item });
       return;
     }
     const name = describeKey(recordKey);
-    if (last.tickets.has(item.ticket))
+    if (last.sequenceNumbers.has(item.ticket))
       this.report(`a change to ${name} was delivered to watchers twice`);
     if (item.ticket < last.item.ticket)
       this.report(`changes to ${name} were delivered to watchers out of order`);
     if (!isSame(before, last.item.value))
       this.report(`a change to ${name} was not delivered to watchers`);
-    last.tickets.add(item.ticket);
+    last.sequenceNumbers.add(item.ticket);
     last.item = item;
   };
 
   /** Checks that a write that has just succeeded was delivered to watchers. */
-  onChanged(key: RecordKey, ticket: number): void {
-    if (this.delivered.get(key)?.tickets.has(ticket) === true) return;
+  onChanged(key: RecordKey, sequenceNumber: number): void {
+    if (this.delivered.get(key)?.sequenceNumbers.has(sequenceNumber) === true) return;
     this.report(`a change to ${describeKey(key)} completed, but was not delivered to watchers`);
   }
 

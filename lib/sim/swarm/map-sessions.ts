@@ -369,7 +369,7 @@ export class MapSessions {
     this.follow(
       operation,
       this.process.sequencer.set('set', location, next, this.settings),
-      (ticket) => this.endChange(operation, ticket),
+      (sequenceNumber) => this.endChange(operation, sequenceNumber),
     );
   }
 
@@ -405,19 +405,19 @@ export class MapSessions {
       return;
     }
     const steps = this.process.sequencer.change('change', locations, decide, this.settings);
-    this.follow(operation, steps, (tickets) => {
+    this.follow(operation, steps, (sequenceNumbers) => {
       const [written] = operation.writes;
       const index = written === undefined ? -1 : operation.keys.indexOf(written);
-      this.endChange(operation, tickets[index] ?? 0);
+      this.endChange(operation, sequenceNumbers[index] ?? 0);
     });
   }
 
   /** Records that a write succeeded, and checks that watchers were notified. */
-  private endChange(operation: ItemOperation, ticket: number): void {
-    operation.end('done', this.options.world.nowMs, ticket);
+  private endChange(operation: ItemOperation, sequenceNumber: number): void {
+    operation.end('done', this.options.world.nowMs, sequenceNumber);
     // Deletes are skipped, because deleting a missing item does not notify watchers.
     const written = operation.writes.filter((key) => !operation.deletes.includes(key));
-    for (const key of written) this.process.watchChecker?.onChanged(key, ticket);
+    for (const key of written) this.process.watchChecker?.onChanged(key, sequenceNumber);
   }
 
   private follow<Result>(
@@ -568,6 +568,9 @@ function newValue(operation: number): NewValue {
   return { value, ttlMs: TTL_MS, expiresMs: NO_EXPIRY, indexer: sessionIndexer };
 }
 
-function foundValueOf({ value, ticket }: Item): FoundValue {
-  return { ticket, writer: value === null ? -1 : value[0]! | (value[1]! << 8) | (value[2]! << 16) };
+function foundValueOf({ value, ticket: sequenceNumber }: Item): FoundValue {
+  return {
+    sequenceNumber,
+    writer: value === null ? -1 : value[0]! | (value[1]! << 8) | (value[2]! << 16),
+  };
 }

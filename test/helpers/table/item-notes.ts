@@ -13,7 +13,7 @@ export const INDEX_DELAY_MS = 2000;
 export interface Value {
   /** The change that wrote it. */
   readonly id: string;
-  readonly ticket: number;
+  readonly sequenceNumber: number;
   /** The field of the index. */
   readonly shade: string;
   /** The change that gave the item this shade. */
@@ -28,7 +28,7 @@ export interface Decision {
   readonly type: 'decided';
   readonly id: string;
   readonly beganUs: number;
-  readonly ticket: number;
+  readonly sequenceNumber: number;
   readonly keys: readonly string[];
   /** `null` if the change does not look at its items. */
   readonly found: readonly Found[] | null;

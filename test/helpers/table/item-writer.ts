@@ -69,17 +69,26 @@ export class ItemWriter {
     await this.lists.change([], async (id) => {
       const beganUs = nowUs();
       const decide: Decide = (found, fates) => {
-        const ticket = nowUs();
+        const sequenceNumber = nowUs();
         const writes = keys.filter((_, at) => fates[at] !== 'keep');
         const deletes = keys.filter((_, at) => fates[at] === 'delete');
         const seen = found?.map((value) => value ?? null) ?? null;
-        printNote({ type: 'decided', id, beganUs, ticket, keys, found: seen, writes, deletes });
+        printNote({
+          type: 'decided',
+          id,
+          beganUs,
+          sequenceNumber,
+          keys,
+          found: seen,
+          writes,
+          deletes,
+        });
         return fates.map((fate, at) => {
           const old = found?.[at];
           if (fate === 'keep' || fate === 'delete') return fate === 'keep' ? old : undefined;
-          if (fate === 'renew' && old !== undefined) return { ...old, id, ticket };
+          if (fate === 'renew' && old !== undefined) return { ...old, id, sequenceNumber };
           const shade = found === null ? id : `${keys[at]} ${this.random.int(SHADE_COUNT)}`;
-          return { id, ticket, shade, shadedBy: old?.shade === shade ? old.shadedBy : id };
+          return { id, sequenceNumber, shade, shadedBy: old?.shade === shade ? old.shadedBy : id };
         });
       };
       await write(decide, this.drawOptions());

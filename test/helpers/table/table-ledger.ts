@@ -89,8 +89,8 @@ export class TableLedger {
     const foundIds = new Set(notes.flatMap(({ found }) => found?.map((value) => value?.id)));
     const foundOf = (value: Found) =>
       value === null
-        ? { ticket: 0, writer: -1 }
-        : { ticket: value.ticket, writer: numbers.get(value.id)! };
+        ? { sequenceNumber: 0, writer: -1 }
+        : { sequenceNumber: value.sequenceNumber, writer: numbers.get(value.id)! };
     for (const [at, note] of notes.entries()) {
       const operation = operations[at]!;
       if (note.type === 'read') operation.end('done', note.endedUs);
@@ -107,12 +107,15 @@ export class TableLedger {
   }
 
   /** A change that was not acknowledged has no end: its request may come late. */
-  private endChange(operation: ItemOperation, { id, ticket, writes, deletes }: Decision): void {
+  private endChange(
+    operation: ItemOperation,
+    { id, sequenceNumber, writes, deletes }: Decision,
+  ): void {
     const outcome = outcomes[this.log.outcomeOf(id)];
     operation.writes = writes.map(recordKeyOf);
     operation.deletes = deletes.map(recordKeyOf);
     const endedUs = this.acknowledgedUs.get(id) ?? Number.POSITIVE_INFINITY;
-    operation.end(outcome, endedUs, outcome === 'done' ? ticket : 0);
+    operation.end(outcome, endedUs, outcome === 'done' ? sequenceNumber : 0);
   }
 
   /**
@@ -122,7 +125,7 @@ export class TableLedger {
   private judgeIndex(): string[] {
     const knownUs = this.declaredUs + (1000 * INDEX_DELAY_MS) / 2;
     return this.misses.flatMap(({ key, value: { shadedBy }, beganUs }) => {
-      const isAware = this.decisions.get(shadedBy)!.ticket > knownUs;
+      const isAware = this.decisions.get(shadedBy)!.sequenceNumber > knownUs;
       if (isAware || (this.acknowledgedUs.get(shadedBy) ?? beganUs) < beganUs) {
         return [`the index misses ${key} with the shade that ${shadedBy} gave it`];
       }
@@ -137,9 +140,13 @@ export class TableLedger {
     const problems: string[] = [];
     const report = (checker: string, problem: string) => problems.push(`${checker}: ${problem}`);
     const judge = new WatchChecker(report, () => true);
-    const tell = (key: string, ticket: number, value: Found, before: Found) => {
+    const tell = (key: string, sequenceNumber: number, value: Found, before: Found) => {
       const place = locationOf(key);
-      const change = { item: itemOf(ticket, value), before: bytesOf(before), isInitial: false };
+      const change = {
+        item: itemOf(sequenceNumber, value),
+        before: bytesOf(before),
+        isInitial: false,
+      };
       judge.onChange({ ...change, recordKey: place.recordKey }, place);
     };
     for (const key of last.keys()) tell(key, 0, null, null);
@@ -147,16 +154,16 @@ export class TableLedger {
     const spans = new Map<string, readonly [number, number]>();
     for (const { key, value, before } of this.told) {
       // A delete has no value that could hold its time.
-      const ticket = value?.ticket ?? (before?.ticket ?? 0) + 0.5;
-      tell(key, ticket, value, before);
-      spans.set(key, [spans.get(key)?.[0] ?? ticket, ticket]);
+      const sequenceNumber = value?.sequenceNumber ?? (before?.sequenceNumber ?? 0) + 0.5;
+      tell(key, sequenceNumber, value, before);
+      spans.set(key, [spans.get(key)?.[0] ?? sequenceNumber, sequenceNumber]);
     }
     // An item that came and went would leave no gap between the told changes.
-    for (const { id, ticket, writes, deletes } of this.decisions.values()) {
+    for (const { id, sequenceNumber, writes, deletes } of this.decisions.values()) {
       for (const key of this.acknowledgedUs.has(id) ? writes : []) {
         const [from, to] = spans.get(key) ?? [0, 0];
-        const isDue = ticket > from && ticket < to && !deletes.includes(key);
-        if (isDue) judge.onChanged(recordKeyOf(key), ticket);
+        const isDue = sequenceNumber > from && sequenceNumber < to && !deletes.includes(key);
+        if (isDue) judge.onChanged(recordKeyOf(key), sequenceNumber);
       }
     }
     for (const [key, value] of last) judge.onRead(locationOf(key), itemOf(0, value));
@@ -172,10 +179,10 @@ function locationOf(key: string) {
   return { partition: 0 as PartitionId, recordKey: recordKeyOf(key) };
 }
 
-function itemOf(ticket: number, value: Found) {
-  return { ticket, value: bytesOf(value), expiresMs: NO_EXPIRY };
+function itemOf(sequenceNumber: number, value: Found) {
+  return { ticket: sequenceNumber, value: bytesOf(value), expiresMs: NO_EXPIRY };
 }
 
 function bytesOf(value: Found): Uint8Array | null {
-  return value && Buffer.from(`${value.id} ${value.ticket}`);
+  return value && Buffer.from(`${value.id} ${value.sequenceNumber}`);
 }

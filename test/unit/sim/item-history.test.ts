@@ -5,7 +5,7 @@ import { ItemHistory, type ItemOperation } from '../../../lib/sim/checkers/item-
 
 const tea = 'tea' as RecordKey;
 const milk = 'milk' as RecordKey;
-const nothing = { ticket: 0, writer: -1 };
+const nothing = { sequenceNumber: 0, writer: -1 };
 
 interface Told {
   readonly keys?: readonly RecordKey[];
@@ -13,7 +13,7 @@ interface Told {
   readonly found?: readonly (ItemOperation | null)[];
   readonly writes?: readonly RecordKey[];
   readonly deletes?: readonly RecordKey[];
-  readonly ticket?: number;
+  readonly sequenceNumber?: number;
   readonly ms: readonly [began: number, ended: number];
   readonly outcome?: ItemOperation['outcome'];
   /** How many processes there were before. */
@@ -22,13 +22,23 @@ interface Told {
 
 /** Adds an operation to a history. */
 function tell(history: ItemHistory, told: Told): ItemOperation {
-  const { keys = [tea], found, writes = [], deletes = [], ticket = 0, ms, outcome = 'done' } = told;
+  const {
+    keys = [tea],
+    found,
+    writes = [],
+    deletes = [],
+    sequenceNumber = 0,
+    ms,
+    outcome = 'done',
+  } = told;
   const operation = history.begin(keys, ms[0], told.life);
   operation.found =
-    found?.map((one) => (one === null ? nothing : { ticket: one.ticket, writer: one.id })) ?? null;
+    found?.map((one) =>
+      one === null ? nothing : { sequenceNumber: one.sequenceNumber, writer: one.id },
+    ) ?? null;
   operation.writes = writes;
   operation.deletes = deletes;
-  operation.end(outcome, ms[1], ticket);
+  operation.end(outcome, ms[1], sequenceNumber);
   return operation;
 }
 
@@ -36,25 +46,25 @@ const judged = (history: ItemHistory) => history.check(() => true, true)?.proble
 
 test('changes that find each other are right', (t) => {
   const history = new ItemHistory();
-  const first = tell(history, { found: [null], writes: [tea], ticket: 1, ms: [0, 10] });
-  const second = tell(history, { found: [first], writes: [tea], ticket: 2, ms: [5, 20] });
+  const first = tell(history, { found: [null], writes: [tea], sequenceNumber: 1, ms: [0, 10] });
+  const second = tell(history, { found: [first], writes: [tea], sequenceNumber: 2, ms: [5, 20] });
   tell(history, { found: [second], ms: [21, 22] });
   t.is(judged(history), null);
 });
 
 test('a change that did not find the one before it has lost it', (t) => {
   const history = new ItemHistory();
-  const first = tell(history, { found: [null], writes: [tea], ticket: 1, ms: [0, 10] });
-  tell(history, { found: [first], writes: [tea], ticket: 2, ms: [5, 20] });
-  tell(history, { found: [first], writes: [tea], ticket: 3, ms: [5, 20] });
+  const first = tell(history, { found: [null], writes: [tea], sequenceNumber: 1, ms: [0, 10] });
+  tell(history, { found: [first], writes: [tea], sequenceNumber: 2, ms: [5, 20] });
+  tell(history, { found: [first], writes: [tea], sequenceNumber: 3, ms: [5, 20] });
   t.is(judged(history), 'o2 did not read o1, the write that preceded it');
 });
 
 test('who begins after a change has ended finds it', (t) => {
   for (const isLater of [true, false]) {
     const history = new ItemHistory();
-    const first = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
-    tell(history, { writes: [tea], ticket: 2, ms: [11, 20] });
+    const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
+    tell(history, { writes: [tea], sequenceNumber: 2, ms: [11, 20] });
     tell(history, { found: [first], ms: isLater ? [21, 22] : [19, 22] });
     t.is(
       judged(history),
@@ -66,8 +76,8 @@ test('who begins after a change has ended finds it', (t) => {
 test('an item may be gone without a trace only if somebody has deleted it', (t) => {
   for (const isDeleted of [true, false]) {
     const history = new ItemHistory();
-    const first = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
-    const write = { found: [first], writes: [tea], ticket: 2 };
+    const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
+    const write = { found: [first], writes: [tea], sequenceNumber: 2 };
     tell(history, { ...write, deletes: isDeleted ? [tea] : [], ms: [15, 25] });
     // The delete is collected while this read is under way.
     tell(history, { found: [null], ms: [20, 30] });
@@ -81,11 +91,11 @@ test('an item may be gone without a trace only if somebody has deleted it', (t) 
 test('a write in doubt that somebody has found must stay, unless that one failed', (t) => {
   for (const outcome of ['done', 'failed'] as const) {
     const history = new ItemHistory();
-    const first = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
+    const first = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
     const open = tell(history, { found: [first], writes: [tea], ms: [11, 20], outcome: 'open' });
     const reader = tell(history, { ms: [21, 30], outcome });
-    reader.found = [{ ticket: 2, writer: open.id }];
-    tell(history, { found: [first], writes: [tea], ticket: 3, ms: [25, 40] });
+    reader.found = [{ sequenceNumber: 2, writer: open.id }];
+    tell(history, { found: [first], writes: [tea], sequenceNumber: 3, ms: [25, 40] });
     t.is(
       judged(history),
       outcome === 'done' ? 'o3 did not read o1, the write that preceded it' : null,
@@ -95,7 +105,12 @@ test('a write in doubt that somebody has found must stay, unless that one failed
 
 test('what failed for certain is never found', (t) => {
   const history = new ItemHistory();
-  const failed = tell(history, { writes: [tea], ticket: 1, ms: [0, 10], outcome: 'failed' });
+  const failed = tell(history, {
+    writes: [tea],
+    sequenceNumber: 1,
+    ms: [0, 10],
+    outcome: 'failed',
+  });
   tell(history, { found: [failed], ms: [11, 12] });
   t.is(judged(history), 'o1 read o0, which failed with a definite error');
 });
@@ -103,8 +118,8 @@ test('what failed for certain is never found', (t) => {
 test('nobody finds a part of a transaction', (t) => {
   const history = new ItemHistory();
   const keys = [tea, milk];
-  const before = tell(history, { keys, writes: keys, ticket: 1, ms: [0, 10] });
-  const after = tell(history, { keys, writes: keys, ticket: 2, ms: [11, 20] });
+  const before = tell(history, { keys, writes: keys, sequenceNumber: 1, ms: [0, 10] });
+  const after = tell(history, { keys, writes: keys, sequenceNumber: 2, ms: [11, 20] });
   tell(history, { keys, found: [after, before], ms: [12, 19] });
   t.is(judged(history), 'o2 read only part of the transaction o1');
 });
@@ -113,11 +128,11 @@ test('items may change one by one while somebody reads both', (t) => {
   for (const isTogether of [true, false]) {
     const history = new ItemHistory();
     const keys = [tea, milk];
-    const before = tell(history, { keys, writes: keys, ticket: 1, ms: [0, 10] });
+    const before = tell(history, { keys, writes: keys, sequenceNumber: 1, ms: [0, 10] });
     const oneByOne = { keys, writes: [milk], ms: [11, 20] } as const;
-    tell(history, { ...oneByOne, ticket: 2 });
-    tell(history, { ...oneByOne, writes: isTogether ? keys : [milk], ticket: 3 });
-    const last = tell(history, { ...oneByOne, ticket: 4 });
+    tell(history, { ...oneByOne, sequenceNumber: 2 });
+    tell(history, { ...oneByOne, writes: isTogether ? keys : [milk], sequenceNumber: 3 });
+    const last = tell(history, { ...oneByOne, sequenceNumber: 4 });
     tell(history, { keys, found: [before, last], ms: [12, 19] });
     t.is(judged(history), isTogether ? 'o4 read only part of the transaction o2' : null);
   }
@@ -126,9 +141,9 @@ test('items may change one by one while somebody reads both', (t) => {
 test('a write that a dead process has begun is found by the first reader of the next one, or never', (t) => {
   for (const firstFinds of [true, false]) {
     const history = new ItemHistory();
-    const old = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
+    const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
     const cutOff = { writes: [tea], ms: [11, 20], outcome: 'open' } as const;
-    const lost = tell(history, { ...cutOff, found: [old], ticket: 2 });
+    const lost = tell(history, { ...cutOff, found: [old], sequenceNumber: 2 });
     tell(history, { found: [firstFinds ? lost : old], ms: [21, 22], life: 1 });
     tell(history, { found: [lost], ms: [23, 24], life: 1 });
     const problem = 'o3 read o1 and o2 did not, although there was no write in between';
@@ -138,7 +153,7 @@ test('a write that a dead process has begun is found by the first reader of the 
 
 test('a delete that a dead process has begun does not take effect later either', (t) => {
   const history = new ItemHistory();
-  const old = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
+  const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   tell(history, { found: [old], writes: [tea], deletes: [tea], ms: [11, 20], outcome: 'open' });
   tell(history, { found: [old], ms: [21, 22], life: 1 });
   tell(history, { found: [null], ms: [23, 24], life: 1 });
@@ -147,9 +162,9 @@ test('a delete that a dead process has begun does not take effect later either',
 
 test('a change in doubt may take effect as long as its process lives', (t) => {
   const history = new ItemHistory();
-  const old = tell(history, { writes: [tea], ticket: 1, ms: [0, 10] });
+  const old = tell(history, { writes: [tea], sequenceNumber: 1, ms: [0, 10] });
   const cutOff = { writes: [tea], ms: [11, 20], outcome: 'open' } as const;
-  const late = tell(history, { ...cutOff, found: [old], ticket: 2 });
+  const late = tell(history, { ...cutOff, found: [old], sequenceNumber: 2 });
   tell(history, { found: [old], ms: [21, 22] });
   tell(history, { found: [late], ms: [23, 24] });
   t.is(judged(history), null);
