@@ -12,7 +12,7 @@
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { Indexer } from '../api/map/index/item-indexes.ts';
-import { entryPlaces, type MapIndex } from '../api/map/index/map-index.ts';
+import { entryLocations, type MapIndex } from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import { NO_BYTES } from '../core/base/bytes.ts';
@@ -24,7 +24,7 @@ import { checkFits, fits, REQUEST_MS_MAX, type TableRecord } from './table-forma
 import type { FoundRecord, RecordWrite, TableRecords, Transaction } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
-type Places = Map<RecordKey, ItemLocation>;
+type EntryLocations = Map<RecordKey, ItemLocation>;
 
 /** The entries that some writes add and remove. */
 export type EntryChanges = Pick<Transaction, 'added' | 'removed'>;
@@ -50,9 +50,9 @@ export class IndexEntries {
     indexer: Indexer,
     orphanedEntries: readonly ItemLocation[],
   ): Promise<EntryChanges> {
-    const next = await this.placesOf(location, record.value, indexes, indexer);
-    for (const place of next.values()) checkFits(place);
-    const old = await this.oldPlacesOf(location, before, indexes, indexer);
+    const next = await this.entryLocationsOf(location, record.value, indexes, indexer);
+    for (const entryLocation of next.values()) checkFits(entryLocation);
+    const old = await this.oldEntryLocationsOf(location, before, indexes, indexer);
     const isLonger = record.expiresMs > before.expiresMs;
     const writtenMs = Math.ceil(hostTime.wallMs);
     const entry = {
@@ -64,19 +64,21 @@ export class IndexEntries {
       writtenMs,
     };
     const added = [...next.values()].filter(({ recordKey }) => isLonger || !old.has(recordKey));
-    for (const place of orphanedEntries) old.set(place.recordKey, place);
+    for (const entryLocation of orphanedEntries) old.set(entryLocation.recordKey, entryLocation);
     return {
-      added: added.map((place) => ({ location: place, record: entry })),
-      removed: [...old.values()].filter((place) => !next.has(place.recordKey) && fits(place)),
+      added: added.map((entryLocation) => ({ location: entryLocation, record: entry })),
+      removed: [...old.values()].filter(
+        (entryLocation) => !next.has(entryLocation.recordKey) && fits(entryLocation),
+      ),
     };
   }
 
-  private async placesOf(
+  private async entryLocationsOf(
     { recordKey }: ItemLocation,
     value: Uint8Array | null,
     indexes: readonly MapIndex[],
     indexer: Indexer,
-  ): Promise<Places> {
+  ): Promise<EntryLocations> {
     if (value === null || indexes.length === 0) return new Map();
     const entries = await indexer(value, indexes);
     if (entries === null) {
@@ -86,17 +88,17 @@ export class IndexEntries {
         advice: 'Open the map with that codec to write to it.',
       });
     }
-    return entryPlaces(this.ring, recordKey, indexes, entries);
+    return entryLocations(this.ring, recordKey, indexes, entries);
   }
 
   /** An item that is older than an index may have values that cannot be in it. Then it has no entries. */
-  private oldPlacesOf(
+  private oldEntryLocationsOf(
     location: ItemLocation,
     { value }: TableRecord,
     indexes: readonly MapIndex[],
     indexer: Indexer,
-  ): Promise<Places> {
-    return this.placesOf(location, value, indexes, indexer).catch(() => new Map());
+  ): Promise<EntryLocations> {
+    return this.entryLocationsOf(location, value, indexes, indexer).catch(() => new Map());
   }
 
   /**
@@ -147,11 +149,13 @@ export class IndexEntries {
     const record = await this.records.get(location, call);
     if (record.expiresMs <= hostTime.wallMs) return;
     // A value that cannot be in one index still belongs into the others.
-    const each = indexes.map((index) => this.oldPlacesOf(location, record, [index], indexer));
-    const places = (await Promise.all(each)).flatMap((own) => [...own.values()]);
-    const added = places.map((place) => ({ location: place, record }));
+    const each = indexes.map((index) =>
+      this.oldEntryLocationsOf(location, record, [index], indexer),
+    );
+    const locations = (await Promise.all(each)).flatMap((own) => [...own.values()]);
+    const added = locations.map((entryLocation) => ({ location: entryLocation, record }));
     try {
-      for (const place of places) checkFits(place);
+      for (const entryLocation of locations) checkFits(entryLocation);
     } catch (error) {
       // A cluster would find the item, so this index must not count as whole without it.
       const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
@@ -179,7 +183,8 @@ export class IndexEntries {
     if (etag === 0 || hostTime.wallMs < writtenMs + REQUEST_MS_MAX) return;
     // Entries from transactions of earlier releases have no write time, so they may be new.
     const [item] = await this.records.getIsolated([location], call);
-    const places = await this.placesOf(location, item!.value, indexes, indexer);
-    if (!places.has(entry.recordKey)) await this.records.delete({ location: entry, before }, call);
+    const locations = await this.entryLocationsOf(location, item!.value, indexes, indexer);
+    if (!locations.has(entry.recordKey))
+      await this.records.delete({ location: entry, before }, call);
   }
 }

@@ -8,7 +8,7 @@
 
 import type { RequestSettings } from '../api/client/client.ts';
 import type { IndexAccess } from '../api/map/index/index-access.ts';
-import { withIndexes, withoutIndex, withWholeIndexes } from '../api/map/index/map-index.ts';
+import { withCompleteIndexes, withIndexes, withoutIndex } from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { splitRecordKey } from '../core/base/address.ts';
 import { isTransient } from '../core/base/transient.ts';
@@ -44,7 +44,7 @@ export function openTableIndexes(
       const defined = await change(name, settings, (map) => {
         const next = withIndexes(map, wanted);
         const ids = next.indexes.map(({ id }) => id);
-        return map === NO_MAP && next !== map ? withWholeIndexes(next, ids) : next;
+        return map === NO_MAP && next !== map ? withCompleteIndexes(next, ids) : next;
       });
       return defined.indexes;
     },
@@ -84,7 +84,7 @@ export function openTableIndexes(
       }
     },
     async endFill(name, { ids }, settings) {
-      await change(name, settings, (map) => withWholeIndexes(map, ids));
+      await change(name, settings, (map) => withCompleteIndexes(map, ids));
     },
     async check(item, entry, indexer, settings) {
       const indexes = await indexesOf(item, settings);

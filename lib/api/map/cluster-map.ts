@@ -94,7 +94,7 @@ export interface ItemHandle<T> {
   readonly location: ItemLocation;
   settingsOf(options: ItemOptions): RequestSettings;
   /** Resolves when the map has the indexes that it was opened with; `null` if it has them. */
-  complete(settings: RequestSettings): Promise<void> | null;
+  ensureIndexes(settings: RequestSettings): Promise<void> | null;
   entryOf(item: Item): ItemEntry<T>;
   /** The value alone, which spares making the text of its version. */
   decode(item: Item): T | undefined;
@@ -138,8 +138,8 @@ export class ClusterMap<T> {
       items: map.environment.items,
       location: map.format.locate(key),
       settingsOf: (options) => map.reads.settingsOf(options),
-      complete: (settings) =>
-        map.ownIndexes?.isMissing ? map.ownIndexes.complete(settings) : null,
+      ensureIndexes: (settings) =>
+        map.ownIndexes?.isMissing ? map.ownIndexes.ensureDefined(settings) : null,
       entryOf: (item) => map.entryOf(key, item),
       decode: ({ value }) => (value === null ? undefined : map.valueFormat.decode(value, key)),
       encode: (value, expiry) => (value === undefined ? map.removal : map.newValue(value, expiry)),
@@ -166,7 +166,7 @@ export class ClusterMap<T> {
       });
     }
     // The first write notices if that fails.
-    this.indexes.complete(this.reads.settingsOf(noOptions)).catch(() => {});
+    this.indexes.ensureDefined(this.reads.settingsOf(noOptions)).catch(() => {});
   }
 
   /**
@@ -248,7 +248,7 @@ export class ClusterMap<T> {
     const { items } = this.environment;
     const [location, settings] = [this.format.locate(key), this.reads.settingsOf(given)];
     const { ifVersion } = given;
-    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     if (ifVersion === undefined) return versionOf(await items.set('set', location, next, settings));
     const decide = ([item]: readonly Item[]) => {
       checkVersion(ifVersion, item!);
@@ -275,7 +275,7 @@ export class ClusterMap<T> {
   ): Promise<void> {
     const given = readOptions('setMany option', options, changeOptionNames);
     const settings = this.reads.settingsOf(given);
-    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     await this.environment.items.setMany(this.plannedWrites(entries, given), settings);
   }
 
@@ -315,7 +315,7 @@ export class ClusterMap<T> {
       return [isAdded ? next : null];
     };
     const settings = this.reads.settingsOf(given);
-    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     await this.environment.items.change('add', [this.format.locate(key)], decide, settings);
     return isAdded;
   }
@@ -368,7 +368,7 @@ export class ClusterMap<T> {
       return [this.newValue(value, expiry)];
     };
     const settings = this.reads.settingsOf(given);
-    if (this.ownIndexes?.isMissing) await this.ownIndexes.complete(settings);
+    if (this.ownIndexes?.isMissing) await this.ownIndexes.ensureDefined(settings);
     await this.environment.items.change('update', [this.format.locate(key)], decide, settings);
     return changed;
   }

@@ -165,8 +165,8 @@ export class Sequencer {
       time,
       partition,
       nextSequenceNumber,
-      take: (key, settings) => this.waitForLocks([key], settings),
-      free: (key) => this.queue.free([key]),
+      lock: (key, settings) => this.waitForLocks([key], settings),
+      unlock: (key) => this.queue.free([key]),
     });
     this.recovery = new Recovery({
       time,

@@ -109,7 +109,7 @@ export async function transact<Items extends readonly ItemOf[]>(
   };
   const locations = parts.map(({ location }) => location);
   const missing =
-    change === undefined ? [] : parts.flatMap((part) => part.complete(settings) ?? []);
+    change === undefined ? [] : parts.flatMap((part) => part.ensureIndexes(settings) ?? []);
   if (missing.length > 0) await Promise.all(missing);
   await access.change('transaction', locations, decide, settings);
   return values as ValuesOf<Items>;

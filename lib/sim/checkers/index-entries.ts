@@ -6,7 +6,7 @@
 
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import { entryPlaces, type WantedIndex } from '../../api/map/index/map-index.ts';
+import { entryLocations, type WantedIndex } from '../../api/map/index/map-index.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import type { Sequencer } from '../../api/map/sequencer.ts';
 import type { Steps } from '../../api/map/steps.ts';
@@ -72,7 +72,7 @@ export function missingEntry(
     if (value === null) return null;
     for (const index of whole) {
       const entries = sessionIndexer(value, [index]) as [[string]];
-      const [entryLocation] = entryPlaces(ring, location.recordKey, [index], entries).values();
+      const [entryLocation] = entryLocations(ring, location.recordKey, [index], entries).values();
       const found = yield* sequencer.read(entryLocation!, timed);
       if (found.value !== null) continue;
       return `the index ${index.name} has no entry for ${describeKey(location.recordKey)}`;

@@ -103,8 +103,9 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: indexes,
-        replace: 'yield* all(added.map(([, place]) => this.store(place, entry, settings)));',
-        by: 'runInBackground(all(added.map(([, place]) => this.store(place, entry, settings))));',
+        replace:
+          'yield* all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings)));',
+        by: 'runInBackground(all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings))));',
       },
     ],
     plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },

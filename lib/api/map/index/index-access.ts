@@ -6,7 +6,7 @@ import { closedError } from '../../client/request-errors.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { Sequencer } from '../sequencer.ts';
 import type { Steps } from '../steps.ts';
-import type { Indexer, IndexFill } from './item-indexes.ts';
+import type { IndexBackfill, Indexer } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
 
 /** `map` is the name of a map as record keys have it. */
@@ -33,11 +33,11 @@ export interface IndexAccess {
    *
    * @returns what {@link endFill} needs; `null` if all indexes of the map are whole
    */
-  beginFill(map: string, settings: RequestSettings): Promise<IndexFill | null>;
+  beginFill(map: string, settings: RequestSettings): Promise<IndexBackfill | null>;
   /** Stores the entries that an item lacks. */
   fill(item: ItemLocation, indexer: Indexer, settings: RequestSettings): Promise<void>;
   /** The indexes of the fill are whole, unless an item was written without entries meanwhile. */
-  endFill(map: string, fill: IndexFill, settings: RequestSettings): Promise<void>;
+  endFill(map: string, fill: IndexBackfill, settings: RequestSettings): Promise<void>;
   /** Removes an entry if its item does not have these values any more. */
   check(
     item: ItemLocation,

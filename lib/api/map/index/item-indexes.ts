@@ -25,13 +25,13 @@ import type { LatestWrites } from '../latest-writes.ts';
 import { all, runInBackground, type Steps, wait } from '../steps.ts';
 import {
   type DeclaredIndexes,
-  entryPlaces,
+  entryLocations,
   type MapIndex,
   nextId,
   type WantedIndex,
+  withCompleteIndexes,
   withIndexes,
   withoutIndex,
-  withWholeIndexes,
 } from './map-index.ts';
 
 /** For each index the values by which an item is found in it: see `entriesOf`. */
@@ -51,7 +51,7 @@ interface IndexedMap extends DeclaredIndexes {
 }
 
 /** The indexes that a fill makes whole. */
-export interface IndexFill {
+export interface IndexBackfill {
   readonly ids: readonly number[];
   /** If it has grown by the end, an item was written without entries meanwhile. */
   readonly unknownCount: number;
@@ -65,9 +65,9 @@ interface ItemIndexesOptions {
   /** The partition of the records that tell which indexes there are. */
   readonly partition: PartitionId;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
-  /** Waits until nobody else has a key. {@link free} must follow. */
-  readonly take: (key: RecordKey, settings: TimedSettings) => Steps<void>;
-  readonly free: (key: RecordKey) => void;
+  /** Waits until nobody else has a key. {@link unlock} must follow. */
+  readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
+  readonly unlock: (key: RecordKey) => void;
 }
 
 const encoder = new TextEncoder();
@@ -116,22 +116,22 @@ export class ItemIndexes {
     const entries = yield* this.read(map, write.value, indexer);
     // If the old value cannot be read, its entries stay until a question finds them, and has them removed.
     const oldEntries = yield* this.readOld(map, before, indexer);
-    if (entries === null) yield* this.noteUnknown(map.name, settings);
+    if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
     if (!isLonger && areSame(entries, oldEntries)) return removeNothing;
-    const next = this.placesOf(map, location, entries);
-    const old = this.placesOf(map, location, oldEntries);
+    const next = this.entryLocationsOf(map, location, entries);
+    const old = this.entryLocationsOf(map, location, oldEntries);
     const added = [...next].filter(([key]) => isLonger || !old.has(key));
     const entry = { ...write, value: NO_BYTES };
     try {
-      yield* all(added.map(([, place]) => this.store(place, entry, settings)));
+      yield* all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings)));
     } catch (error) {
       throw asDefinite(error);
     }
     const left = [...old].filter(([key]) => !next.has(key));
     return () => {
-      for (const [, place] of left)
-        runInBackground(this.remove(place, write.sequenceNumber, settings));
+      for (const [, entryLocation] of left)
+        runInBackground(this.remove(entryLocation, write.sequenceNumber, settings));
     };
   }
 
@@ -160,30 +160,41 @@ export class ItemIndexes {
     }
   }
 
-  private placesOf(
+  private entryLocationsOf(
     { indexes }: IndexedMap,
     { recordKey }: ItemLocation,
     entries: ItemEntries | null,
   ): Map<RecordKey, ItemLocation> {
     if (entries === null) return new Map();
-    return entryPlaces(this.options.ring, recordKey, indexes, entries);
+    return entryLocations(this.options.ring, recordKey, indexes, entries);
   }
 
   /** @param sequenceNumber Of the write that has made the entry wrong. */
-  *remove(place: ItemLocation, sequenceNumber: number, settings: TimedSettings): Steps<void> {
+  *remove(
+    entryLocation: ItemLocation,
+    sequenceNumber: number,
+    settings: TimedSettings,
+  ): Steps<void> {
     const { latest, requests, time } = this.options;
     const write = removalWith(sequenceNumber, time.wallMs);
     // Without the context of the entry it would have to be read, or a newer one could be replaced.
-    const known = latest.takeVersion(place.recordKey);
-    if (known === null) yield* requests.ensureStored(place, write, settings);
+    const known = latest.takeVersion(entryLocation.recordKey);
+    if (known === null) yield* requests.ensureStored(entryLocation, write, settings);
     // The item may have the entry again by now, so this is not remembered as the last write.
-    else yield* requests.store(place, write, known.context, settings);
+    else yield* requests.store(entryLocation, write, known.context, settings);
   }
 
-  private *store(place: ItemLocation, entry: ItemWrite, settings: TimedSettings): Steps<void> {
+  private *store(
+    entryLocation: ItemLocation,
+    entry: ItemWrite,
+    settings: TimedSettings,
+  ): Steps<void> {
     const { latest, requests } = this.options;
-    const context = latest.takeVersion(place.recordKey)?.context ?? null;
-    latest.put(place.recordKey, yield* requests.store(place, entry, context, settings));
+    const context = latest.takeVersion(entryLocation.recordKey)?.context ?? null;
+    latest.put(
+      entryLocation.recordKey,
+      yield* requests.store(entryLocation, entry, context, settings),
+    );
   }
 
   /**
@@ -198,12 +209,12 @@ export class ItemIndexes {
   ): Steps<void> {
     const map = this.of(location.recordKey);
     if (map === null || found.expiresMs <= this.options.time.wallMs) return;
-    const whole = yield* this.readOld(map, found, indexer);
-    const places = [...this.placesOf(map, location, whole).values()];
-    for (const index of whole === null ? map.indexes : []) {
-      const alone = { ...map, indexes: [index] };
-      const own = yield* this.readOld(alone, found, indexer);
-      places.push(...this.placesOf(alone, location, own).values());
+    const allEntries = yield* this.readOld(map, found, indexer);
+    const locations = [...this.entryLocationsOf(map, location, allEntries).values()];
+    for (const index of allEntries === null ? map.indexes : []) {
+      const single = { ...map, indexes: [index] };
+      const own = yield* this.readOld(single, found, indexer);
+      locations.push(...this.entryLocationsOf(single, location, own).values());
     }
     const entry = {
       sequenceNumber: found.sequenceNumber,
@@ -211,7 +222,9 @@ export class ItemIndexes {
       expiresMs: found.expiresMs,
     };
     const { requests } = this.options;
-    yield* all(places.map((place) => requests.ensureStored(place, entry, settings)));
+    yield* all(
+      locations.map((entryLocation) => requests.ensureStored(entryLocation, entry, settings)),
+    );
   }
 
   /** Removes an entry unless it is one of the item's. The caller must have the item. */
@@ -227,7 +240,7 @@ export class ItemIndexes {
     const { time, nextSequenceNumber } = this.options;
     const isThere = found.expiresMs > time.wallMs;
     const entries = isThere ? yield* this.readOld(map, found, indexer) : null;
-    if (this.placesOf(map, location, entries).has(entry.recordKey)) return;
+    if (this.entryLocationsOf(map, location, entries).has(entry.recordKey)) return;
     yield* this.remove(entry, nextSequenceNumber(found.sequenceNumber, settings), settings);
   }
 
@@ -236,23 +249,23 @@ export class ItemIndexes {
   /** Learns which indexes a map has. An earlier process has stored that. */
   *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
     const name = recordKey.slice(INDEXED_PREFIX.length);
-    const { value } = yield* this.options.requests.read(this.placeOf(name), settings);
+    const { value } = yield* this.options.requests.read(this.definitionLocationOf(name), settings);
     if (value !== null) this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
   }
 
   /** Lets changes of a map's indexes follow each other. */
-  private *alone<Result>(
+  private *withLock<Result>(
     map: string,
     settings: TimedSettings,
     work: () => Steps<Result>,
   ): Steps<Result> {
-    const { take, free } = this.options;
-    const { recordKey } = this.placeOf(map);
-    yield* take(recordKey, settings);
+    const { lock, unlock } = this.options;
+    const { recordKey } = this.definitionLocationOf(map);
+    yield* lock(recordKey, settings);
     try {
       return yield* work();
     } finally {
-      free(recordKey);
+      unlock(recordKey);
     }
   }
 
@@ -262,10 +275,10 @@ export class ItemIndexes {
    * @throws {RingletError} RINGLET_OPTION_INVALID if it has one of the name with other fields
    */
   define(map: string, wanted: readonly WantedIndex[], settings: TimedSettings): Steps<void> {
-    return this.alone(map, settings, () => this.defineAlone(map, wanted, settings));
+    return this.withLock(map, settings, () => this.defineLocked(map, wanted, settings));
   }
 
-  private *defineAlone(
+  private *defineLocked(
     map: string,
     wanted: readonly WantedIndex[],
     settings: TimedSettings,
@@ -284,10 +297,10 @@ export class ItemIndexes {
 
   /** @returns the indexes of this name that were removed, now or before, and may still have entries */
   drop(map: string, name: string, settings: TimedSettings): Steps<readonly MapIndex[]> {
-    return this.alone(map, settings, () => this.dropAlone(map, name, settings));
+    return this.withLock(map, settings, () => this.dropLocked(map, name, settings));
   }
 
-  private *dropAlone(
+  private *dropLocked(
     map: string,
     name: string,
     settings: TimedSettings,
@@ -301,10 +314,10 @@ export class ItemIndexes {
 
   /** Call this when a dropped index has no entries any more. */
   forget(map: string, id: number, settings: TimedSettings): Steps<void> {
-    return this.alone(map, settings, () => this.forgetAlone(map, id, settings));
+    return this.withLock(map, settings, () => this.forgetLocked(map, id, settings));
   }
 
-  private *forgetAlone(map: string, id: number, settings: TimedSettings): Steps<void> {
+  private *forgetLocked(map: string, id: number, settings: TimedSettings): Steps<void> {
     const present = this.maps.get(map);
     if (present === undefined) return;
     const dropped = present.dropped.filter((index) => index.id !== id);
@@ -312,7 +325,7 @@ export class ItemIndexes {
   }
 
   /** @returns `null` if all indexes of the map are whole */
-  beginFill(map: string): IndexFill | null {
+  beginFill(map: string): IndexBackfill | null {
     const present = this.maps.get(map);
     const ids = present?.indexes.flatMap(({ id, isWhole }) => (isWhole ? [] : [id])) ?? [];
     return present === undefined || ids.length === 0
@@ -321,25 +334,25 @@ export class ItemIndexes {
   }
 
   /** All items have their entries in the indexes of a fill, unless one was written without them meanwhile. */
-  endFill(map: string, fill: IndexFill, settings: TimedSettings): Steps<void> {
-    return this.alone(map, settings, () => this.endFillAlone(map, fill, settings));
+  endFill(map: string, fill: IndexBackfill, settings: TimedSettings): Steps<void> {
+    return this.withLock(map, settings, () => this.endFillLocked(map, fill, settings));
   }
 
-  private *endFillAlone(
+  private *endFillLocked(
     map: string,
-    { ids, unknownCount }: IndexFill,
+    { ids, unknownCount }: IndexBackfill,
     settings: TimedSettings,
   ): Steps<void> {
     const present = this.maps.get(map);
     if (present === undefined || present.unknownCount !== unknownCount) return;
-    yield* this.save(withWholeIndexes(present, ids), settings);
+    yield* this.save(withCompleteIndexes(present, ids), settings);
   }
 
-  private noteUnknown(map: string, settings: TimedSettings): Steps<void> {
-    return this.alone(map, settings, () => this.noteUnknownAlone(map, settings));
+  private markIncomplete(map: string, settings: TimedSettings): Steps<void> {
+    return this.withLock(map, settings, () => this.markIncompleteLocked(map, settings));
   }
 
-  private *noteUnknownAlone(map: string, settings: TimedSettings): Steps<void> {
+  private *markIncompleteLocked(map: string, settings: TimedSettings): Steps<void> {
     const present = this.maps.get(map);
     if (present === undefined) return;
     const unknownCount = present.unknownCount + 1;
@@ -352,21 +365,21 @@ export class ItemIndexes {
 
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
     const { requests, nextSequenceNumber, time } = this.options;
-    const place = this.placeOf(map.name);
-    const { sequenceNumber, context } = yield* requests.read(place, settings);
+    const location = this.definitionLocationOf(map.name);
+    const { sequenceNumber, context } = yield* requests.read(location, settings);
     const next = nextSequenceNumber(sequenceNumber, settings);
     if (map.indexes.length + map.dropped.length === 0) {
-      yield* requests.store(place, removalWith(next, time.wallMs), context, settings);
+      yield* requests.store(location, removalWith(next, time.wallMs), context, settings);
       this.maps.delete(map.name);
       return;
     }
     const value = encoder.encode(JSON.stringify(map));
     const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
-    yield* requests.store(place, write, context, settings);
+    yield* requests.store(location, write, context, settings);
     this.maps.set(map.name, map);
   }
 
-  private placeOf(map: string): ItemLocation {
+  private definitionLocationOf(map: string): ItemLocation {
     return { partition: this.options.partition, recordKey: `${INDEXED_PREFIX}${map}` as RecordKey };
   }
 }

@@ -130,22 +130,22 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
 }
 
 /** Where the entries of an item are, by their keys. @param entries For each index the item's values. */
-export function entryPlaces(
+export function entryLocations(
   ring: Ring,
   item: RecordKey,
   indexes: readonly MapIndex[],
   entries: readonly (readonly EntryValues[])[],
 ): Map<RecordKey, ItemLocation> {
   const { name, key: itemKey } = splitRecordKey(item);
-  const places = new Map<RecordKey, ItemLocation>();
+  const locations = new Map<RecordKey, ItemLocation>();
   for (const [at, { id }] of indexes.entries()) {
     const start = indexPrefix(name, id);
     for (const values of entries[at]!) {
       const key = recordKey(start, values + itemKey);
-      places.set(key, { partition: partitionOfValues(ring, start, values), recordKey: key });
+      locations.set(key, { partition: partitionOfValues(ring, start, values), recordKey: key });
     }
   }
-  return places;
+  return locations;
 }
 
 /** The partition of the entries with a first value. */
@@ -362,7 +362,7 @@ export function withoutIndex<Declared extends DeclaredIndexes>(
   return { ...present, indexes, dropped: [...present.dropped, gone] };
 }
 
-export function withWholeIndexes<Declared extends DeclaredIndexes>(
+export function withCompleteIndexes<Declared extends DeclaredIndexes>(
   present: Declared,
   ids: readonly number[],
 ): Declared {

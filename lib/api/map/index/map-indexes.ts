@@ -59,7 +59,7 @@ export interface IndexedRecord extends ListedRecord {
 
 /** An entry of an index, and the item that it names. */
 interface Entry {
-  readonly place: ItemLocation;
+  readonly entryLocation: ItemLocation;
   readonly values: string;
   readonly location: ItemLocation;
 }
@@ -68,7 +68,7 @@ interface Entry {
 const PARALLEL_COUNT = 64;
 
 /** Fills that are under way, by the names of the maps. All map objects of a cluster or client share them. */
-const fills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
+const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
 export class MapIndexes {
   private readonly environment: MapServices;
@@ -110,12 +110,12 @@ export class MapIndexes {
    *
    * @throws {RingletError} RINGLET_OPTION_INVALID if it has others of the same names
    */
-  complete(settings: RequestSettings): Promise<void> {
+  ensureDefined(settings: RequestSettings): Promise<void> {
     this.defining ??= this.define(settings).then(
       (indexes) => {
         this.isMissing = false;
         // A question notices if that fails.
-        if (indexes.some(({ isWhole }) => !isWhole)) this.fill().catch(() => {});
+        if (indexes.some(({ isWhole }) => !isWhole)) this.backfill().catch(() => {});
       },
       (error: unknown) => {
         this.defining = null;
@@ -131,23 +131,25 @@ export class MapIndexes {
     return this.environment.items.indexes.define(this.map.name, wanted, settings, asked);
   }
 
-  private fill(): Promise<void> {
+  private backfill(): Promise<void> {
     const { environment, map } = this;
     const { indexes } = environment.items;
-    const others = fills.get(indexes) ?? new Map<string, Promise<void>>();
-    fills.set(indexes, others);
+    const others = backfills.get(indexes) ?? new Map<string, Promise<void>>();
+    backfills.set(indexes, others);
     // No caller has to wait for it.
     const settings = this.reads.settingsOf(noOptions);
     const reader = this.reads.readerOf(undefined, settings);
     const filling =
       others.get(map.name) ??
-      fillIndexes(environment.items, map, reader, settings).finally(() => others.delete(map.name));
+      backfillIndexes(environment.items, map, reader, settings).finally(() =>
+        others.delete(map.name),
+      );
     others.set(map.name, filling);
     return filling;
   }
 
   /** @param waitMs After this the caller wants an error. */
-  private async awaitFill(waitMs: number, signal: AbortSignal | null): Promise<void> {
+  private async awaitBackfill(waitMs: number, signal: AbortSignal | null): Promise<void> {
     const late = async () => {
       await this.environment.time.sleep(waitMs, true);
       const problem =
@@ -155,7 +157,7 @@ export class MapIndexes {
       const advice = 'Retry later, or omit `timeoutMs` to wait until the index is complete.';
       throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
     };
-    const filling = this.fill();
+    const filling = this.backfill();
     const ending = waitMs === Number.POSITIVE_INFINITY ? filling : Promise.race([filling, late()]);
     try {
       await (signal === null ? ending : untilAborted(ending, signal));
@@ -183,7 +185,7 @@ export class MapIndexes {
     const { index: name, reverse = false, ...bounds } = query;
     const { keyBytesMax } = this.environment.limits;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
-    const index = await this.whole(name, waitMs, settings);
+    const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ...range } = entryRange(this.map.name, index, bounds, keyBytesMax);
     const scopeOf = () => this.scopeOf(index, start, order);
     return {
@@ -222,12 +224,16 @@ export class MapIndexes {
   }
 
   /** Waits until an index has entries for all items. @throws {RingletError} RINGLET_OPTION_INVALID */
-  private async whole(name: string, waitMs: number, settings: RequestSettings): Promise<MapIndex> {
+  private async awaitComplete(
+    name: string,
+    waitMs: number,
+    settings: RequestSettings,
+  ): Promise<MapIndex> {
     for (;;) {
       const index = find(await this.define(settings, name), name);
       checkReadable(this.codec, index);
       if (index.isWhole) return index;
-      await this.awaitFill(waitMs, settings.signal);
+      await this.awaitBackfill(waitMs, settings.signal);
     }
   }
 
@@ -289,13 +295,17 @@ export async function* scanIndex(
     const { values, itemKey } = splitEntry(map.name, index, entryKey);
     const key = recordKey(mapPrefix(map.name), itemKey);
     const location = { partition: map.partitionOf(key), recordKey: key };
-    return { place: { partition, recordKey: entryKey }, values, location };
+    return { entryLocation: { partition, recordKey: entryKey }, values, location };
   };
-  const isRight = async ({ place, values, location }: Entry, item: Item): Promise<boolean> => {
+  const isRight = async (
+    { entryLocation, values, location }: Entry,
+    item: Item,
+  ): Promise<boolean> => {
     const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
     if (entries.includes(values)) return true;
     // Perhaps the item is just being written. That is known once nobody writes it.
-    if (!reader.mayBeStale) indexes.check(location, place, map.indexer, settings).catch(() => {});
+    if (!reader.mayBeStale)
+      indexes.check(location, entryLocation, map.indexer, settings).catch(() => {});
     return false;
   };
   let { from, to, limit } = scan;
@@ -327,7 +337,7 @@ export async function* scanIndex(
 }
 
 /** Makes the entries that items lack, until all indexes of the map are whole. */
-async function fillIndexes(
+async function backfillIndexes(
   { indexes }: ItemAccess,
   map: ScannedMap,
   reader: ItemReader,
