@@ -18,7 +18,9 @@ import { publicKey } from '../core/base/key.ts';
 import { defaultLimits } from '../core/config/limits.ts';
 import { type Attributes, createTableRing, isRecord, itemLocationOf } from './table-format.ts';
 
-/** The partition key of a map's record, or one that starts with a map's name and a partition. */
+/**
+ * Matches the partition keys that stores write: `maps`, or a map's name followed by a partition.
+ */
 const OWN_PARTITION_KEY = /^maps$|^.+\/\d+(?:#\d+|~)?$/s;
 
 /**
@@ -50,7 +52,9 @@ export function isOwnItem(item: Attributes): boolean {
   return hasOwnNames && isRecord(item) && OWN_PARTITION_KEY.test(item.p?.S ?? '');
 }
 
-/** True if a store with this number of partitions looks for each of the items where it is. */
+/**
+ * True if each item is in the partition that a store with this number of partitions would assign.
+ */
 export function fitPartitions(items: readonly Attributes[], partitions: number): boolean {
   const environment = { ring: createTableRing(partitions), limits: defaultLimits };
   return items.every((item) => {

@@ -1,14 +1,18 @@
 /**
- * The entries of indexes while items change in a table. They are written in one transaction with their items. If the
- * server has none, or they are too many for it, they are written *apart*: before their item, and deleted after it.
+ * Maintains secondary index entries in a table. Entries are normally written in the same
+ * transaction as their item. If the server has no transactions, or the entries do not fit into one,
+ * they are written *separately*: new entries before the item, and deletes of old entries after it.
  *
- * Why no entry is missing then, although any process may change the item:
- * 1. A writer reads the item, gives each entry that it adds a new ticket, and then writes the item unless that has
- *    changed.
- * 2. It deletes an entry only with the ticket that this had before the item was written. Whoever else had written
- *    that ticket has read an earlier item, and fails.
- * 3. A query deletes a stale entry only if it is older than any write that can be in flight. This also applies to
- *    entries that were written in a transaction, because a plain read can see the entry before its item.
+ * Any process may change an item concurrently. These rules ensure that no entry goes missing:
+ *
+ * 1. A writer reads the item, gives each entry that it adds a new etag, and then writes the item on
+ *    the condition that the item is unchanged.
+ * 2. A writer deletes an entry only on the condition that it still has the etag from before the
+ *    item was written. Any other writer that set that etag has read an earlier version of the item,
+ *    so its item write fails.
+ * 3. A query deletes a stale entry only if it is older than any write that can be in flight. This
+ *    also applies to entries that were written in a transaction, because a plain read can see the
+ *    entry before its item.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { Indexer } from '../api/map/index/item-indexes.ts';
@@ -26,7 +30,7 @@ import type { Call } from './table-requests.ts';
 
 type EntryLocations = Map<RecordKey, ItemLocation>;
 
-/** The entries that some writes add and remove. */
+/** The index entries that a set of item writes adds and removes. */
 export type EntryChanges = Pick<Transaction, 'added' | 'removed'>;
 
 export const NO_ENTRIES: EntryChanges = Object.freeze({ added: [], removed: [] });
@@ -41,7 +45,9 @@ export class IndexEntries {
   }
 
   /**
-   * @param orphanedEntries Entries that earlier attempts of this write have added apart.
+   * Computes the index entries that a write adds and removes.
+   *
+   * @param orphanedEntries Entries that failed attempts of this write have added separately.
    * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_UNREADABLE, RINGLET_KEY_TOO_LARGE
    */
   async changesOf(
@@ -82,7 +88,8 @@ export class IndexEntries {
     if (value === null || indexes.length === 0) return new Map();
     const entries = await indexer(value, indexes);
     if (entries === null) {
-      // A cluster would fill the indexes again. Here others would take them for whole meanwhile.
+      // A cluster would accept the value and backfill the indexes again. In a table, other
+      // processes would keep treating the indexes as complete, so the write is rejected.
       const problem = `The value cannot be indexed: the indexes of the map ${show(splitRecordKey(recordKey).name)} were built with the codec ${show(indexes[0]!.codec)}`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
         advice: 'Open the map with that codec to write to it.',
@@ -91,7 +98,10 @@ export class IndexEntries {
     return entryLocations(this.ring, recordKey, indexes, entries);
   }
 
-  /** An item that is older than an index may have values that cannot be in it. Then it has no entries. */
+  /**
+   * Returns the entry locations of a stored item. An item that predates an index may have a value
+   * that cannot be indexed, and then has no entries.
+   */
   private oldEntryLocationsOf(
     location: ItemLocation,
     { value }: TableRecord,
@@ -102,10 +112,11 @@ export class IndexEntries {
   }
 
   /**
-   * Writes the added entries apart. The write of their items must follow.
+   * Writes new index entries outside of a transaction. The caller must write their items next.
    *
-   * @returns a function that deletes the removed ones once the items are written. It never fails.
-   * @throws {RingletError} definite
+   * @returns A function that deletes the obsolete entries once the items are written. It never
+   * fails.
+   * @throws {RingletError} Always definite.
    */
   async addSeparately(
     { added, removed }: EntryChanges,
@@ -124,7 +135,10 @@ export class IndexEntries {
     }
   }
 
-  /** Gives an entry a new ticket. Its end is never moved closer: this writer's item may be an old one. */
+  /**
+   * Writes an index entry with a new etag. It never shortens the entry's expiry, because this
+   * writer may have read an outdated item.
+   */
   private async put({ location, before }: FoundRecord, endMs: number, call: Call): Promise<void> {
     const { records } = this;
     for (let found: TableRecord | null = before; found !== null; ) {
@@ -139,7 +153,11 @@ export class IndexEntries {
     }
   }
 
-  /** Writes the entries that an item has in some indexes. @throws {RingletError} RINGLET_KEY_TOO_LARGE */
+  /**
+   * Backfills the entries of one item in the given indexes.
+   *
+   * @throws {RingletError} RINGLET_KEY_TOO_LARGE
+   */
   async fill(
     location: ItemLocation,
     indexes: readonly MapIndex[],
@@ -148,7 +166,7 @@ export class IndexEntries {
   ): Promise<void> {
     const record = await this.records.get(location, call);
     if (record.expiresMs <= hostTime.wallMs) return;
-    // A value that cannot be in one index still belongs into the others.
+    // A value that one index cannot store must still be added to the other indexes.
     const each = indexes.map((index) =>
       this.oldEntryLocationsOf(location, record, [index], indexer),
     );
@@ -157,7 +175,7 @@ export class IndexEntries {
     try {
       for (const entryLocation of locations) checkFits(entryLocation);
     } catch (error) {
-      // A cluster would find the item, so this index must not count as whole without it.
+      // A cluster would index this item, so the index must not be marked complete without it.
       const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
       const advice =
         "Shorten that item's key or indexed values, or delete the item, then query the index again.";
@@ -170,7 +188,7 @@ export class IndexEntries {
     await this.addSeparately({ added, removed: [] }, call);
   }
 
-  /** Deletes an entry unless it is one of its item's, or may become one. */
+  /** Deletes an index entry if it is stale, unless a write in flight could still make it valid. */
   async check(
     location: ItemLocation,
     entry: ItemLocation,

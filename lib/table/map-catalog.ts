@@ -1,9 +1,11 @@
 /**
- * A record for each map of a table: that there is such a map, its indexes, and whether any of its items has an end.
- * A store goes by what it has read for {@link MapCatalog.leaseMs}, and then reads it again.
+ * The catalog of a table's maps. Each map has a record with its index definitions and a flag for
+ * whether any of its items has an expiry time. A store caches each record for
+ * {@link MapCatalog.leaseMs}.
  *
- * Invariant: a map has its record before its first item. So indexes that come with the record are whole at once.
- * Emptying the table breaks this invariant, and `emptied-table.ts` describes how it is restored.
+ * Invariant: a map's record is written before its first item. Indexes that are created together
+ * with the record are therefore complete immediately. Emptying the table breaks this invariant, and
+ * `emptied-table.ts` describes how it is restored.
  */
 
 import { hostTime } from '../../workers/system/host-time.ts';
@@ -20,23 +22,26 @@ import type { TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
 import type { Call } from './table-requests.ts';
 
-/** Stored as JSON. */
+/** The catalog record of a map. It is stored as JSON, so its property names must not change. */
 export interface MapRecord extends DeclaredIndexes {
   /** A random number that is chosen when the record is created. Older records do not have one. */
   readonly origin?: number;
-  /** If false, watches need not look for items that will end. */
+  /**
+   * True once any item of the map was written with an expiry time. Otherwise watches skip the scan
+   * for expiry times.
+   */
   readonly hasEnds: boolean;
   /**
-   * Present if the map belongs to a job queue, so that writers must use guards. It is the time from
-   * which all of them know that, and tombstones may be archived. See `tombstone-archive.ts`.
+   * Present if the map belongs to a job queue, whose writers must use guards. From this Unix time
+   * on, all writers know that, and tombstones may be archived. See `tombstone-archive.ts`.
    */
   readonly archivesFromMs?: number;
 }
 
 export interface CachedMap {
-  /** {@link NO_MAP} if there is no record. */
+  /** The map's catalog record, or {@link NO_MAP} if it has none. */
   readonly map: MapRecord;
-  /** Until then it may be used, by the monotonic clock. */
+  /** The time on the monotonic clock at which this cache entry expires. */
   readonly untilMs: number;
 }
 
@@ -49,7 +54,7 @@ export const NO_MAP: MapRecord = Object.freeze({
 
 const HOME = 0 as PartitionId;
 
-/** The records of all maps. */
+/** The scan that lists the catalog records of all maps. */
 export const catalogScan: ItemScan = {
   from: INDEXED_PREFIX as RecordKey,
   to: keyAfterPrefix(INDEXED_PREFIX) as RecordKey,
@@ -59,7 +64,7 @@ export const catalogScan: ItemScan = {
   isHomeOnly: true,
 };
 
-/** Maps that are remembered. Some programs have one for each customer. */
+/** The maximum number of cached records. Some applications create a map for each customer. */
 const KNOWN_COUNT_MAX = 10_000;
 
 /**
@@ -74,7 +79,10 @@ const CLOCK_SKEW_MS = 120_000;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** `name` is that of a map as record keys have it. */
+/**
+ * Reads, caches and updates catalog records. Methods take a map's name as it is encoded in record
+ * keys.
+ */
 export class MapCatalog {
   readonly leaseMs: number;
   /** The maps that this store has opened as parts of a job queue. */
@@ -97,18 +105,20 @@ export class MapCatalog {
     this.onEmptied = onEmptied;
   }
 
-  /** The maps that had a record when this store last looked. */
+  /** The names of the cached maps that have a catalog record. */
   get names(): string[] {
     return [...this.known].flatMap(([name, { map }]) => (map === NO_MAP ? [] : [name]));
   }
 
-  /** The record if it may still be used at a moment; `null` if it has to be read. */
+  /**
+   * Returns the cached record if it is still valid at `timeMs`, or `null` if it must be read again.
+   */
   recent(name: string, timeMs = hostTime.nowMs): CachedMap | null {
     const known = this.known.get(name);
     return known !== undefined && known.untilMs > timeMs ? known : null;
   }
 
-  /** Reads the record as it is now. Callers that wait at the same time share a request. */
+  /** Reads a map's current record from the table. Concurrent callers share one request. */
   read(name: string, call: Call): Promise<CachedMap> {
     const untilMs = hostTime.nowMs + this.leaseMs;
     const ask = async () =>
@@ -116,18 +126,27 @@ export class MapCatalog {
     return this.queue.run([name], call, ask);
   }
 
-  /** Changes the record, or makes it. @param change Returns the same object to leave it. It may be called again. */
+  /**
+   * Updates a map's record, or creates it.
+   *
+   * @param change Returns the new record, or its argument to write nothing. It may be retried.
+   */
   change(name: string, call: Call, change: (map: MapRecord) => MapRecord): Promise<CachedMap> {
     return this.queue.run([name], call, () => this.changeLocked(name, call, change));
   }
 
-  /** Call this before an item is written. @throws {RingletError} definite */
+  /**
+   * Ensures that the map's record exists and reflects an item that is about to be written.
+   *
+   * @throws {RingletError} Always definite.
+   */
   async prepare(name: string, hasExpiry: boolean, call: Call): Promise<CachedMap> {
     const complete = (map: MapRecord) =>
       map === NO_MAP || (hasExpiry && !map.hasEnds) || this.lacksGuards(name, map)
         ? { ...map, hasEnds: map.hasEnds || hasExpiry }
         : map;
-    // If reads take longer than a lease, none would be recent when it arrives.
+    // Validity is checked against the time of the call. Otherwise, if reads took longer than the
+    // lease, every record would have expired on arrival.
     const { nowMs } = hostTime;
     const usable = () => {
       const known = this.recent(name, nowMs);

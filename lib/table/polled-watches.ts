@@ -34,7 +34,10 @@ interface PolledWatch {
   readonly queue: ChangeQueue;
   /** The items as they were last reported. Only a watch with `isInitial` keeps them. */
   readonly known: Map<RecordKey, Item>;
-  /** The keys that this store has written during the current listing, which may be older. */
+  /**
+   * The keys that this store has written during the current listing, which may show an older state
+   * of them.
+   */
   readonly written: Set<RecordKey>;
 }
 

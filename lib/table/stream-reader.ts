@@ -1,8 +1,8 @@
 /**
- * Reads the stream of a table from now on.
+ * Reads new records from a table's DynamoDB stream by polling all of its open shards.
  *
- * Invariant: the changes of an item come in their order. They lie in one line of shards, and a shard is read only after
- * its parent has ended.
+ * Invariant: the changes of an item are delivered in order. They are all in one chain of parent and
+ * child shards, and a child shard is read only after its parent is exhausted.
  */
 import { DescribeTableCommand, type DescribeTableCommandOutput } from '@aws-sdk/client-dynamodb';
 import type * as Streams from '@aws-sdk/client-dynamodb-streams';
@@ -21,14 +21,14 @@ import {
 } from './table-format.ts';
 import type { Call, Sender, TableRequests } from './table-requests.ts';
 
-/** A write of an item, or its removal by the table's time to live. */
+/** A stream record: a write of an item, or its removal by the table's TTL. */
 export interface StreamedWrite {
   readonly location: ItemLocation;
   readonly before: TableRecord;
   readonly record: TableRecord;
 }
 
-/** The SDK's package for streams, and a client of it. */
+/** The commands of the DynamoDB Streams SDK, and a client that sends them. */
 export interface StreamAccess {
   readonly commands: Pick<
     typeof Streams,
@@ -39,10 +39,16 @@ export interface StreamAccess {
 
 const SHARD_COUNT_MAX = 8;
 
-/** Between two lists of the shards. For so long after one has ended, each round looks for those that follow it. */
+/**
+ * The interval at which the shard list is refreshed. For this long after a shard has closed, every
+ * poll also looks for its child shards.
+ */
 const LIST_MS = 10_000;
 
-/** A page has up to 1,000 records and 1 MB. One with less than half of both was the last for now. */
+/**
+ * A page holds up to 1,000 records and 1 MB. A page below half of both limits means that the reader
+ * has caught up.
+ */
 const FULL_COUNT = 500;
 const FULL_BYTES = 512 * 1024;
 
@@ -50,18 +56,23 @@ export class StreamReader {
   private readonly requests: TableRequests;
   private readonly access: StreamAccess;
   private readonly arn: string;
-  /** The place in each shard that is being read. */
+  /** The current iterator of each shard that is being read, by shard ID. */
   private readonly iterators = new Map<string, string>();
   /**
-   * By shard, removals of items that had not ended. No store removes such an item, but ScyllaDB tells of a write as a
-   * removal and a new item. So each waits for one more page, and is told only if nothing follows it.
+   * Deferred removals of unexpired items, by shard. No store removes such an item, but ScyllaDB
+   * reports a write as a removal followed by an insert. Each removal therefore waits for one more
+   * page, and is reported only if no insert follows.
    */
   private readonly removals = new Map<string, Map<RecordKey, StreamedWrite>>();
   private ended = new Set<string>();
   private listedMs = 0;
   private endedMs = Number.NEGATIVE_INFINITY;
 
-  /** @throws {RingletError} RINGLET_UNSUPPORTED if the table has no stream with items before and after */
+  /**
+   * Opens a reader at the current end of the table's stream.
+   *
+   * @throws {RingletError} RINGLET_UNSUPPORTED if the table has no stream with old and new images.
+   */
   static async open(
     requests: TableRequests,
     load: () => Promise<StreamAccess>,
@@ -89,10 +100,10 @@ export class StreamReader {
   }
 
   /**
-   * Reads a page of each shard. After a failure the next call goes on where this one was.
+   * Reads one page from each shard. After a failure, the next call resumes at the same position.
    *
-   * @returns `true` if there is no more for now
-   * @throws {RingletError} RINGLET_WATCH_BEHIND if changes are lost
+   * @returns `true` if the reader has caught up with the stream.
+   * @throws {RingletError} RINGLET_WATCH_BEHIND if changes were lost.
    */
   async read(onWrite: (write: StreamedWrite) => void, nextCall: () => Call): Promise<boolean> {
     const { nowMs } = hostTime;
@@ -119,7 +130,7 @@ export class StreamReader {
     const earlier = [...removals];
     let bytes = 0;
     for (const { dynamodb: { Keys, OldImage, NewImage, SizeBytes = 0 } = {} } of Records) {
-      // Some servers send an empty image for an item that is not there.
+      // Some servers send an empty image for an item that does not exist.
       const [before, record] = [OldImage, NewImage].map(
         (image) => image?.p && (image as Attributes),
       );
@@ -148,7 +159,7 @@ export class StreamReader {
     return false;
   }
 
-  /** Begins to read the shards whose turn it is. */
+  /** Refreshes the shard list, and starts reading each shard whose parent is exhausted. */
   private async findShards(type: 'LATEST' | 'TRIM_HORIZON', call: Call): Promise<void> {
     const startMs = hostTime.nowMs;
     const shards = await this.listShards(call);
@@ -200,7 +211,10 @@ export class StreamReader {
   }
 }
 
-/** Fails only when all have ended, so that no shard is read twice at the same time. */
+/**
+ * Runs `work` for each shard. It throws only after all calls have settled, so that a retry never
+ * reads a shard that is still being read.
+ */
 async function eachShard<Shard>(
   shards: readonly Shard[],
   work: (shard: Shard) => Promise<void>,

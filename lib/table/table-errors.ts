@@ -1,8 +1,11 @@
-/** Tells which errors of the SDK pass, and turns the others into errors that say what to do. */
+/**
+ * Classifies the errors of the AWS SDK as transient or permanent, and converts them to
+ * `RingletError`s with advice.
+ */
 import { isThrottling } from '../core/base/transient.ts';
 import { codeOf, type ErrorCode, isRingletError, messageOf, RingletError } from '../core/errors.ts';
 
-/** An error of the SDK: a refusal of the server, or trouble on the way to it. */
+/** An error of the AWS SDK: either a rejection by the server or a network failure. */
 export interface ServiceError extends Error {
   readonly $metadata?: { readonly httpStatusCode?: number };
   readonly CancellationReasons?: readonly { readonly Code?: string }[];
@@ -15,7 +18,7 @@ const conflicts: ReadonlySet<string> = new Set([
   'TransactionInProgressException',
 ]);
 
-/** No connection was made. */
+/** The error codes which mean that no connection was established. */
 const unreachable: ReadonlySet<string> = new Set(['EAI_AGAIN', 'ECONNREFUSED', 'ENOTFOUND']);
 
 type Diagnosis = readonly [code: ErrorCode, problem: string, advice: string];
@@ -26,42 +29,52 @@ export const clockAdvice =
   "Synchronize this machine's clock, because it determines when items expire.";
 export const rewatchAdvice = 'Start a new watch with `initial: true` to get the current items.';
 
-/** The name of the error, or the reasons for which a transaction was cancelled. */
+/** Returns the cancellation reasons of a transaction, or the error's name for other errors. */
 export function reasonsOf({ name, CancellationReasons: reasons }: ServiceError): readonly string[] {
   if (reasons === undefined) return [name];
   return reasons.map(({ Code = 'None' }) => Code).filter((reason) => reason !== 'None');
 }
 
-/** The server's refusal behind an error of {@link tableError}, if it has one of these reasons. */
+/**
+ * Returns the server's error that caused a {@link tableError} if it has one of these reasons, and
+ * otherwise `null`.
+ */
 export function rejectionOf(error: unknown, ...reasons: readonly string[]): ServiceError | null {
   const cause = isRingletError(error) ? (error.cause as ServiceError | undefined) : undefined;
   if (cause?.$metadata === undefined) return null;
   return reasonsOf(cause).some((reason) => reasons.includes(reason)) ? cause : null;
 }
 
-/** True if the attempt has surely changed nothing. */
+/** True if the failed attempt certainly had no effect on the table. */
 export function isRejection(error: ServiceError): boolean {
   const status = error.$metadata?.httpStatusCode ?? 0;
   return (status >= 400 && status < 500) || unreachable.has(codeOf(error) ?? '');
 }
 
-/** True if the same request may succeed later. */
+/** True if the error is transient, so that a retry of the same request may succeed. */
 export function isTransientServiceError(error: ServiceError): boolean {
   const status = error.$metadata?.httpStatusCode;
-  // The SDK also fails if it has no region or credentials.
+  // Not every error without a status is a network error: the SDK also fails if it has no region or
+  // credentials.
   if (status === undefined) return codeOf(error) !== null || /Timeout|Abort/.test(error.name);
   if (status < 400 || status >= 500 || status === 429) return true;
   return reasonsOf(error).every((reason) => isThrottling(reason) || conflicts.has(reason));
 }
 
-/** True if the client's credentials were fine and may be so again: they are renewed, or a signature has become old. */
+/**
+ * True if the error concerns expired credentials or an expired signature, which a retry may renew.
+ */
 export function mayRenew({ name, message }: ServiceError): boolean {
   return /ExpiredToken|CredentialsProvider|RequestExpired|Signature expired/.test(
     `${name} ${message}`,
   );
 }
 
-/** @param cause The error of the last attempt; `null` if that had no answer. */
+/**
+ * Converts the failure of a table request to a `RingletError`.
+ *
+ * @param cause The error of the last attempt, or `null` if that attempt got no response.
+ */
 export function tableError(
   operation: string,
   table: string,

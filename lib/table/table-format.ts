@@ -1,23 +1,26 @@
 /**
- * How the records of maps lie in a table: items, entries of indexes, and one record for each map.
+ * The stored format of maps in a DynamoDB table: items, index entries, and a catalog record for
+ * each map.
  *
  * | attribute | content |
  * | --- | --- |
- * | `p` | partition key: `teas/2` for a map and a partition of it, `teas/2#1` with an index, `teas/2~` for its archived tombstones; `maps`; `ringlet` |
+ * | `p` | partition key: `teas/2` for partition 2 of a map, `teas/2#1` for its index 1, `teas/2~` for its archived tombstones; `maps` for the catalog; `ringlet` for the settings |
  * | `s` | sort key: the rest of the record key, as bytes |
- * | `v` | the value as its codec has made it; absent if it is empty |
- * | `t` | the ticket of the last write: a random number, which the next write compares |
- * | `x` | the end in milliseconds since 1970: absent if there is none, 0 after a delete |
- * | `e` | the time to live: when the table may forget the record, in seconds since 1970 |
- * | `w` | the last write of each writer: see `table-records.ts` |
- * | `o` | true if the write has replaced a value that had ended |
+ * | `v` | the value as its codec encoded it; absent if it is empty |
+ * | `t` | the etag: a random number that each write replaces, and that the next write's condition checks |
+ * | `x` | the expiry as Unix time in milliseconds; absent if there is none, and 0 for a tombstone |
+ * | `e` | the TTL attribute: when DynamoDB may remove the record, as Unix time in seconds |
+ * | `w` | the last write of each recent writer: see `recent-writers.ts` |
+ * | `o` | true if the write replaced an expired value |
  * | `c` | for an index entry: when it was written, as Unix time in milliseconds; it may be absent |
  * | `g` | true if the item was created with a guard: see `tombstone-archive.ts` |
  *
- * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records (`map-catalog.ts`).
- * A table of format 1 is valid as it is, and is raised to format 2 before the first of these is written.
+ * Format 2 added archived tombstones, `g`, and the prefix of a queue's map records
+ * (`map-catalog.ts`). A table of format 1 is valid as it is, and is raised to format 2 before the
+ * first of these is written.
  *
- * A change of any of this, or of the hash that gives partitions, raises {@link FORMAT_VERSION}.
+ * Any change to this format, or to the hash that assigns partitions, must raise
+ * {@link FORMAT_VERSION}.
  */
 import type { AttributeValue } from '@aws-sdk/client-dynamodb';
 import type { Item, ItemValue } from '../api/map/item.ts';
@@ -40,7 +43,7 @@ export const FORMAT_VERSION = 2;
 
 export type Attributes = Record<string, AttributeValue>;
 
-/** A record as the table has it, ended or not. */
+/** A record as it is stored in the table. It may be expired or a tombstone. */
 export interface TableRecord extends ItemValue {
   /** A random number that identifies the last write, or 0 if there is no record. */
   readonly etag: number;
@@ -80,25 +83,31 @@ export function recordAt({ etag, value, expiresMs }: TableRecord, wallMs: number
 
 export const TIME_TO_LIVE = 'e';
 
-/** The attributes that a list of keys needs. */
+/** The attributes that a keys-only scan reads. */
 export const KEY_PROJECTION = 'p, s, t, x, e, g';
 
-/** A limit of the service. */
+/** DynamoDB's limit on the size of a sort key. */
 export const SORT_BYTES_MAX = 1024;
 
-/** The service takes items of 400 KB. Keys, writers and the other attributes need less than 2. */
+/**
+ * DynamoDB limits an item to 400 KB. The keys, the writers and the other attributes need less than
+ * 2 KB of that.
+ */
 export const VALUE_BYTES_MAX = 398 * 1024;
 
 /**
- * No request is under way for longer: its deadline is an hour at most. A record that has ended stays so long,
- * so that a write which comes late, or a second time, finds that it does.
+ * An upper bound on how long a request can be in flight, given that a timeout is at most one hour.
+ * Tombstones and expired records are retained this long, so that a delayed or duplicate write fails
+ * its condition.
  */
 export const REQUEST_MS_MAX = 2 * 3_600_000;
 
-/** The record with the settings of the table. */
+/** The primary key of the record that holds the table's settings. */
 export const SETTINGS_KEY: Attributes = { p: { S: 'ringlet' }, s: { B: Uint8Array.of(0) } };
 
-/** The partition key of an item: the name of its map, and its partition. */
+/**
+ * Matches the partition key of a map item, and captures the map's name and the partition number.
+ */
 const ITEM_PARTITION = /^(.+)\/(\d+)$/s;
 
 const encoder = new TextEncoder();
@@ -113,11 +122,11 @@ export function createTableRing(partitionCount: number): Ring {
   });
 }
 
-/** The beginning of a record key that the partition key stands for. */
+/** Returns the prefix of a record key that the partition key encodes. The rest is the sort key. */
 export function startOf(key: RecordKey): string {
   if (key.startsWith(INDEXED_PREFIX)) return INDEXED_PREFIX;
   const { kind, key: rest } = splitRecordKey(key);
-  // The number of an index has two bytes.
+  // An index ID takes two bytes.
   return key.slice(0, key.length - rest.length + (kind === 'index' ? 2 : 0));
 }
 
@@ -132,7 +141,7 @@ function sortBytesOf({ recordKey }: ItemLocation): number {
   return recordKey.length - startOf(recordKey).length;
 }
 
-/** False if a table can have no such record. */
+/** True if the record's sort key is within DynamoDB's size limit. */
 export function fits(location: ItemLocation): boolean {
   return sortBytesOf(location) <= SORT_BYTES_MAX;
 }
@@ -157,7 +166,7 @@ export function keyOf(location: TableLocation): Attributes {
   return { p: location.isArchived ? { S: `${p.S}~` } : p, s: { B: bytesOfBinaryString(rest) } };
 }
 
-/** The inverse of {@link keyOf}; `null` for records that are no items of maps. */
+/** Reverses {@link keyOf}. Returns `null` for records that are not map items. */
 export function itemLocationOf({ p, s }: Attributes): ItemLocation | null {
   const [, map, partition] = ITEM_PARTITION.exec(p?.S ?? '') ?? [];
   const name = binaryStringOf(encoder.encode(map));
@@ -189,7 +198,11 @@ export function isRecord(attributes: Attributes | undefined): boolean {
   return attributes === undefined || attributes.t?.N !== undefined;
 }
 
-/** @throws {RingletError} RINGLET_TABLE if another program has written it */
+/**
+ * Decodes a DynamoDB item, or returns {@link NO_RECORD} if there is none.
+ *
+ * @throws {RingletError} RINGLET_TABLE if another application wrote the item.
+ */
 export function recordOf(attributes: Attributes | undefined): TableRecord {
   if (attributes === undefined) return NO_RECORD;
   const { p, t, v, x, w, o, c, e, g } = attributes;
@@ -211,7 +224,7 @@ export function recordOf(attributes: Attributes | undefined): TableRecord {
   };
 }
 
-/** The condition that a record is still as it was found. */
+/** Returns the condition expression which checks that a record is unchanged since it was read. */
 export function conditionOf({ etag }: TableRecord) {
   if (etag === 0) return { ConditionExpression: 'attribute_not_exists(p)' };
   return { ConditionExpression: 't = :t', ExpressionAttributeValues: { ':t': numberOf(etag) } };

@@ -1,9 +1,10 @@
 /**
- * Declares, fills and removes the indexes of maps in a table.
+ * Declares, backfills and removes the secondary indexes of maps in a table.
  *
- * No process hears at once of an index that another one declares. So the fill of a new index waits for two leases of
- * the catalog: after the first all writers know of it, and the second is for writes that were under way. A writer whose
- * answer comes later than that looks for new indexes itself: see `TableItems`.
+ * Processes cache the catalog, so they learn of a new index with a delay. A backfill therefore
+ * waits for two cache leases: after the first, all writers know the index, and the second lets
+ * writes in flight finish. A writer whose response arrives even later checks for new indexes itself
+ * (see `TableItems.catchUp`).
  */
 
 import type { RequestSettings } from '../api/client/client.ts';
@@ -16,7 +17,10 @@ import type { IndexEntries } from './index-entries.ts';
 import { type MapCatalog, type MapRecord, NO_MAP } from './map-catalog.ts';
 import { callOf, type TableRequests } from './table-requests.ts';
 
-/** For each item of a fill. One that fails begins anew, and on a busy table would never end. */
+/**
+ * The maximum number of attempts to backfill one item. A failed backfill restarts from the
+ * beginning, so without retries it might never finish on a busy table.
+ */
 const FILL_ATTEMPT_COUNT_MAX = 12;
 
 export function openTableIndexes(
@@ -68,7 +72,7 @@ export function openTableIndexes(
       const ids = await lacking();
       if (ids.length === 0) return null;
       await awaitWriters(settings);
-      // Another process may have been quicker.
+      // Another process may have completed the backfill during the wait.
       return (await lacking()).length === 0 ? null : { ids, unknownCount: 0 };
     },
     async fill(item, indexer, settings) {

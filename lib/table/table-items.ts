@@ -1,11 +1,14 @@
 /**
- * Changes the items of maps in a table. No process keeps them, as in a cluster. So a change reads its items, decides,
- * and writes on the condition that they are still as it has found them. Otherwise it begins anew.
+ * Changes map items in a table with optimistic concurrency control. Unlike a cluster, a table has
+ * no sequencer. A change reads its items, calls the `decide` callback, and writes on the condition
+ * that their etags are unchanged. If the condition fails, the change is retried.
  *
  * Invariants:
- * 1. A decision gets its items as of one moment.
- * 2. A decision counts only if that moment was during the call: the items were read then, or a condition has shown it.
- * 3. The changes of an item by one store follow each other.
+ *
+ * 1. The callback receives a consistent snapshot of its items.
+ * 2. Its result counts only if that snapshot was current at some time during the call. Either the
+ *    items were read during the call, or a condition has verified them.
+ * 3. One store's changes to an item are serialized.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
@@ -40,39 +43,47 @@ interface TableItemsOptions {
   readonly archive: TombstoneArchive;
   /** Called for each write that was applied. */
   readonly onWrite: (write: RecordWrite) => void;
-  /** Memory for values that wait. */
+  /** The memory limit for values that are queued behind other changes of their key. */
   readonly heldBytesMax: number;
-  /** Waits until watches of an item that have just been opened will hear of its changes. */
+  /**
+   * Waits until newly opened watches of an item have started, so that they receive its next change.
+   */
   readonly awaitWatches: (key: RecordKey, call: Call) => Promise<void> | null;
 }
 
-/** A change through all its attempts. */
+/** The state of a change across all of its attempts. */
 interface Change {
   readonly locations: readonly ItemLocation[];
   readonly decide: Decide;
   readonly call: Call;
-  /** A single item as it may still be. The next attempt begins with that instead of a read. */
+  /**
+   * The presumed current record of a single-item change. The next attempt uses it instead of a
+   * read.
+   */
   guess: TableRecord | undefined;
-  /** For each item the entries that attempts have added apart. */
+  /** The index entries that attempts have added outside of a transaction, by item. */
   readonly orphanedEntries: Map<RecordKey, ItemLocation[]>;
 }
 
 interface IndexedWrite extends RecordWrite {
-  /** `undefined` for records that are in no index. */
+  /** Computes the record's index entries. It is `undefined` for records that are never indexed. */
   readonly indexer: Indexer | undefined;
 }
 
-/** Writes of `setMany` that are under way at the same time. Batches of the service take no conditions. */
+/**
+ * The maximum number of `setMany` writes in flight. BatchWriteItem is not used, because it does not
+ * support conditions.
+ */
 const MANY_COUNT_MAX = 64;
 
-/** Items whose last write is remembered, and the longest value of them. */
+/** The limits of the write cache: the number of items, and the size of the largest cached value. */
 const WRITTEN_COUNT_MAX = 10_000;
 const WRITTEN_BYTES_MAX = 2048;
 
 export class TableItems {
   private readonly options: TableItemsOptions;
   private readonly queue: KeyQueue;
-  /** The items that this store has written, the oldest first. */
+  /** A cache of the items that this store has written, with the oldest first. */
   private readonly written = new Map<RecordKey, TableRecord>();
 
   constructor(options: TableItemsOptions) {
@@ -81,7 +92,7 @@ export class TableItems {
     this.queue = new KeyQueue({ time: hostTime, bytesMax });
   }
 
-  /** See `ItemAccess.set`. */
+  /** Writes an item unconditionally. See `ItemAccess.set`. */
   async set(
     operation: string,
     location: ItemLocation,
@@ -93,7 +104,10 @@ export class TableItems {
     return etag!;
   }
 
-  /** As long as items turn out to be new, the next ones are written without a read. */
+  /**
+   * Writes many items. As long as items turn out to be new, it writes the next ones without reading
+   * them first.
+   */
   setMany(writes: Iterable<PlannedWrite>, settings: RequestSettings): Promise<void> {
     let areNew = true;
     const begin: ItemWriter['begin'] = ({ location, next }, onStored, onFailed) => {
@@ -107,7 +121,11 @@ export class TableItems {
     return writeMany({ countMax: MANY_COUNT_MAX, begin }, writes, 0);
   }
 
-  /** Deletes an item if it has ended, so that the stream tells of that. @returns the item as it was found */
+  /**
+   * Deletes an item if it has expired, so that the stream reports the expiry.
+   *
+   * @returns The item as it was read.
+   */
   async expire(location: ItemLocation, settings: RequestSettings): Promise<Item> {
     let found!: Item;
     const decide: Decide = ([item]) => {
@@ -119,7 +137,7 @@ export class TableItems {
     return found;
   }
 
-  /** See `ItemAccess.change`. */
+  /** Reads items, calls `decide`, and writes the result atomically. See `ItemAccess.change`. */
   async change(
     operation: string,
     locations: readonly ItemLocation[],
@@ -156,7 +174,7 @@ export class TableItems {
     for (let count = 0; ; count++) {
       const etags = await this.attempt(change);
       if (etags !== null) return etags;
-      // The first attempts may only have found out how things are.
+      // The first attempts may have failed only because of a wrong guess, so they need no backoff.
       if (count >= 2) {
         change.guess = undefined;
         await this.options.requests.pause(count, call);
@@ -168,7 +186,11 @@ export class TableItems {
     }
   }
 
-  /** @returns the tickets of the items; `null` if another attempt is needed */
+  /**
+   * Makes one attempt at a change.
+   *
+   * @returns The etags of the items, or `null` if the change must be retried.
+   */
   private async attempt(change: Change): Promise<readonly number[] | null> {
     const { records } = this.options;
     const { locations, call, guess } = change;
@@ -202,7 +224,8 @@ export class TableItems {
     try {
       if (writes.length > 0) return (await this.store(change, writes, checks)) ? etags : null;
     } catch (error) {
-      // An index may refuse a value that was made from a wrong guess.
+      // The rejected value may have been computed from a wrong guess. In that case, the change is
+      // retried.
       const isOfValue =
         isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
       if (!isOfValue || (await isConfirmed())) throw error;
@@ -223,7 +246,11 @@ export class TableItems {
     return { ...item, record, indexer: next.indexer };
   }
 
-  /** Writes items with their entries. @returns `false` if another attempt is needed */
+  /**
+   * Writes items together with their index entries.
+   *
+   * @returns `false` if the change must be retried.
+   */
   private async store(
     change: Change,
     wanted: readonly IndexedWrite[],
@@ -281,7 +308,9 @@ export class TableItems {
     return true;
   }
 
-  /** `null` if the write needs no record of its map. */
+  /**
+   * Prepares the catalog record of a write's map. Returns `null` if the write does not need one.
+   */
   private mapOf(
     { location, record, indexer }: IndexedWrite,
     call: Call,
@@ -297,7 +326,10 @@ export class TableItems {
     return this.options.entries.changesOf(write, known.map.indexes, write.indexer!, own);
   }
 
-  /** Gives an item its entries in indexes whose fill may have passed it while its write was slow. */
+  /**
+   * Adds an item's entries to new indexes, whose backfill may have missed the item because its
+   * write was slow.
+   */
   private async catchUp(write: IndexedWrite, known: CachedMap | null, call: Call): Promise<void> {
     const { catalog, entries } = this.options;
     const { location, record, indexer } = write;
@@ -335,7 +367,10 @@ export class TableItems {
   }
 }
 
-/** The application may change the bytes that it gets, and the entries of the old value are found by them later. */
+/**
+ * Returns a record as an item with a copy of its value. The application may mutate those bytes, and
+ * the original is needed later to find the old index entries.
+ */
 function itemOf(record: TableRecord, wallMs: number): Item {
   const item = recordAt(record, wallMs);
   return { ...item, value: item.value && Uint8Array.from(item.value) };

@@ -1,4 +1,7 @@
-/** Lists the records of a range in the order of their keys: one query for each partition, merged page by page. */
+/**
+ * Scans a key range of a table in key order. It runs one paginated Query per partition and merges
+ * the results.
+ */
 import { QueryCommand, type QueryCommandOutput } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
@@ -18,15 +21,21 @@ import {
 import { callOf, type TableRequests } from './table-requests.ts';
 import type { TombstoneSweeper } from './tombstone-sweeper.ts';
 
-/** Records of a first page, unless fewer are wanted. Each further page has twice as many. */
+/**
+ * The size of the first page, unless the scan needs fewer records. Each further page is twice as
+ * large.
+ */
 const PAGE_COUNT_FIRST = 128;
 const PAGE_COUNT_MAX = 2048;
 
-/** Its `limit` only says how many records are likely to be needed. */
+/** A scan of table records. Its `limit` is only a hint for the page size. */
 export interface RecordScan extends ItemScan {
-  /** All values come empty. */
+  /** True if values are not fetched, so that every record has an empty value. */
   readonly keysOnly: boolean;
-  /** If false the records may be old, and cost half. */
+  /**
+   * True for strongly consistent reads. Eventually consistent reads may be stale, and cost half as
+   * much.
+   */
   readonly isConsistent: boolean;
 }
 
@@ -47,7 +56,7 @@ export class TableLists {
     this.partitions = Array.from({ length: partitionCount }, (_, at) => at as PartitionId);
   }
 
-  /** Also lists the records of items that were deleted or have ended. */
+  /** Yields the records in a range, including tombstones and expired items. */
   async *list(
     scan: RecordScan,
     settings: RequestSettings,
@@ -82,7 +91,8 @@ export class TableLists {
       ProjectionExpression: keysOnly ? KEY_PROJECTION : undefined,
     };
     let after: Attributes | undefined;
-    // The condition lets the key at the end of the range through.
+    // One extra record is requested, because the key condition includes the range's exclusive upper
+    // bound.
     let count = Math.min(limit + 1, PAGE_COUNT_FIRST);
     do {
       const command = new QueryCommand({ ...query, Limit: count, ExclusiveStartKey: after });
@@ -101,7 +111,10 @@ export class TableLists {
   }
 }
 
-/** A condition that all keys of a range meet, and few others: the service has no empty or longer bounds. */
+/**
+ * Returns a key condition that matches all keys in a range, and possibly a few more. DynamoDB
+ * accepts neither empty bounds nor bounds longer than a sort key.
+ */
 function keyConditionOf(start: string, partition: PartitionId, from: RecordKey, to: RecordKey) {
   const values: Attributes = { ':p': partitionKeyOf(start, partition) };
   for (const [name, key] of Object.entries({ ':from': from, ':to': to })) {

@@ -1,9 +1,11 @@
 /**
- * Reads records of a table, and writes them on the condition that they are still as they were found.
+ * Reads the records of a table, and writes them conditionally on their etag (compare-and-set).
  *
  * Invariants:
- * 1. A write takes place once at most, however often it is sent: its condition holds only before it.
- * 2. A write counts as refused only if it has not taken place and never will.
+ *
+ * 1. A write is applied at most once, however often it is sent, because its condition holds only
+ *    before it is applied.
+ * 2. A write is reported as rejected only if it was not applied and never will be.
  */
 import { randomUUID } from 'node:crypto';
 import {
@@ -38,14 +40,16 @@ import {
 } from './table-format.ts';
 import type { Call, Doubt, TableRequests } from './table-requests.ts';
 
-/** Limits of the service: the records of a batch or a transaction, and the bytes of a transaction. */
+/**
+ * DynamoDB's limits on the records in a batch or transaction, and on the bytes in a transaction.
+ */
 export const RECORD_COUNT_MAX = 100;
 const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024;
 
 /** This many records of the maximum size, 400 KB, fit into a transaction. */
 const LARGE_RECORD_COUNT_MAX = 10;
 
-/** A record has no more bytes beside its key and its value. */
+/** An upper bound on the size of a record without its key and value. */
 const RECORD_BYTES = 600;
 
 const BATCH_COUNT_MAX = 4;
@@ -59,22 +63,22 @@ export interface RecordWrite extends FoundRecord {
   readonly record: TableRecord;
 }
 
-/** The parts of a transaction. */
+/** The operations of one TransactWriteItems request. */
 export interface Transaction {
   readonly writes: readonly RecordWrite[];
-  /** These must still be as they were found. */
+  /** Records that are not written, but must be unchanged since they were read. */
   readonly checks: readonly FoundRecord[];
-  /** Entries of indexes are written and deleted whatever they were. */
+  /** The index entries to put. They, and those in `removed`, are written without a condition. */
   readonly added: readonly Omit<RecordWrite, 'before'>[];
   readonly removed: readonly ItemLocation[];
 }
 
 export class TableRecords {
-  /** False once the server has refused a transaction as unknown. */
+  /** False once the server has rejected a transaction as an unknown operation. */
   hasTransactions = true;
   private readonly requests: TableRequests;
   private readonly random: Prng;
-  /** Names this store in the records that it writes. */
+  /** The random ID that identifies this store in the records that it writes. */
   private readonly writer: number;
 
   constructor(requests: TableRequests, random: Prng) {
@@ -85,7 +89,11 @@ export class TableRecords {
 
   // ------------------------------------------------------------------------------- reads
 
-  /** @param isConsistent If false the record may be old, and costs half. */
+  /**
+   * Reads one record.
+   *
+   * @param isConsistent If false, the read is eventually consistent and costs half as much.
+   */
   async get(location: ItemLocation, call: Call, isConsistent = true): Promise<TableRecord> {
     const { requests } = this;
     const input = { TableName: requests.table, Key: keyOf(location), ConsistentRead: isConsistent };
@@ -93,14 +101,18 @@ export class TableRecords {
     return recordOf(Item);
   }
 
-  /** Reads records, each as of its own moment. @param nextCall Gives each batch its time. */
+  /**
+   * Reads records in batches. The result is not a snapshot.
+   *
+   * @param nextCall Returns a new deadline for each batch.
+   */
   async getMany(
     locations: readonly ItemLocation[],
     nextCall: () => Call,
     isConsistent = true,
   ): Promise<TableRecord[]> {
     const keys = locations.map(keyOf);
-    // A batch must not have a key twice.
+    // DynamoDB rejects a batch that contains a key twice.
     const distinct = [...new Map(keys.map((key) => [nameOf(key), key])).values()];
     const batches = Array.from({ length: Math.ceil(distinct.length / RECORD_COUNT_MAX) }, (_, at) =>
       distinct.slice(at * RECORD_COUNT_MAX, (at + 1) * RECORD_COUNT_MAX),
@@ -147,7 +159,8 @@ export class TableRecords {
       // DynamoDB rejects a transaction whose items exceed its size limit.
       if (rejectionOf(error, 'ValidationException', 'ValidationError') === null) throw error;
     }
-    // Tickets never repeat, so records that are read twice were all current between the two reads.
+    // Etags never repeat, so if two rounds of reads agree, all records were current at once between
+    // them.
     let found = await this.withHistory(locations, await this.getMany(locations, () => call), call);
     for (;;) {
       const again = await this.withHistory(
@@ -160,7 +173,10 @@ export class TableRecords {
     }
   }
 
-  /** An absent item may have been created and deleted since the last read. Its archived tombstone shows that. */
+  /**
+   * Returns items with a fingerprint of their etags. It includes archived tombstones, which reveal
+   * that an absent item was created and deleted since the last read.
+   */
   private async withHistory(locations: readonly ItemLocation[], items: TableRecord[], call: Call) {
     const absent = locations.filter((_, at) => this.hasTransactions && items[at]!.etag === 0);
     const archived = await this.getMany(absent.map(archivedAt), () => call);
@@ -181,7 +197,10 @@ export class TableRecords {
     return records;
   }
 
-  /** @returns `null` if the server does not support transactions */
+  /**
+   * Reads records with TransactGetItems. Returns `null` if the server does not support
+   * transactions.
+   */
   private async transactGet(
     locations: readonly ItemLocation[],
     call: Call,
@@ -201,7 +220,10 @@ export class TableRecords {
     }
   }
 
-  /** @throws the error, unless it says that the server has no transactions */
+  /**
+   * Records that the server has no transactions if the error says so, and otherwise rethrows the
+   * error.
+   */
   private detectNoTransactions(error: unknown): void {
     if (rejectionOf(error, 'UnknownOperationException') === null) throw error;
     this.hasTransactions = false;
@@ -209,21 +231,26 @@ export class TableRecords {
 
   // ------------------------------------------------------------------------------- writes
 
-  /** A ticket is a whole number from 1 on, of which no two writes of a record have the same. */
+  /**
+   * Returns a new etag: a random positive integer, which in practice never repeats for a record.
+   */
   newEtag(): number {
     return 1 + Math.floor(this.random.float() * (Number.MAX_SAFE_INTEGER - 1));
   }
 
-  /** The record that follows another. */
+  /**
+   * Returns the record that replaces `before`, with this store's write added to its recent writers.
+   */
   next(before: TableRecord, { value, expiresMs }: ItemValue, etag = this.newEtag()): TableRecord {
     const writers = withWrite(before.writers, this.writer, etag);
     return { etag, value, expiresMs, writers, isGuarded: before.isGuarded };
   }
 
   /**
-   * Writes a record unless somebody else has done so since it was found. One write of a record at a time.
+   * Writes a record unless it has changed since it was read. A store must not write the same record
+   * concurrently.
    *
-   * @returns `null` if it is written; otherwise the record that was in its way
+   * @returns `null` if the write was applied, and otherwise the conflicting record.
    */
   async put(write: RecordWrite, call: Call): Promise<TableRecord | null> {
     const doubt = { mayHaveApplied: false };
@@ -239,10 +266,11 @@ export class TableRecords {
   }
 
   /**
-   * Finds out whether a write whose condition has failed stood in its own way.
+   * Determines whether a write failed its condition only because an earlier attempt of it had been
+   * applied.
    *
-   * @param returned The record, if the server has sent it along.
-   * @returns as {@link put}
+   * @param returned The current record, if the server included it in the error.
+   * @returns `null` if the write was applied, and otherwise the conflicting record.
    */
   private async resolveOutcome(
     { location, record }: RecordWrite,
@@ -259,7 +287,8 @@ export class TableRecords {
     } catch (error) {
       throw doubt.mayHaveApplied ? indefinite(error) : error;
     }
-    // Even without a doubt: something on the way may have sent it twice.
+    // This is checked even if no attempt is in doubt, because a proxy may have duplicated the
+    // request.
     const isWritten =
       latest.etag === record.etag ||
       (record.writers.length > 0 && wasApplied(record.writers, latest.writers));
@@ -269,7 +298,7 @@ export class TableRecords {
     return isWritten ? null : present;
   }
 
-  /** Deletes a record for good, unless somebody has written it since it was found. */
+  /** Removes a record without leaving a tombstone, unless it has changed since it was read. */
   async delete({ location, before }: FoundRecord, call: Call): Promise<void> {
     const input = { TableName: this.requests.table, Key: keyOf(location), ...conditionOf(before) };
     try {
@@ -280,9 +309,10 @@ export class TableRecords {
   }
 
   /**
-   * Carries out all of a transaction, or nothing.
+   * Applies a transaction atomically.
    *
-   * @returns `false` if a record has changed since it was found, or {@link hasTransactions} has turned out false
+   * @returns `false` if a record has changed since it was read, or if the server turned out not to
+   * support transactions.
    * @throws {RingletError} RINGLET_VALUE_TOO_LARGE
    */
   async transact(transaction: Transaction, call: Call): Promise<boolean> {
@@ -315,7 +345,8 @@ export class TableRecords {
         this.detectNoTransactions(error);
         return false;
       }
-      // The service knows a transaction by its token, but only for ten minutes.
+      // DynamoDB deduplicates a transaction by its idempotency token for only ten minutes, so an
+      // earlier attempt may have been applied.
       return (
         doubt.mayHaveApplied &&
         (await this.resolveOutcome(writes[0]!, undefined, call, doubt)) === null
@@ -329,7 +360,7 @@ export class TableRecords {
   }
 }
 
-/** True if the service takes a transaction of this size. */
+/** True if the transaction is within DynamoDB's limits on its items and bytes. */
 export function isWithinLimits(transaction: Transaction): boolean {
   const count = Object.values(transaction).reduce((sum, parts) => sum + parts.length, 0);
   return count <= RECORD_COUNT_MAX && bytesOf(transaction) <= TRANSACTION_BYTES_MAX;
@@ -355,7 +386,7 @@ function nameOf({ p, s }: Attributes): string {
 const WRITE_BYTES = 12;
 const COUNT_MAX = 32;
 
-/** The writes of a record after one more. */
+/** Returns a record's list of recent writers after one more write. */
 function withWrite(writes: Uint8Array, writer: number, etag: number): Uint8Array {
   const next = new Uint8Array(Math.min(writes.length + WRITE_BYTES, COUNT_MAX * WRITE_BYTES));
   const view = new DataView(next.buffer);
@@ -372,17 +403,19 @@ function withWrite(writes: Uint8Array, writer: number, etag: number): Uint8Array
 }
 
 /**
- * Tells whether a write has taken place. Its store must not have written the record since.
+ * Determines whether a write was applied. Its store must not have written the record since.
  *
- * @param sent The writes that it would have left in the record.
- * @param found Those that the record has now.
- * @returns `null` if so many others have written that no trace of it would be left
+ * @param sent The list that the write would have stored in the record.
+ * @param found The list that the record has now.
+ * @returns `null` if so many other stores have written since that no trace of the write would
+ * remain.
  */
 function wasApplied(sent: Uint8Array, found: Uint8Array): boolean | null {
   const [own, ...earlier] = split(sent);
   const present = new Set(split(found));
   if (present.has(own!)) return true;
-  // The oldest goes first, so it would have outlasted the earlier ones.
+  // The oldest entry is evicted first. If an earlier entry is still present, this write's entry
+  // would be too.
   const isKnown = present.size < COUNT_MAX || earlier.some((write) => present.has(write));
   return isKnown ? false : null;
 }

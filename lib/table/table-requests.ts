@@ -1,10 +1,14 @@
 /**
- * Sends requests by the application's client until they are answered or their time is over. The SDK alone gives up
- * after three attempts, and at once when many requests fail together.
+ * Sends requests through the application's DynamoDB client, and retries them with exponential
+ * backoff until they succeed or reach their deadline. The SDK's own retries are not enough: it
+ * gives up after three attempts, or immediately when many requests fail together. A semaphore
+ * limits the requests in flight.
  *
  * Invariants:
- * 1. Any request may be carried out twice, so each must do no harm then.
- * 2. The error of a write is definite only if the server has refused every attempt, those of the SDK included.
+ *
+ * 1. Any request may be executed twice, so every request must be idempotent.
+ * 2. The error of a write is definite only if the server rejected every attempt, including the
+ *    SDK's own retries.
  */
 
 import { clearTimeout, hostTime, setDeadline } from '../../workers/system/host-time.ts';
@@ -22,20 +26,22 @@ import {
   tableError,
 } from './table-errors.ts';
 
-/** A call of the application, which may take several requests. */
+/** One call by the application, which may need several requests. */
 export interface Call {
   readonly operation: string;
-  /** When its time is over, by the monotonic clock. */
+  /** The call's deadline on the monotonic clock. */
   readonly endMs: number;
   readonly signal: AbortSignal | null;
 }
 
-/** Notes whether an attempt of a write may have taken place without an answer. */
+/**
+ * Tracks whether a write is in doubt, because an attempt may have been applied without a response.
+ */
 export interface Doubt {
   mayHaveApplied: boolean;
 }
 
-/** A client of the SDK, for tables or their streams. */
+/** An AWS SDK client for DynamoDB or DynamoDB Streams. */
 export interface Sender {
   send(command: never, options: { abortSignal: AbortSignal }): Promise<unknown>;
 }
@@ -55,18 +61,25 @@ type Handler = (parts: { readonly request: HttpRequest }) => Promise<{
   readonly response?: { readonly headers?: Readonly<Record<string, string>> };
 }>;
 
-/** The attempts of one request, as the innermost step of the SDK sees them. */
+/** The state of a request's HTTP attempts, as observed by the innermost SDK middleware. */
 interface Attempts {
-  /** The last one has failed with this; `null` while one is under way. */
+  /** The error of the last attempt, or `null` while an attempt is in flight. */
   failure: ServiceError | null;
-  /** The least lead of this machine's clock over the server's; negative if it is behind. */
+  /**
+   * A lower bound on how far this machine's clock is ahead of the server's. It is negative if the
+   * clock is behind.
+   */
   aheadMs: number;
 }
 
-/** The SDK has 50 connections. More requests would wait there, and be taken for lost. */
+/**
+ * The SDK's pool has 50 connections. Further requests would queue there and be mistaken for lost.
+ */
 const IN_FLIGHT_COUNT_MAX = 48;
 
-/** A request without an answer is sent again after a third of its time, but no sooner than this. */
+/**
+ * A request without a response is retried after a third of its timeout, but no sooner than this.
+ */
 const ATTEMPT_MS_MIN = 1000;
 
 /** The backoff between retries of a request, with full jitter. */
@@ -82,18 +95,21 @@ export function callOf(operation: string, { timeoutMs, signal }: RequestSettings
 
 export class TableRequests {
   readonly table: string;
-  /** The address to which the client has sent the last request. */
+  /** The last HTTP request that the client sent, which reveals the server's endpoint. */
   lastRequest: HttpRequest | null = null;
   isClosed = false;
   private readonly client: Sender;
   private readonly random: Prng;
-  /** Each ends a wait. */
+  /** Callbacks that cancel the pending waits when the store closes. */
   private readonly interruptions = new Set<() => void>();
-  /** The same by signals: a listener for each wait would make Node.js warn of a leak. */
+  /**
+   * The callbacks that cancel pending waits, by abort signal. One listener per wait would make
+   * Node.js warn of a leak.
+   */
   private readonly listeners = new WeakMap<AbortSignal, Set<() => void>>();
   private hasResponded = false;
   private inFlightCount = 0;
-  /** Each lets a request begin, the oldest first. */
+  /** Callbacks that resume the requests waiting for a slot, with the oldest first. */
   private readonly waiting = new Set<() => void>();
 
   constructor(table: string, client: Sender, random: Prng) {
@@ -103,7 +119,10 @@ export class TableRequests {
   }
 
   /**
-   * @throws {RingletError} definite; RINGLET_TABLE if this machine's clock is wrong. The `cause` is the SDK's error.
+   * Sends a read request with retries.
+   *
+   * @throws {RingletError} Always definite, with the SDK's error as its `cause`. RINGLET_TABLE if
+   * this machine's clock is skewed.
    */
   async read<Output>(command: Command, call: Call, client = this.client): Promise<Output> {
     const attempts = this.observe(command, null);
@@ -114,7 +133,12 @@ export class TableRequests {
     throw new RingletError('RINGLET_TABLE', problem, { advice: clockAdvice });
   }
 
-  /** @throws {RingletError} definite unless the doubt is raised. The `cause` is the SDK's error. */
+  /**
+   * Sends a write request with retries.
+   *
+   * @throws {RingletError} Definite unless `doubt.mayHaveApplied` is set. Its `cause` is the SDK's
+   * error.
+   */
   write<Output>(
     command: Command,
     call: Call,
@@ -164,7 +188,8 @@ export class TableRequests {
       try {
         const response = client.send(command as never, { abortSignal: abort.signal });
         const waitMs = backoffMs({ firstMs: attemptMs, maxMs: call.endMs - hostTime.nowMs }, count);
-        // The SDK pauses between its attempts. Otherwise one is under way.
+        // A recorded failure means that the SDK is between two attempts. Otherwise an attempt is in
+        // flight, and may be applied.
         const giveUp = () => {
           failure = attempts.failure ?? failure;
           if (doubt !== null && attempts.failure === null) doubt.mayHaveApplied = true;
@@ -193,7 +218,11 @@ export class TableRequests {
     throw tableError(call.operation, this.table, failure, doubt?.mayHaveApplied !== true);
   }
 
-  /** Waits until a request may be sent. {@link release} must follow. @returns `false` if the time is over before */
+  /**
+   * Acquires a slot for a request in flight. The caller must {@link release} it.
+   *
+   * @returns `false` if the deadline passed first.
+   */
   private async acquire(call: Call, doubt: Doubt | null): Promise<boolean> {
     this.checkNotInterrupted(call, doubt);
     const leftMs = call.endMs - hostTime.nowMs;
@@ -216,17 +245,20 @@ export class TableRequests {
     else if (this.waiting.delete(next)) next();
   }
 
-  /** Waits before the next attempt: longer each time, by chance, and not beyond the end of the call. */
+  /**
+   * Waits before a retry, using exponential backoff with jitter. It never waits beyond the call's
+   * deadline.
+   */
   async pause(count: number, call: Call, doubt: Doubt | null = null): Promise<void> {
     const pauseMs = backoffMs(BACKOFF, count, this.random);
     await this.wait(null, Math.min(pauseMs, call.endMs - hostTime.nowMs), call, doubt);
   }
 
   /**
-   * Waits for some time, whatever the deadline of the call is.
+   * Waits for a duration, regardless of the call's deadline.
    *
-   * @param until Ends the wait early.
-   * @throws {RingletError} definite: RINGLET_ABORTED, RINGLET_CLOSED
+   * @param until A promise that ends the wait early.
+   * @throws {RingletError} RINGLET_ABORTED or RINGLET_CLOSED, both definite.
    */
   async sleep(
     durationMs: number,
@@ -236,7 +268,11 @@ export class TableRequests {
     await this.wait(until, durationMs, call, null);
   }
 
-  /** @param giveUp Called if the wait ends before the work. */
+  /**
+   * Waits for `work` until a timeout, an abort or the store's shutdown.
+   *
+   * @param giveUp Called if the wait ends before `work` settles.
+   */
   private wait<Result>(
     work: Promise<Result> | null,
     waitMs: number,

@@ -1,4 +1,7 @@
-/** Finds or makes a table, checks that it is one for maps, and reads the settings that all its stores share. */
+/**
+ * Finds or creates a table, validates its key schema and TTL, and reads the settings that all of
+ * its stores share.
+ */
 
 import {
   CreateTableCommand,
@@ -22,7 +25,7 @@ import { rejectionOf } from './table-errors.ts';
 import { FORMAT_VERSION, SETTINGS_KEY, TIME_TO_LIVE } from './table-format.ts';
 import type { Call, TableRequests } from './table-requests.ts';
 
-/** Stored by the first store that opens the table. */
+/** The settings that the first store to open a table saves in it. */
 export interface TableSettings {
   readonly partitions: number;
   readonly indexDelayMs: number;
@@ -40,7 +43,7 @@ interface Setup {
   readonly mayCreate: boolean;
 }
 
-/** The service takes some seconds to make a table. */
+/** The timeout for table creation, which normally takes DynamoDB a few seconds. */
 const CREATION_MS_MAX = 120_000;
 
 /** The number of items that are examined in a table without settings. */
@@ -55,7 +58,9 @@ const ownTableAdvice =
   'Use a dedicated table for Ringlet. To create one, pass a new table name and `create: true`.';
 
 /**
- * @param wanted The settings of a new table.
+ * Prepares a table for use and returns its settings.
+ *
+ * @param wanted The settings to store if the table has none yet.
  * @throws {RingletError} RINGLET_TABLE, RINGLET_FORMAT_NEWER
  */
 export async function setUpTable(setup: Setup, wanted: TableSettings): Promise<OpenedTable> {
@@ -128,9 +133,11 @@ async function create(setup: Setup, hasStream: boolean): Promise<void> {
   try {
     await requests.write(command, nextCall());
   } catch (error) {
-    // ScyllaDB refuses streams unless they are switched on. Only watches need one.
+    // ScyllaDB rejects streams unless they are enabled in its configuration. Only watches need a
+    // stream.
     if (hasStream && rejectionOf(error, 'ValidationException') !== null) await create(setup, false);
-    // Another process was quicker, or an attempt whose answer got lost.
+    // ResourceInUseException means that another process, or an attempt whose response was lost,
+    // created the table.
     else if (rejectionOf(error, 'ResourceInUseException') === null) throw error;
   }
 }
@@ -217,7 +224,10 @@ export async function restoreSettings(
   }
 }
 
-/** Without it all works, but deleted items stay for ever. */
+/**
+ * Checks that TTL is enabled on the table, and enables it or warns otherwise. Without TTL
+ * everything works, but tombstones are never removed.
+ */
 async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promise<void> {
   const { table: TableName } = requests;
   let detail: string | undefined;
@@ -239,7 +249,7 @@ async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promis
       return;
     }
   } catch (error) {
-    // The server has none, or it was switched on just now.
+    // The server does not support TTL, or TTL has just been enabled.
     if (rejectionOf(error, 'UnknownOperationException', 'ValidationException') !== null) return;
     // The check is advisory, and DynamoDB throttles it when many processes start at once.
     if (!isTransient(error) && rejectionOf(error, 'AccessDeniedException') === null) throw error;
@@ -252,8 +262,8 @@ async function checkTimeToLive({ requests, nextCall, mayCreate }: Setup): Promis
 }
 
 /**
- * ScyllaDB's TTL scan reads a page of items and then deletes the expired ones without a condition.
- * It would erase an item that was written again in between.
+ * Ensures that TTL is disabled on ScyllaDB. Its TTL scan reads a page of items and then deletes the
+ * expired ones without a condition, so it would erase an item that was rewritten in between.
  */
 async function disableTimeToLive({ requests, nextCall, mayCreate }: Setup): Promise<void> {
   const { table: TableName } = requests;
@@ -277,7 +287,10 @@ async function disableTimeToLive({ requests, nextCall, mayCreate }: Setup): Prom
   }
 }
 
-/** A store cannot tell where other stores write, so it cannot reject a second writing region. */
+/**
+ * Warns if the table is a global table. A store cannot tell where other stores write, so it cannot
+ * reject a second writing region.
+ */
 function warnOfReplicas({ requests }: Setup, { Replicas = [] }: TableDescription): void {
   if (Replicas.length === 0) return;
   process.emitWarning(

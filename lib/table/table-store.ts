@@ -52,7 +52,8 @@ import { TableWatches } from './table-watches.ts';
 import { TombstoneArchive } from './tombstone-archive.ts';
 import { TombstoneSweeper } from './tombstone-sweeper.ts';
 
-// Without this the package's files are cut into those that a table needs and the rest, and all programs load more.
+// Without this import, the bundler would split the package's chunks into those that a table needs
+// and the rest, and every application would load more files.
 import '../index.ts';
 
 /** Options for {@link openTable}. */
@@ -129,10 +130,13 @@ const partitionCounts = [2, 4, 8, 16, 32, 64, 128, 256];
 
 const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
 
-/** Leaves room for an index entry and a guard for each item. */
+/**
+ * The number of items per transaction that leaves room for an index entry and a guard for each
+ * item.
+ */
 const transactionItemCountMax = Math.floor(RECORD_COUNT_MAX / 3);
 
-/** Maps in which `maps()` looks for an item at the same time. */
+/** The number of maps that `maps()` checks for items concurrently. */
 const MAP_COUNT_MAX = 8;
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_DEADLINE */
@@ -168,7 +172,11 @@ function readTableOptions(options: TableOptions) {
 
 type TableConfig = ReturnType<typeof readTableOptions>;
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID if an option differs from what the table keeps */
+/**
+ * Checks the options against the settings that are stored in the table.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID if they differ.
+ */
 function checkFit(options: TableOptions, settings: TableSettings): void {
   for (const name of ['partitions', 'indexDelayMs'] as const) {
     if (options[name] === undefined || options[name] === settings[name]) continue;
@@ -262,7 +270,8 @@ export class TableStore extends MapAccess implements MapStore {
       ready: async () => true,
       indexes: openTableIndexes(requests, catalog, entries),
       watch: (...request) => watches.open(...request),
-      // Nobody sees a process of another machine end, so only its silence tells.
+      // A table cannot detect that a process has exited, so ephemeral items are never deleted. Only
+      // missed heartbeats reveal an exit.
       setEphemeral: async () => ({ term: 0, isBeside: false }),
     };
     this.table = config.table;
@@ -337,7 +346,10 @@ function settingsOf({ requestTimeoutMs: timeoutMs }: TableConfig): RequestSettin
   return { replication: defaultReplication(1), timeoutMs, signal: null, required: NOTHING };
 }
 
-/** An error that a timer has made gets a stack that leads to the application. */
+/**
+ * Awaits a request, and gives an error that was created in a timer the stack trace of the
+ * application's call.
+ */
 async function fromCaller<Result>(request: Promise<Result>): Promise<Result> {
   try {
     return await request;
@@ -346,12 +358,18 @@ async function fromCaller<Result>(request: Promise<Result>): Promise<Result> {
   }
 }
 
-// Loads the SDK's package for streams when the first watch needs it, and gives it a client.
-
-/** AWS has hosts of their own for streams, which the SDK knows. Other servers have one for everything. */
+/**
+ * Matches the hosts of AWS, where streams have a separate endpoint that the SDK knows. Other
+ * servers use one endpoint for everything.
+ */
 const AWS_HOST = /\.(?:amazonaws\.com(?:\.cn)?|api\.aws)$/;
 
-/** Call this after a request to the table. @throws {RingletError} RINGLET_UNSUPPORTED */
+/**
+ * Loads the DynamoDB Streams SDK for the first watch, and creates a client for it. Call it after a
+ * request to the table, which reveals the endpoint.
+ *
+ * @throws {RingletError} RINGLET_UNSUPPORTED
+ */
 async function loadStreams(
   { client, streams }: TableConfig,
   { lastRequest }: TableRequests,
@@ -372,7 +390,7 @@ async function loadStreams(
   }
   const { protocol, hostname, port, path } = lastRequest;
   const endpoint = `${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`;
-  // With the same connections there is nothing to close.
+  // The new client shares the application's connections, so it does not need to be closed.
   const { region, credentials, requestHandler } = client.config;
   const endpointOption = AWS_HOST.test(hostname) ? {} : { endpoint };
   const own = new commands.DynamoDBStreamsClient({
@@ -384,7 +402,7 @@ async function loadStreams(
   return { commands, client: own };
 }
 
-/** Lists and reads of maps whose items are in a table. A read of a single `copy` is one that may be old. */
+/** Creates the readers of a table's maps. The `copy` option selects eventually consistent reads. */
 function openTableReads(
   records: TableRecords,
   lists: TableLists,

@@ -1,9 +1,11 @@
 /**
- * The watches of a store. They share one reader of the table's stream, since the service allows few of them. Watched
- * items that have ended are deleted, so that the stream tells of that in its order.
+ * Implements `map.watch()` on a table's DynamoDB stream. All watches of a store share one stream
+ * reader, because DynamoDB allows only a few. Watched items are deleted when they expire, so that
+ * the stream reports the expiry in order with other changes.
  *
- * Invariant: a watch *begins* when the reader is at the end of the stream, and this store's requests for its items wait
- * for that. So it hears of all that these change or have not yet seen.
+ * Invariant: a watch *starts* when the reader has caught up with the stream, and this store's
+ * requests for the watched items wait until then. The watch therefore receives every change that
+ * those requests make or do not yet see.
  */
 
 import { hostTime } from '../../workers/system/host-time.ts';
@@ -29,38 +31,44 @@ interface TableWatchesOptions {
   readonly lists: TableLists;
   readonly catalog: MapCatalog;
   readonly loadStreams: () => Promise<StreamAccess>;
-  /** See `TableItems.expire`. */
+  /** Deletes an item if it has expired. See `TableItems.expire`. */
   readonly expire: (location: ItemLocation) => Promise<Item>;
-  /** Those of requests for which no caller waits. */
+  /** The settings of background requests. */
   readonly settings: RequestSettings;
   readonly pollMs: number;
   readonly bytesMax: number;
 }
 
-/** Each look is tried until its deadline. After so many, a minute by default, watches end rather than stay silent. */
+/**
+ * Watches fail after this many consecutive failed polls, instead of staying silent. Each poll is
+ * retried until its deadline, so that takes a minute by default.
+ */
 const FAILED_COUNT_MAX = 12;
 
-/** Ended items that are deleted at the same time. More would keep the application's requests waiting. */
+/**
+ * The number of expired items that are deleted concurrently. More would delay the application's
+ * requests.
+ */
 const EXPIRING_COUNT_MAX = 8;
 
-/** The pause after a failure that may pass. */
+/** The delay before a retry after a transient error. */
 const RETRY_DELAY_MS = 1000;
-/** The pause of a list while its reader has enough to do. */
+/** How long the initial scan pauses while the consumer's queue is too full. */
 const BACKPRESSURE_DELAY_MS = 5;
 
 export class TableWatches {
   private readonly options: TableWatchesOptions;
-  /** The watches that have not begun, each with a promise for that. */
+  /** The watches that have not started yet, each with a promise that resolves when it starts. */
   private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
   private readonly started = new Set<TableWatch>();
   private readonly expiries: ExpiryQueue;
-  /** Items that have ended and wait to be deleted. */
+  /** The expired items that are waiting to be deleted. */
   private readonly due = new Map<RecordKey, ItemLocation>();
   private expiringCount = 0;
   private isReading = false;
-  /** Looks at the stream that have failed in a row. */
+  /** The number of consecutive polls of the stream that have failed. */
   private failedCount = 0;
-  /** Ends the reader's pause. */
+  /** Resolving this promise wakes the stream reader before its next scheduled poll. */
   private wake = Promise.withResolvers<void>();
 
   constructor(options: TableWatchesOptions) {
@@ -93,14 +101,17 @@ export class TableWatches {
     return { take: () => queue.take(), close: () => queue.close(null) };
   }
 
-  /** Waits until the watches of some keys have begun. @returns `null` if they have */
+  /**
+   * Waits until all watches that overlap a key range have started. Returns `null` if there is
+   * nothing to wait for.
+   */
   awaitStart(from: RecordKey, to: RecordKey, call: Call): Promise<void> | null {
     if (this.opening.size === 0) return null;
     const awaited = [...this.opening]
       .filter(([{ request }]) => request.from < to && request.to > from)
       .map(([, { promise }]) => promise);
     if (awaited.length === 0) return null;
-    // If the time is over first, the request that follows fails.
+    // If the deadline passes first, the caller's next request fails with a timeout.
     return this.options.requests.sleep(call.endMs - hostTime.nowMs, call, Promise.all(awaited));
   }
 
@@ -118,12 +129,16 @@ export class TableWatches {
     return [...this.opening.keys(), ...this.started];
   }
 
-  /** Ends all watches. @param error `null` if the store closes */
+  /**
+   * Closes all watches.
+   *
+   * @param error The error that they throw, or `null` if the store is closing.
+   */
   close(error: unknown): void {
     for (const { queue } of this.all) queue.close(error);
   }
 
-  // --------------------------------------------------------------------------- the stream
+  // --------------------------------------------------------------------------- stream reader
 
   private async keepReading(): Promise<void> {
     const { requests, loadStreams, settings, pollMs } = this.options;
@@ -144,11 +159,12 @@ export class TableWatches {
     this.isReading = false;
   }
 
-  /** @returns `true` if the reader should pause */
+  /** Polls the stream once. Returns `true` if the reader should wait before the next poll. */
   private async readOnce(reader: StreamReader, nextCall: () => Call): Promise<boolean> {
     const startMs = hostTime.nowMs;
     const waiting = [...this.opening.keys()];
-    // These tell the writes from before by their tickets.
+    // Watches with an initial scan can start immediately, because they recognize earlier writes by
+    // their etags.
     this.start(waiting.filter(({ request }) => request.isInitial));
     try {
       const isAtEnd = await reader.read((write) => this.onWrite(write), nextCall);
@@ -163,7 +179,8 @@ export class TableWatches {
           advice: rewatchAdvice,
         });
       }
-      // The others miss nothing. These would hold up the requests for their items.
+      // Started watches miss nothing by waiting. Those that have not started would block requests
+      // for their items, so they fail.
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;
     }
@@ -188,7 +205,7 @@ export class TableWatches {
     }
   }
 
-  // --------------------------------------------------------------------------- what there is
+  // --------------------------------------------------------------------------- initial scan
 
   private async list(watch: TableWatch, settings: RequestSettings): Promise<void> {
     const { queue } = watch;
@@ -203,7 +220,7 @@ export class TableWatches {
     }
   }
 
-  /** Learns when the items of a watch end. */
+  /** Scans the items of a watch to schedule their expiry times. */
   private async loadExpiries(watch: TableWatch): Promise<void> {
     const { catalog, settings } = this.options;
     const { name } = splitRecordKey(watch.request.from);
@@ -219,7 +236,9 @@ export class TableWatches {
     }
   }
 
-  /** Lists the records of a watch as long as it lasts, and notes their ends. */
+  /**
+   * Yields the records in a watch's range until the watch closes, and schedules their expiry times.
+   */
   private async *recordsOf(
     { request, queue, sinceMs }: TableWatch,
     keysOnly: boolean,
@@ -236,17 +255,19 @@ export class TableWatches {
     for await (const found of this.options.lists.list({ ...range, ...all, keysOnly }, settings)) {
       if (queue.hasEnded) return;
       const { key: recordKey, partition, record } = found;
-      // Earlier ends are no news.
+      // Items that expired before the watch was opened are not reported.
       if (record.expiresMs > sinceMs) this.trackExpiry({ partition, recordKey }, record, true);
       yield found;
     }
   }
 
-  // --------------------------------------------------------------------------- what ends
+  // --------------------------------------------------------------------------- expiry
 
   /**
-   * @param isRead The item was read beside the stream, and may be older than what that has told. Then its end may only
-   * bring the next look closer.
+   * Schedules the expiry of a watched item.
+   *
+   * @param isRead True if the item comes from a read, which may be older than the stream. The
+   * scheduled time can then only move earlier.
    */
   private trackExpiry(
     location: ItemLocation,
@@ -279,13 +300,13 @@ export class TableWatches {
   }
 }
 
-/** In place of a listed ticket: the stream has reached it. */
+/** Replaces a scanned item's etag once the stream has caught up with that version. */
 const REACHED = -1;
 
-/** No write takes longer to get into the stream. */
+/** An upper bound on how long a write takes to appear in the stream. */
 const STREAM_DELAY_MS_MAX = 60_000;
 
-/** Memory of a write beside its key and its values. */
+/** The estimated memory of a buffered write, excluding its key and values. */
 const WRITE_BYTES = 1000;
 
 /**
@@ -297,13 +318,15 @@ const WRITE_BYTES = 1000;
 class TableWatch {
   readonly request: WatchRequest;
   readonly queue: ChangeQueue;
-  /** Items that have ended by then are no news, by the wall clock. */
+  /** The Unix time at which the watch was opened. Earlier expirations are not reported. */
   readonly sinceMs = hostTime.wallMs;
   private readonly bytesMax: number;
-  /** The tickets of the listed items; `null` once the stream is past them all. */
+  /**
+   * The etags of the items in the initial scan, or `null` once the stream has passed all of them.
+   */
   private listed: Map<RecordKey, number> | null;
   private listedMs = Number.POSITIVE_INFINITY;
-  /** The writes that have come while items are listed. */
+  /** The writes that are buffered during the initial scan, or `null` if no scan is running. */
   private held: StreamedWrite[] | null;
   private heldBytes = 0;
 
@@ -319,7 +342,7 @@ class TableWatch {
     return key >= this.request.from && key < this.request.to;
   }
 
-  /** Takes a record that a list has found, also that of a deleted item. */
+  /** Handles a record from the initial scan, which may be a tombstone. */
   list(recordKey: RecordKey, record: TableRecord): void {
     this.listed!.set(recordKey, record.etag);
     if (record.expiresMs <= this.sinceMs) return;
@@ -333,7 +356,7 @@ class TableWatch {
     for (const write of held) this.onWrite(write);
   }
 
-  /** All that the stream had at this moment of the monotonic clock has been read. */
+  /** Records that the stream has been read up to this time on the monotonic clock. */
   onReadUntil(timeMs: number): void {
     if (timeMs >= this.listedMs + STREAM_DELAY_MS_MAX) this.listed = null;
   }

@@ -30,7 +30,10 @@ const IN_FLIGHT_COUNT_MAX = 8;
 /** A newer tombstone is left to its writer, which normally archives it immediately. */
 const GRACE_MS = 10_000;
 
-/** The pause after a failure. For example, the process may have no permission to write. */
+/**
+ * How long sweeping pauses after a failure. For example, the process may have no permission to
+ * write.
+ */
 const PAUSE_MS = 60_000;
 
 export class TombstoneSweeper {
@@ -43,7 +46,7 @@ export class TombstoneSweeper {
     this.options = options;
   }
 
-  /** Takes a tombstone or an expired item that a scan has read, possibly without its value. */
+  /** Queues a tombstone or an expired item that a scan has read, possibly without its value. */
   enqueue(location: ItemLocation, record: TableRecord): void {
     const { catalog, hasSafeTtl } = this.options;
     const { value, isGuarded, removableMs = Number.POSITIVE_INFINITY } = record;
