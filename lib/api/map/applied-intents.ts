@@ -1,13 +1,15 @@
 /**
- * Tracks spent intents: the intents of completed transactions that are still stored. A spent intent is
- * kept for a short time, because the next transaction can overwrite it and so save the write that
- * removes it.
+ * Tracks applied intents: the intents of completed transactions that are still stored. An applied
+ * intent is kept for a short time, because the next transaction can overwrite it and so save the
+ * write that removes it.
  *
- * The next process replays every intent that it finds. A replay has no effect while the items have their
- * records, but it would resurrect an item whose tombstone has been garbage-collected.
+ * The next process replays every intent that it finds. A replay has no effect while the items have
+ * their records, but it would resurrect an item whose tombstone has been garbage-collected.
  *
  * Invariants:
- * 1. An intent is tracked until a majority of its replicas has acknowledged a newer write to its record.
+ *
+ * 1. An intent is tracked until a majority of its replicas has acknowledged a newer write to its
+ *    record.
  * 2. An item is not deleted or given an expiry time while a tracked intent has a value for it.
  */
 import type { RecordKey } from '../../core/base/address.ts';
@@ -44,17 +46,20 @@ export interface AppliedIntent extends FreeRecord {
   /** The keys of the items for which the intent has a value. */
   readonly keys: readonly RecordKey[];
   /**
-   * The ticket of its removal. It is less than the ticket of any later intent in the same record, so a
-   * removal cannot overwrite such an intent.
+   * The sequence number of the write that removes the intent. It is lower than that of any later
+   * intent in the same record, so the removal cannot overwrite one.
    */
   readonly removalSequenceNumber: number;
   /** True after a failed write to the record. The context may then be outdated. */
   isInDoubt: boolean;
 }
 
-/** An intent waits at most this long for the next transaction. */
+/** An applied intent is removed if no transaction has overwritten it within this time. */
 const WAIT_MS_MAX = 100;
-/** Further intents are removed immediately. */
+/**
+ * The maximum number of intents that wait to be overwritten. Further intents are removed
+ * immediately.
+ */
 const COUNT_MAX = 256;
 
 export class AppliedIntents {
@@ -77,7 +82,10 @@ export class AppliedIntents {
     return this.byItem.has(key);
   }
 
-  /** Call this when all writes of a transaction are stored. */
+  /**
+   * Starts tracking a transaction's intent. Call it when all of the transaction's writes are
+   * stored.
+   */
   add({ location, context }: FreeRecord, writes: readonly LocatedWrite[]): void {
     const { time, sequenceNumbers } = this.options;
     const replaced = this.byRecord.get(location.recordKey);
@@ -124,7 +132,11 @@ export class AppliedIntents {
     return this.waiting.pop();
   }
 
-  /** @param store Stores the next intent in the record of this one. */
+  /**
+   * Overwrites an applied intent with the intent of the next transaction.
+   *
+   * @param store Stores the new intent in the same record.
+   */
   *replace(intent: AppliedIntent, store: Steps<void>): Steps<void> {
     const lock = lockOf(intent);
     const isLocked = this.locks.takeFree(lock);
@@ -159,7 +171,7 @@ export class AppliedIntents {
     return [...new Set(keys.flatMap((key) => [...(this.byItem.get(key) ?? [])]))];
   }
 
-  /** @returns `false` if the intent was not waiting */
+  /** Removes an intent from the waiting list. Returns `false` if it was not in the list. */
   private stopWaiting(intent: AppliedIntent): boolean {
     const index = this.waiting.lastIndexOf(intent);
     if (index !== -1) this.waiting.splice(index, 1);
@@ -211,7 +223,10 @@ export class AppliedIntents {
     }
   }
 
-  /** The first attempt needs no read. Only if it succeeds can another transaction use the record. */
+  /**
+   * Makes the first attempt to remove an intent, which needs no read. The record is reused only if
+   * this attempt succeeds.
+   */
   private *removeFirst(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, records, time, retry } = this.options;
     const { location, context, removalSequenceNumber } = intent;

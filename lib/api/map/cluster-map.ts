@@ -1,9 +1,10 @@
 /**
- * `cluster.map`: items that are changed in one step. A reader finds the last change, and of two
- * changes at the same time the second finds the first. There are no siblings.
+ * The public map API, which `cluster.map()` returns. It validates options, encodes keys and values,
+ * and passes each operation to its store: the sequencer of a cluster (`sequencer.ts`), or a
+ * DynamoDB table.
  *
- * An item can be read and changed while more than half of its owners are up. A bucket stays
- * writable beyond that.
+ * Map operations are atomic and linearizable, so there are no siblings. An item is available while
+ * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
@@ -87,25 +88,25 @@ import type { StoredChange } from './watch/change-feed.ts';
 import type { ItemRange } from './watch/change-source.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './watch/changes.ts';
 
-/** An item of a map in a transaction: how it is found, read and written. */
+/** Internal access to one map item, with which a transaction locates, decodes and encodes it. */
 export interface ItemHandle<T> {
-  /** The cluster that has the item, as the map reaches it. */
+  /** The store that holds the item. */
   readonly items: ItemAccess;
   readonly location: ItemLocation;
   settingsOf(options: ItemOptions): RequestSettings;
-  /** Resolves when the map has the indexes that it was opened with; `null` if it has them. */
+  /** Declares the indexes that the map was opened with. Returns `null` if they already exist. */
   ensureIndexes(settings: RequestSettings): Promise<void> | null;
   entryOf(item: Item): ItemEntry<T>;
-  /** The value alone, which spares making the text of its version. */
+  /** Decodes only the value, which avoids formatting the version string. */
   decode(item: Item): T | undefined;
-  /** `undefined` deletes the item. */
+  /** Encodes a new value. `undefined` deletes the item. */
   encode(value: T | undefined, expiry: ExpiryOptions): NewValue;
 }
 
-/** Items that {@link ClusterMap.clear} deletes at the same time. */
+/** The number of items that {@link ClusterMap.clear} deletes concurrently. */
 const CLEARED_COUNT = 64;
 
-/** These read private members, for transactions and `internal.ts`. */
+/** These accessors give transactions and `internal.ts` access to private members of a map. */
 export let handleOf: <T>(map: ClusterMap<T>, key: ItemKey) => ItemHandle<T>;
 export let environmentOfMap: <T>(map: ClusterMap<T>) => MapServices;
 
@@ -125,7 +126,7 @@ export class ClusterMap<T> {
   private readonly environment: MapServices;
   private readonly format: MapFormat;
   private readonly valueFormat: ValueFormat<T>;
-  /** When values expire that are written without an end of their own. */
+  /** The default expiry of values that are written without one. */
   private readonly expiry: Expiry;
   private readonly indexer: Indexer;
   private readonly wantedIndexes: readonly WantedIndex[];
@@ -165,7 +166,8 @@ export class ClusterMap<T> {
         advice: 'Use a codec for objects, such as json(), or omit `indexes`.',
       });
     }
-    // The first write notices if that fails.
+    // A failure is ignored here, because the first write retries the declaration and reports the
+    // error.
     this.indexes.ensureDefined(this.reads.settingsOf(noOptions)).catch(() => {});
   }
 
@@ -286,14 +288,14 @@ export class ClusterMap<T> {
     let index = 0;
     try {
       for (const entry of entries) {
-        // A text has parts too: 'ab' would be the key `a` with the value `b`.
+        // A string can be destructured too: 'ab' would become the key `a` with the value `b`.
         if (!Array.isArray(entry)) throw invalidOption('entry', entry, 'a [key, value] pair');
         const [key, value] = entry as readonly [ItemKey, T];
         yield { location: this.format.locate(key), next: this.newValue(value, expiry) };
         index++;
       }
     } catch (error) {
-      // The entries before it are written, or will be.
+      // Earlier entries are already written or in flight, so the error is not definite.
       throw withIndex(index > 0 ? indefinite(error) : error, 'entries', index);
     }
   }
@@ -359,7 +361,8 @@ export class ClusterMap<T> {
     let changed!: T;
     const decide = ([item]: readonly Item[]) => {
       const entry = withEntry ? this.entryOf(key, item!) : null;
-      // Without the option a second parameter keeps its default.
+      // Without `withEntry`, no second argument is passed, so a default parameter of the callback
+      // applies.
       const answer = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
       const decided = refusePromise('update', answer);
       const { value, expiry } = splitExpiry(decided, given);
@@ -403,7 +406,7 @@ export class ClusterMap<T> {
       return isDeleted;
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT') || ifVersion !== undefined) throw error;
-      // Nobody can read the item, but it can go.
+      // A corrupt item cannot be read, but it can be overwritten with a tombstone.
       await items.set('delete', location, this.removal, settings);
       return true;
     }
@@ -516,7 +519,7 @@ export class ClusterMap<T> {
     options: ItemListOptions | IndexQuery = noOptions,
   ): AsyncGenerator<ItemKey, void, void> {
     if (isQuery(options) || options.copy !== undefined) {
-      // Values tell how old a copy is, and whether an index is right.
+      // Comparing replicas and verifying index entries both require the values.
       for await (const [key] of this.entries(options)) yield key;
       return;
     }
@@ -597,7 +600,8 @@ export class ClusterMap<T> {
     const given = readOptions('clear option', options, clearOptionNames);
     const { timeoutMs, signal, ...bounds } = given;
     for (const [name, value] of Object.entries(bounds)) {
-      // Elsewhere it counts as left out. Here a variable that was not set would delete everything.
+      // Other methods treat `undefined` as an omitted option. Here, an unset variable would then
+      // delete everything.
       if (value !== undefined) continue;
       throw new RingletError('RINGLET_OPTION_INVALID', `clear(): \`${name}\` is undefined`, {
         advice: `Pass a value, or omit \`${name}\` to clear items without that restriction.`,
@@ -694,7 +698,7 @@ export class ClusterMap<T> {
     return this.ownIndexes;
   }
 
-  /** Deletes an item, and its entries in indexes. */
+  /** The write that deletes an item together with its index entries. */
   private get removal(): NewValue {
     return { ...REMOVAL, indexer: this.indexer };
   }
@@ -705,7 +709,7 @@ export class ClusterMap<T> {
 
   private entryOf(key: ItemKey, item: Item): ItemEntry<T> {
     const { value, ticket, expiresMs } = item;
-    // All keys that do not exist have the same version.
+    // All missing keys share one version.
     if (value === null) return { value: undefined, version: versionOf(0), expiresMs: undefined };
     return {
       value: this.valueFormat.decode(value, key),
@@ -714,7 +718,11 @@ export class ClusterMap<T> {
     };
   }
 
-  /** @throws {RingletError} what is wrong with the value or its end */
+  /**
+   * Encodes a value and resolves its expiry.
+   *
+   * @throws {RingletError} if the value or the expiry is invalid.
+   */
   private newValue(value: T, given: ExpiryOptions): NewValue {
     const { ttlMs, expiresMs } =
       given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
@@ -726,12 +734,15 @@ function listKeys(reader: ItemReader, scan: ItemScan) {
   return reader.keys(scan);
 }
 
-/** True for a question to an index. A text in place of options counts as a list, whose check refuses it. */
+/**
+ * True if the options describe an index query. A non-object counts as a scan, whose validation
+ * rejects it.
+ */
 function isQuery(options: ItemListOptions | IndexQuery): options is IndexQuery {
   return 'index' in Object(options);
 }
 
-/** A version is the ticket of a write, in letters and digits. */
+/** Formats a sequence number or an etag as a public version string, in base 36. */
 function versionOf(version: number): string {
   return version.toString(36);
 }

@@ -1,4 +1,4 @@
-/** When values of maps expire: after some time, or at a moment. */
+/** The expiry options of map items: a time to live (TTL) or an absolute expiry time. */
 import { conflictingOptions, invalidOption, isNumber, readOptions } from '../../core/base/check.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
@@ -23,24 +23,29 @@ export interface ExpiryOptions {
 
 export const expiryOptionNames = { ttlMs: true, expiresMs: true } as const;
 
-/** September 2001. A smaller number is most likely one of seconds, passed by mistake. */
+/**
+ * The earliest accepted expiry time, in September 2001. A smaller number is probably in seconds by
+ * mistake.
+ */
 const EXPIRES_MS_MIN = 1e12;
 
-/** The last moment that a `Date` can have. */
+/** The latest time that a `Date` can represent. */
 const EXPIRES_MS_MAX = 8.64e15;
 
-/** Whichever of the two comes first ends a value. */
+/** A validated expiry. A value expires at whichever of the two limits comes first. */
 export interface Expiry {
-  /** Milliseconds from the write on. */
+  /** The time to live in milliseconds, counted from the write. */
   readonly ttlMs: number;
-  /** Whole milliseconds since 1970, or `NO_EXPIRY`. */
+  /** The expiry as Unix time in whole milliseconds, or `NO_EXPIRY`. */
   readonly expiresMs: number;
 }
 
 const NEVER_EXPIRES: Expiry = Object.freeze({ ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY });
 
 /**
- * @param usual Without an end of its own a value has this one.
+ * Validates expiry options.
+ *
+ * @param usual The expiry to return if neither option is set.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
 export function checkExpiry({ ttlMs, expiresMs }: ExpiryOptions, usual: Expiry): Expiry {
@@ -88,7 +93,10 @@ export function withExpiry<T>(value: T, expiry: ExpiryOptions): ValueWithExpiry<
   return new ValueWithExpiry(value, given);
 }
 
-/** Separates a new value from its end. A value without an end of its own gets the usual one. */
+/**
+ * Returns a callback's result as a value with an expiry. A value without its own expiry gets
+ * `usual`.
+ */
 export function splitExpiry<T>(
   decided: T | ValueWithExpiry<T>,
   usual: ExpiryOptions,

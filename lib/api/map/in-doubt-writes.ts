@@ -1,17 +1,24 @@
 /**
- * Writes that a killed process has left: they reached some of their copies, and their callers got no
- * answer. Such a write takes effect before the next process tells anybody of its item,
- * or never.
+ * Resolves the in-doubt writes of a crashed process. An in-doubt write reached some replicas but
+ * was never acknowledged, so it may exist on only a minority. A majority read could miss it and a
+ * later read find it, which would violate linearizability. Each such write must therefore take
+ * effect before the next process first returns its item, or never.
  *
- * So an item is read from all its owners at first. The newest write that they have goes to more than
- * half of them. If an owner cannot answer, nobody knows what it has. Then the item is written anew with
- * a ticket of this process, which beats whatever that owner brings later.
+ * After an unclean shutdown, every partition may contain in-doubt writes. They are resolved in two
+ * ways:
  *
- * Meanwhile the owners of each partition are compared in the background, by the hash trees that they build
- * when they start. Where they have become equal, reads are as quick as ever.
+ * - On access, an item is read from all of its replica nodes, and the newest write is stored on a
+ *   majority. If a replica node does not respond, its contents are unknown. The value from a
+ *   majority is then rewritten with a sequence number of this process, which fences off anything
+ *   that the node brings back later.
+ * - In the background, anti-entropy compares the replicas of each partition, using the Merkle trees
+ *   that nodes build at startup. Once they are equal, the partition is cleared and returns to
+ *   normal majority reads.
  *
- * Invariant: once a partition is free, no copy of it has a write that most copies lack, unless this
- * process has made it.
+ * Invariant: in a cleared partition, no replica holds a write that a majority lacks, unless this
+ * process made that write.
+ *
+ * Writes of the current process whose outcome is unknown are handled in `unfinished-changes.ts`.
  */
 
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
@@ -32,15 +39,15 @@ interface InDoubtWritesOptions {
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
-  /** A ticket for a write that replaces one with this ticket. */
+  /** Returns a new sequence number that is greater than `above`. */
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
-  /** The settings of requests in the background. */
+  /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
 }
 
-/** An owner that has not answered for this long is taken for one that cannot be reached. */
+/** A replica node that has not responded within this time is treated as unreachable. */
 const REPLICA_TIMEOUT_MS = 500;
-/** For this time nobody waits for a silent owner again. */
+/** After a replica node has timed out, reads do not wait for all replicas again for this long. */
 const UNRESPONSIVE_MS = 5000;
 
 /** The backoff between background passes over the unresolved partitions. */
@@ -49,9 +56,9 @@ const COMPARISON_TIMEOUT_MS = 30_000;
 
 export class InDoubtWrites {
   private readonly options: InDoubtWritesOptions;
-  /** The partitions that may have any. */
+  /** The partitions that may still contain in-doubt writes. */
   private readonly partitions = new Set<PartitionId>();
-  /** The greatest ticket of earlier processes. */
+  /** An upper bound on the sequence numbers of earlier processes. */
   private earlierMax = 0;
   private unresponsiveUntilMs = 0;
   private isClosed = false;
@@ -60,7 +67,10 @@ export class InDoubtWrites {
     this.options = options;
   }
 
-  /** Call this if an earlier process may have left writes, before any item is read. */
+  /**
+   * Marks all partitions as in doubt and starts comparing them. Call it after an unclean shutdown,
+   * before any read.
+   */
   begin(earlierMax: number): void {
     this.earlierMax = earlierMax;
     const { partitionCount } = this.options.ring;
@@ -76,13 +86,13 @@ export class InDoubtWrites {
     return this.partitions.has(partition);
   }
 
-  /** Ends the work in the background. */
+  /** Stops the background comparison. */
   close(): void {
     this.isClosed = true;
   }
 
   /**
-   * Reads an item from all its owners. @returns `null` if one of them does not answer
+   * Reads an item from all of its replica nodes. Returns `null` if one of them does not respond.
    */
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem | null> {
     const { requests, time } = this.options;
@@ -90,13 +100,14 @@ export class InDoubtWrites {
     if (nowMs < this.unresponsiveUntilMs) return null;
     const endMs = Math.min(nowMs + REPLICA_TIMEOUT_MS, (nowMs + settings.endMs) / 2);
     try {
-      // An excused owner has no acknowledged write that the others lack, but it may have a leftover.
+      // A node that is excluded from quorums has no acknowledged write that the others lack, but it
+      // may have an in-doubt write.
       const found = yield* requests.readAllReplicas(location, {
         ...settings,
         endMs,
         countsExcused: true,
       });
-      // If no owner has a record of the item, none can turn up later.
+      // If no replica node has a record of the item, no in-doubt write can appear later.
       return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;
     } catch (error) {
       if (!isTransient(error) && !isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
@@ -105,12 +116,15 @@ export class InDoubtWrites {
     }
   }
 
-  /** Reads an item for the caller that has its key. The result stays true until the next change. */
+  /**
+   * Reads an item and resolves its in-doubt writes, so that the result holds until the next change.
+   * The caller must hold the item's lock.
+   */
   *resolve(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const { requests, nextSequenceNumber, time } = this.options;
     const fromAll = yield* this.readAllReplicas(location, settings);
     const found = fromAll ?? (yield* requests.read(location, settings));
-    // Nothing that an owner may still bring is newer than a write of this process.
+    // A write of this process is newer than anything that an unreachable node can bring back.
     const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
@@ -132,8 +146,9 @@ export class InDoubtWrites {
   }
 
   /**
-   * @returns true if all owners of the partition have the same. A record that is damaged in all its
-   * copies does not count: it can bring no write back, and whoever reads it gets an error.
+   * Runs anti-entropy on a partition, and returns true if all of its replicas are then equal. A
+   * record that is corrupt on every replica is ignored, because it cannot resurrect a write and
+   * reading it fails.
    */
   private *compare(partition: PartitionId): Steps<boolean> {
     const { client, replication, requests, settings } = this.options;
@@ -154,7 +169,8 @@ export class InDoubtWrites {
       ),
     );
     if (isDone) return true;
-    // The node may not own the partition any more. It tells that to those who ask it for an item.
+    // The node may no longer store the partition. Reading any key from it updates the client's view
+    // of the ring.
     const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
     yield* wait<void>((onDone) =>
       run(

@@ -1,8 +1,9 @@
 /**
- * The records of transactions that are being carried out. All of them are in one partition, so that
- * the next process finds those that are left with one question.
+ * Allocates the records that store transaction intents, and finds the remaining ones during
+ * recovery. All intent records are in one partition, so the next process finds them with a single
+ * scan.
  *
- * Invariant: two transactions under way never have the same record.
+ * Invariant: two transactions in flight never use the same record.
  */
 import {
   INDEXED_PREFIX,
@@ -21,16 +22,16 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import { type Steps, wait } from './steps.ts';
 import { decodeWrites, type Intent } from './transaction.ts';
 
-/** A record that no transaction uses, and what the next one replaces in it. */
+/** An unused intent record, with the context that its next write replaces. */
 export type FreeRecord = Pick<Intent, 'location' | 'context'>;
 
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
-  /** See `ItemIndexes.load`. */
+  /** The records that hold the index definitions of maps. See `ItemIndexes.load`. */
   readonly indexed: readonly ItemLocation[];
 }
 
-/** Records that are read at once. */
+/** The page size of the recovery scan, in records. */
 const COUNT_MAX = 64;
 const BYTES_MAX = 1024 * 1024;
 
@@ -38,7 +39,7 @@ export class IntentRecords {
   private readonly client: Pick<Client, 'startScan'>;
   private readonly requests: ItemRequests;
   private readonly partition: PartitionId;
-  /** Records that were used and removed. */
+  /** Records whose intent has been removed, and that can be reused. */
   private readonly free: FreeRecord[] = [];
   private count = 0;
 
@@ -48,7 +49,7 @@ export class IntentRecords {
     this.partition = partition;
   }
 
-  /** A record for the next transaction. */
+  /** Returns an unused record for the next transaction. */
   allocate(): FreeRecord {
     const record = this.free.pop();
     if (record !== undefined) return record;
@@ -58,12 +59,15 @@ export class IntentRecords {
     };
   }
 
-  /** Another transaction may take this one. It must have been removed. */
+  /** Makes a record available to other transactions. Its intent must have been removed. */
   release(record: FreeRecord): void {
     this.free.push(record);
   }
 
-  /** The transactions that an earlier process has left, and the maps that have indexes. */
+  /**
+   * Scans for the intents that earlier processes left behind, and for the index definitions of
+   * maps.
+   */
   *findRemaining(settings: TimedSettings): Steps<RemainingRecords> {
     const intents: ItemLocation[] = [];
     const indexed: ItemLocation[] = [];
@@ -93,8 +97,9 @@ export class IntentRecords {
   }
 
   /**
-   * The writes that a record announces; `null` if the record was removed. A process may have died
-   * before most owners had the record. Then others may not find it, unless it is stored anew.
+   * Reads an intent, or returns `null` if it was removed. Its process may have crashed before a
+   * majority had the record. It must then be stored again before it is replayed, or a later read
+   * could miss it.
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
     const found = yield* this.requests.read(location, settings);

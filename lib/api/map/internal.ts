@@ -1,4 +1,7 @@
-/** An inner entry, which the package does not export: what the job queue and `ringlet move` need of maps, and no application does. */
+/**
+ * An internal entry point that the package does not export. It has the map functions that only the
+ * job queue and `ringlet move` need.
+ */
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
@@ -14,17 +17,23 @@ export type Environment = Pick<
   'time' | 'random' | 'limits' | 'transactionItemCountMax' | 'queues'
 >;
 
-/** The clocks and random numbers of a map's cluster, which are virtual in the simulator. */
+/**
+ * Returns the clocks, random numbers and limits of a map's store. Time is virtual in the simulator.
+ */
 export function environmentOf<T>(map: ClusterMap<T>): Environment {
   return environmentOfMap(map);
 }
 
-/** The bytes that a map would store. @throws {RingletError} what is wrong with the key or the value */
+/**
+ * Returns the bytes that a map would store for a value.
+ *
+ * @throws {RingletError} if the key or the value is invalid.
+ */
 export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8Array {
   return handleOf(map, key).encode(value, noOptions).value!;
 }
 
-/** See `ItemAccess.setEphemeral`. */
+/** Marks an item as ephemeral, or clears that mark. See `ItemAccess.setEphemeral`. */
 export function setEphemeral<T>(
   map: ClusterMap<T>,
   key: ItemKey,
@@ -48,13 +57,20 @@ export function queueWatcherOf<T>(map: ClusterMap<T>): Pick<ClusterMap<T>, 'watc
   return new ClusterMap<T>(map.name, noOptions, polled);
 }
 
-/** Gives each key, however long, a text of its own. The lists of all stores come in the order of these texts. */
+/**
+ * Returns a function that encodes a key of any length as a unique string. Scans of all stores
+ * follow the order of these strings.
+ */
 export function keyTextsOf<T>(map: ClusterMap<T>): (key: ItemKey) => string {
   const format = formatOf(map);
   return (key) => format.locate(key).recordKey;
 }
 
-/** The indexes that are stored with a map, whoever has declared them. @throws {RingletError} as `map.indexNames` */
+/**
+ * Returns all index definitions that are stored with a map, whoever declared them.
+ *
+ * @throws {RingletError} The same errors as `map.indexNames()`.
+ */
 export function indexesOf<T>(map: ClusterMap<T>): Promise<readonly WantedIndex[]> {
   const { items, settingsOf } = handleOf(map, 'k');
   return items.indexes.define(formatOf(map).name, [], settingsOf(noOptions));

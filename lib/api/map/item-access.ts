@@ -1,4 +1,7 @@
-/** How maps reach the keeper of their items. */
+/**
+ * The interface between maps and their store, which is the sequencer of a cluster or a DynamoDB
+ * table.
+ */
 import type { RequestSettings } from '../client/client.ts';
 import type { IndexAccess } from './index/index-access.ts';
 import type { Item } from './item.ts';
@@ -7,7 +10,10 @@ import { type PlannedWrite, writeMany } from './many-writes.ts';
 import { type Decide, type NewValue, Sequencer } from './sequencer.ts';
 import type { ChangeSource, WatchRequest } from './watch/change-source.ts';
 
-/** Reads and changes items: see {@link Sequencer}. Other threads ask the one that has it. */
+/**
+ * Reads and changes items, as {@link Sequencer} describes. Other threads and processes forward
+ * these calls to the thread that runs the sequencer.
+ */
 export interface ItemAccess {
   read(location: ItemLocation, settings: RequestSettings): Promise<Item>;
   set(
@@ -16,7 +22,7 @@ export interface ItemAccess {
     next: NewValue,
     settings: RequestSettings,
   ): Promise<number>;
-  /** Makes many writes as {@link set} does: see {@link writeMany}. */
+  /** Writes many items unconditionally, like {@link set}. See {@link writeMany}. */
   setMany(
     writes: Iterable<PlannedWrite>,
     settings: RequestSettings,
@@ -29,19 +35,20 @@ export interface ItemAccess {
     settings: RequestSettings,
   ): Promise<readonly number[]>;
   /**
-   * Carries out what an earlier process has left, unless that is done. A caller that lists items
-   * without it may find half of a transaction.
+   * Waits for recovery, which replays the transactions of earlier processes. A scan that does not
+   * call this first could see part of a transaction.
    *
-   * @returns `false` if what nodes hold of an item may not be what {@link read} returns. A caller
-   * that lists items then has to read each of them.
+   * @returns `false` if in-doubt writes may exist, so that the records on the nodes can differ from
+   * what {@link read} returns. A scan must then read each item individually.
    */
   ready(settings: RequestSettings): Promise<boolean>;
   readonly indexes: IndexAccess;
-  /** Tells of all changes from now on. */
+  /** Opens a watch that reports all changes from now on. */
   watch(request: WatchRequest, settings: RequestSettings): ChangeSource;
   /**
-   * Ties an item to the caller, or unties it. The present keeper deletes a tied item when the caller's thread or
-   * process has gone. The next keeper knows nothing of it.
+   * Marks an item as ephemeral, or clears that mark. The sequencer deletes an ephemeral item when
+   * the caller's thread or process exits. The mark is kept only in memory, so it does not survive a
+   * failover.
    */
   setEphemeral(
     location: ItemLocation,
@@ -50,33 +57,46 @@ export interface ItemAccess {
   ): Promise<SequencerEpoch>;
 }
 
-/** The time in which one keeper has the items, as a caller sees it. */
+/**
+ * Identifies the lifetime of one sequencer. The job queue stores these properties, so their names
+ * must not change.
+ */
 export interface SequencerEpoch {
-  /** Greater than those of all earlier keepers that have written something. */
+  /** The epoch number. It is greater than that of every earlier sequencer that wrote anything. */
   readonly term: number;
-  /** The caller is in the keeper's process, and cannot go on without it. */
+  /**
+   * True if the caller is in the same process as the sequencer, and therefore cannot outlive it.
+   */
   readonly isBeside: boolean;
 }
 
-/** The items in the keeper's own thread, which can also close them and serve clients in others. */
+/**
+ * Item access in the sequencer's own thread, with the extra operations needed to shut down and to
+ * serve remote clients.
+ */
 export interface OwnItems extends ItemAccess {
   /**
-   * The keys of unfinished changes, for `mayHaveKey`. Clients must leave it to the keeper to read
-   * these items, or they could find half of a transaction.
+   * Shared counters of the keys with unfinished changes, for `mayHaveKey`. Clients must read these
+   * items through the sequencer, or they could see part of a transaction.
    */
   readonly unfinishedKeys: Int32Array;
-  /** The last result of {@link ready}. */
+  /**
+   * True if recovery is done and no in-doubt writes can exist. {@link ready} returns this value.
+   */
   readonly isSettled: boolean;
-  /** Readers that wait for changes. */
+  /** The number of open watches. */
   readonly watchCount: number;
-  /** Deletes an item that was tied to a client which has gone. That may fail, and nobody is told. */
+  /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */
   deleteEphemeral(location: ItemLocation): void;
-  /** Clients that go from now on may live on with the next keeper, so their items stay. */
+  /**
+   * Stops deleting ephemeral items. Clients that disconnect from now on may reconnect to the next
+   * sequencer.
+   */
   keepEphemeral(): void;
   /**
-   * Call this before the nodes stop. It never fails.
+   * Shuts down the sequencer. Call it before the nodes stop. It never fails.
    *
-   * @returns `null` if there is nothing to wait for
+   * @returns `null` if there is nothing to wait for.
    */
   close(): Promise<void> | null;
 }

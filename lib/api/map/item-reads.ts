@@ -1,4 +1,7 @@
-/** How maps list and read the items of their store, be it nodes or a table. */
+/**
+ * The interfaces through which maps scan and read their store, which is a cluster or a DynamoDB
+ * table.
+ */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Scan } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
@@ -7,30 +10,29 @@ import type { ItemLocation } from './item-requests.ts';
 import type { CopyChoice } from './single-replica-reads.ts';
 
 export interface ItemReads {
-  /** The settings of a request without options. */
+  /** The default settings of a request. */
   readonly settings: RequestSettings;
-  /**
-   * @param copy Reads single copies, which may be old.
-   */
+  /** Returns a reader. If `copy` is set, it reads single replicas, which may be stale. */
   readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader;
 }
 
-/** The keys of a list, and how many of them in which order. */
+/** The key range, order and limit of a scan. */
 export type ItemScan = Omit<Scan, 'keysOnly'>;
 
-/** Reads items, and entries of indexes. Lists have those that exist, in the order of their keys. */
+/** Reads items and index entries. Scans yield the existing ones in key order. */
 export interface ItemReader {
   list(scan: ItemScan): AsyncIterable<ListedRecord>;
-  /** Lists without values. */
+  /** Scans only the keys, without their values. */
   keys(scan: ItemScan): AsyncIterable<ListedKey>;
   read(location: ItemLocation): Promise<Item>;
   /**
-   * Reads items, each as of its own moment.
+   * Reads several items independently, so the result is not a snapshot.
    *
-   * @param name Of the list, for an error that is about one of them; `null` if the application has no list.
+   * @param name The name of the application's array of keys, for error messages, or `null` if there
+   * is none.
    */
   readMany(locations: readonly ItemLocation[], name: string | null): Promise<Item[]>;
-  /** It reads single copies, which may be old. */
+  /** True if the reader uses eventually consistent reads, whose results may be stale. */
   readonly mayBeStale: boolean;
 }
 
@@ -42,6 +44,6 @@ export interface ListedRecord {
 export interface ListedKey {
   readonly key: RecordKey;
   readonly partition: PartitionId;
-  /** If false, only a read tells whether the item exists. */
+  /** True if the item certainly exists. Otherwise the caller must read the item to find out. */
   readonly isKnownToExist: boolean;
 }

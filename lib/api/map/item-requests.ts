@@ -1,9 +1,11 @@
 /**
- * Reads and writes single items, for one caller at a time: the one that has their key.
+ * The quorum reads and writes of single items that the sequencer sends to the nodes, including
+ * retries. Only the caller that holds a key's lock may write its item.
  *
  * Invariants:
- * 1. Writing an item again does no harm, because its ticket says that it is the same write.
- * 2. A write that fails as definite is not stored, and never will be.
+ *
+ * 1. Writes are idempotent, because the sequence number identifies a repeated write.
+ * 2. A write that fails with a definite error is not stored, and never will be.
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -23,16 +25,16 @@ import type {
 import { type FoundItem, findItem, headOf, type ItemWrite } from './item.ts';
 import { type Steps, sleep, wait } from './steps.ts';
 
-/** Where an item is stored. */
+/** The partition and record key of an item. */
 export interface ItemLocation {
   readonly partition: PartitionId;
   readonly recordKey: RecordKey;
 }
 
-/** The settings of a request that is made of several. */
+/** The settings of an operation that consists of several requests with one deadline. */
 export interface TimedSettings extends RequestSettings {
   readonly caller: string;
-  /** When the time of all of them is over. */
+  /** The deadline of the entire operation, on the monotonic clock. */
   readonly endMs: number;
 }
 
@@ -43,8 +45,9 @@ export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'ring'>;
   private readonly time: StepTime;
   /**
-   * For each partition the node that took the last write. It takes the next one too, because it is near,
-   * and because a record that several nodes write to needs an entry for each of them.
+   * The coordinator of the last write in each partition. It is preferred for the next write because
+   * it is close, and because each additional coordinator adds an entry to a record's version
+   * vector.
    */
   private readonly coordinators: (ActorAddress | undefined)[] = [];
 
@@ -54,8 +57,8 @@ export class ItemRequests {
   }
 
   /**
-   * Reads an item from R nodes. If some of them have lost records, all owners must answer: one of the
-   * others may have the only copy of the last write.
+   * Reads an item from R replicas. If any of them has lost records, it reads all replicas, because
+   * only one of the others may still have the latest write.
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const found = yield* this.get(location, settings);
@@ -63,13 +66,16 @@ export class ItemRequests {
     return yield* this.readAllReplicas(location, settings);
   }
 
-  /** Reads an item from all its owners, except those that are excused: others have all their writes. */
+  /**
+   * Reads an item from all replica nodes, except those excluded from quorums, whose writes the
+   * others also have.
+   */
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const count = Math.min(settings.replication.n, this.client.ring.members.length);
     return yield* this.readReplicas(location, count, settings);
   }
 
-  /** Reads an item from this many of its owners. */
+  /** Reads an item from `count` replica nodes. */
   *readReplicas(location: ItemLocation, count: number, settings: TimedSettings): Steps<FoundItem> {
     const replication = { ...settings.replication, r: count };
     const { record, isAgreed } = yield* this.get(location, { ...settings, replication });
@@ -83,7 +89,10 @@ export class ItemRequests {
     );
   }
 
-  /** Makes sure that every later read finds what was found, or something newer. */
+  /**
+   * Stores a write that a read found on a majority, so that every later read sees it or a newer
+   * write.
+   */
   *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
     const isNothing = found.sequenceNumber === 0;
     if (!found.isOnMajority && !isNothing) {
@@ -91,7 +100,7 @@ export class ItemRequests {
     }
   }
 
-  /** Makes sure that a write is stored, unless there is a newer one. */
+  /** Ensures that a majority stores this write or a newer one. */
   *ensureStored(location: ItemLocation, write: ItemWrite, settings: TimedSettings): Steps<void> {
     const found = yield* this.read(location, settings);
     if (found.sequenceNumber >= write.sequenceNumber)
@@ -120,11 +129,11 @@ export class ItemRequests {
   }
 
   /**
-   * Writes to W nodes. If nobody knows whether the write was stored, this tries again while there is
-   * time, until the nodes have it or a newer one. A definite failure ends it at once, except for
-   * RINGLET_CONTEXT_UNKNOWN_DOT: the next attempt replaces what it has read anew.
+   * Writes an item to W replicas. If the outcome is unknown, it retries until the deadline, or
+   * until the nodes have this write or a newer one. A definite failure is not retried, except for
+   * RINGLET_CONTEXT_UNKNOWN_DOT, after which the next attempt reads a new context.
    *
-   * @param context What the write replaces: see {@link FoundItem}.
+   * @param context The versions that the write replaces. See {@link FoundItem}.
    */
   *store(
     location: ItemLocation,
@@ -139,7 +148,11 @@ export class ItemRequests {
     }
   }
 
-  /** @param failure Of the first attempt. */
+  /**
+   * Retries a failed write with exponential backoff, reading the item before each attempt.
+   *
+   * @param failure The error of the first attempt.
+   */
   private *storeAgain(
     failure: unknown,
     location: ItemLocation,
@@ -153,7 +166,8 @@ export class ItemRequests {
       const delayMs = backoffMs(BACKOFF, retryCount);
       if (!isRingletError(error)) throw error;
       this.coordinators[location.partition] = undefined;
-      // After an attempt that may have been stored, a later refusal says nothing about it.
+      // Once an attempt may have been stored, a later definite error must not replace its
+      // indefinite one.
       if (reason === null || reason.definite) reason = error;
       const mayRetry = isUnknownDot(error) || (!reason.definite && isTransient(error));
       if (!mayRetry || this.time.nowMs + delayMs >= settings.endMs) throw reason;
@@ -183,8 +197,8 @@ export class ItemRequests {
       value: value ?? NO_BYTES,
       context: context ?? NOTHING,
       isReplacing: context === null,
-      // Its ticket tells that it is the same write. One that replaces everything could replace a
-      // newer one, if it comes late.
+      // The sequence number makes a repeated write harmless. A write without a context is the
+      // exception, because a delayed duplicate could replace a newer write.
       isRepeatable: context !== null,
       preferred: context === null ? 'first' : (this.coordinators[partition] ?? null),
       lastWriterWins: false,
@@ -198,16 +212,16 @@ export class ItemRequests {
     return { sequenceNumber, value, expiresMs, context: stored.context, isOnMajority: true };
   }
 
-  /** The settings of the next request: it has the time that is left. */
+  /** Returns the settings for the next request, with the time until the deadline as its timeout. */
   remaining(settings: TimedSettings): RequestSettings {
     const leftMs = settings.endMs - this.time.nowMs;
-    // The first request has all of it, but for some microseconds.
+    // Less than a millisecond has passed before the first request, so its settings need no copy.
     if (leftMs > settings.timeoutMs - 1) return settings;
     return { ...settings, timeoutMs: Math.max(1, leftMs) };
   }
 }
 
-/** A coordinator found out that it had forgotten a write. Another attempt succeeds. */
+/** True if a coordinator detected that it had lost one of its own writes. A retry then succeeds. */
 function isUnknownDot(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CONTEXT_UNKNOWN_DOT');
 }

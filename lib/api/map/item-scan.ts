@@ -1,9 +1,10 @@
 /**
- * Lists the items of maps.
+ * Scans the items of a cluster's maps.
  *
- * What an earlier process has left may be at a single node (`in-doubt-writes.ts`). As long as there may be
- * any, all owners are asked which keys there are, and each item is read by itself. If an owner is
- * down, a majority is enough: it has every acknowledged write.
+ * After a crash, an in-doubt write may exist on a single node (`in-doubt-writes.ts`). While that is
+ * possible, a scan fetches the keys from all replica nodes and then reads each item through the
+ * sequencer. If a replica node is down, a majority is enough, because it has every acknowledged
+ * write.
  */
 
 import { partsOf } from '../../core/base/parallel.ts';
@@ -23,13 +24,13 @@ interface ItemScanEnvironment extends ScanEnvironment {
   readonly items: Pick<ItemAccess, 'ready' | 'read'>;
 }
 
-/** Items that are read at the same time. */
+/** The number of items that are read concurrently. */
 const PARALLEL_COUNT = 64;
 
 /**
- * The records of all items that exist, in the order of their keys.
+ * Yields the records of all existing items in key order.
  *
- * @throws as {@link scanRecords}
+ * @throws The same errors as {@link scanRecords}.
  */
 export async function* scanItems(
   environment: ItemScanEnvironment,
@@ -59,7 +60,10 @@ export async function* scanItems(
   }
 }
 
-/** Reads an item, and then its record as most owners have it; `null` if it does not exist. */
+/**
+ * Reads an item through the sequencer to resolve in-doubt writes, and then returns its record from
+ * a majority. Returns `null` if the item does not exist.
+ */
 async function readItem(
   { client, items, time }: ItemScanEnvironment,
   found: ScannedRecord,
@@ -69,7 +73,7 @@ async function readItem(
   const { value } = await items.read({ partition, recordKey: key }, settings);
   if (value === null) return null;
   const { record } = await client.get(partition, key, 'quorum', settings);
-  // It may have been deleted since.
+  // The item may have been deleted between the two reads.
   if (record === null || expiryOf(decodeVersionSet(record)) <= time.wallMs) return null;
   return { ...found, record };
 }

@@ -1,10 +1,10 @@
 /**
- * The content of a record of a map. Each write has a ticket, a number greater than those of all
- * earlier writes to any key. It stands before the value, so of several siblings one is the newest,
- * whatever the clocks of the nodes say.
+ * The stored format of map items. Each write has a sequence number that is greater than that of all
+ * earlier writes to any key. It is stored before the value, so the newest of several siblings can
+ * be identified regardless of the nodes' clocks.
  *
- * A deleted item is a value that has expired. Unlike a tombstone it has a ticket, which an older
- * write that turns up late cannot beat.
+ * A deleted item is stored as a value that has already expired. Unlike a bucket's tombstone, it has
+ * a sequence number, so a delayed older write cannot override it.
  */
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../core/base/bytes.ts';
 import { ItemMark } from '../../core/clock/item-mark.ts';
@@ -12,18 +12,24 @@ import { contextOf, decodeVersionSet, siblingsOf } from '../../core/clock/versio
 import { NOTHING, type VersionVector } from '../../core/clock/version-vector.ts';
 
 export interface ItemValue {
-  /** `null` deletes the item. */
+  /** The encoded value, or `null` for a deleted item. */
   readonly value: Uint8Array | null;
-  /** Whole milliseconds since 1970, or `NO_EXPIRY`. Those of a delete have passed. */
+  /**
+   * The expiry as Unix time in whole milliseconds, or `NO_EXPIRY`. For a delete, it is the time of
+   * the delete.
+   */
   readonly expiresMs: number;
 }
 
-/** A write to an item. */
+/** A write to an item, with the sequence number that orders it. */
 export interface ItemWrite extends ItemValue {
   readonly sequenceNumber: number;
 }
 
-/** An item as readers and decisions get it: as its last write has left it, unless that has expired. */
+/**
+ * An item as reads, `decide` callbacks and watches receive it. Its value is `null` if it is missing
+ * or has expired.
+ */
 export interface Item extends ItemValue {
   /**
    * The item's version: the sequence number of its last write in a cluster, or its etag in a table.
@@ -32,24 +38,36 @@ export interface Item extends ItemValue {
   readonly ticket: number;
 }
 
-/** The newest write to an item, and what was seen of its record. */
+/** The newest write in an item's record, with what the read learned about that record. */
 export interface FoundItem extends ItemWrite {
-  /** The next write replaces all that this covers; `null`: all that there is. */
+  /**
+   * The versions that the next write replaces. `null` means all versions that the coordinator has.
+   */
   readonly context: VersionVector | null;
-  /** Every later read finds this write or a newer one. */
+  /**
+   * True if a majority of the replicas has this write, so that every later read sees it or a newer
+   * one.
+   */
   readonly isOnMajority: boolean;
 }
 
 const writer = new ByteWriter();
 
-/** The bytes that are stored before the value of an item: its kind and its ticket. */
+/**
+ * Returns the header that is stored before an item's value: a deletion flag and the sequence
+ * number.
+ */
 export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
   writer.uint8(value === null ? ItemMark.deleted : ItemMark.held);
   writer.varint(sequenceNumber);
   return writer.take();
 }
 
-/** The newest write in a record. Its value is a view of `record`. @throws {MalformedError} */
+/**
+ * Returns the newest write in a record. Its value is a view into `record`.
+ *
+ * @throws {MalformedError}
+ */
 export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
   const none = { sequenceNumber: 0, value: null, expiresMs: 0 };
   if (record === null) return { ...none, context: NOTHING, isOnMajority };
@@ -67,7 +85,7 @@ export function findItem(record: Uint8Array | null, isOnMajority: boolean): Foun
   return { ...newest, context: contextOf(set), isOnMajority };
 }
 
-/** A write that deletes an item. */
+/** Returns a write that deletes an item. */
 export function removalWith(sequenceNumber: number, wallMs: number): ItemWrite {
   return { sequenceNumber, value: null, expiresMs: Math.ceil(wallMs) };
 }
@@ -77,7 +95,7 @@ export function hasSameValue(one: ItemValue, other: ItemValue): boolean {
   return one.expiresMs === other.expiresMs && equalBytes(one.value, other.value);
 }
 
-/** The item as it is at a moment. Its value is `null` if it does not exist. */
+/** Returns an item as of the given time, with a `null` value if it has expired by then. */
 export function itemAt({ sequenceNumber, value, expiresMs }: ItemWrite, wallMs: number): Item {
   return { ticket: sequenceNumber, value: expiresMs > wallMs ? value : null, expiresMs };
 }

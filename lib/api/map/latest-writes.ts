@@ -1,31 +1,39 @@
 /**
- * The last writes to items. They spare the next change of an item its read, because nobody else
- * writes items. A read is spared too, but only while the nodes would answer it: see `Client.recall`.
+ * The sequencer's cache of the latest write to each item. Only the sequencer writes items, so the
+ * next change of a cached item needs no read. Reads use the cache too, but only while the nodes
+ * would be able to respond (see `Client.recall`).
  *
- * Invariant: after a node was down nothing is left here. It may have lost what it had, and then the
- * nodes must say what there is.
+ * The cache has two generations, and evicts the older one when the younger one is full.
+ *
+ * Invariant: the cache is cleared after any node outage. The node may have lost data, so the nodes
+ * must be read again.
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { copyBytes, withOwnBuffer } from '../../core/base/bytes.ts';
 import type { FoundItem } from './item.ts';
 
-/** Half of what is kept at the most. */
+/** The maximum number of writes in each of the two generations. */
 const COUNT_MAX = 131_072;
 const BYTES_MAX = 16 * 1024 * 1024;
 const BYTES_MIN = 4096;
 
-/** Longer values are not copied. They have a buffer of their own: see `allocateBytes`. */
+/**
+ * Longer values are not copied, because they already have their own buffer (see `allocateBytes`).
+ */
 const COPIED_BYTES_MAX = 4096;
 
-/** The last write to an item. When it is taken, its bytes stay for the next one. */
+/** A cached write. After a change has taken it, its space is reused for the item's next write. */
 interface CachedWrite {
   isTaken: boolean;
-  /** A long value. `null` for others, which are in the bytes of their half. */
+  /** The value if it is long, or `null` if it is stored in the generation's buffer. */
   long: Uint8Array | null;
-  /** Where a short value begins in the bytes of its half, and how many there are for it. */
+  /**
+   * The offset of a short value in the generation's buffer, where `capacity` bytes are reserved for
+   * it.
+   */
   readonly start: number;
   readonly capacity: number;
-  /** -1 if the item was deleted. */
+  /** The length of the value in bytes, or -1 if the item was deleted. */
   length: number;
   sequenceNumber: number;
   expiresMs: number;
@@ -34,9 +42,10 @@ interface CachedWrite {
 }
 
 /**
- * Short values are copied into one buffer. Keeping the bytes that were sent instead costs a `set` 0.5 µs more,
- * because thousands of small arrays burden the garbage collection. And each of them would keep alive the
- * block that it shares with others: 100,000 values of 100 bytes took 200 MiB instead of 16.
+ * One generation of the cache, which copies short values into a single buffer. Retaining the
+ * original arrays instead makes a `set` 0.5 µs slower, because thousands of small arrays burden the
+ * garbage collector. Each array would also keep its shared slab alive: 100,000 values of 100 bytes
+ * took 200 MiB instead of 16.
  */
 class Generation {
   private readonly writes = new Map<RecordKey, CachedWrite>();
@@ -44,7 +53,7 @@ class Generation {
   private end = 0;
   private longBytes = 0;
 
-  /** @returns false if there is no room for it */
+  /** Caches a write. Returns false if the generation is full. */
   add(
     key: RecordKey,
     { value, sequenceNumber, expiresMs, context, isOnMajority }: FoundItem,
@@ -90,7 +99,10 @@ class Generation {
     this.bytes.set(before);
   }
 
-  /** Returns a write that stays as it is until the next one. */
+  /**
+   * Marks a cached write as taken and returns it. The result is valid until the item's next write
+   * is added.
+   */
   take(key: RecordKey): CachedWrite | null {
     const cached = this.writes.get(key);
     if (cached === undefined || cached.isTaken) return null;
@@ -98,14 +110,18 @@ class Generation {
     return cached;
   }
 
-  /** @param isTaken What becomes of the write. */
+  /**
+   * Returns a copy of a cached write, or `null` if there is none.
+   *
+   * @param isTaken Whether to remove the write from the cache.
+   */
   copy(key: RecordKey, isTaken: boolean): FoundItem | null {
     const cached = this.take(key);
     if (cached === null) return null;
     cached.isTaken = isTaken;
     const { long, start, length, sequenceNumber, expiresMs, context, isOnMajority } = cached;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
-    // A codec may change the bytes that it decodes, so no reader gets those that stay here.
+    // A codec may mutate the bytes that it decodes, so bytes that stay in the cache are copied.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
     return { value, sequenceNumber, expiresMs, context, isOnMajority };
   }
@@ -120,7 +136,10 @@ class Generation {
 export class LatestWrites {
   private readonly outages: { readonly outageCount: number };
   private outageCount = 0;
-  /** When the younger half is full, the older one begins anew. */
+  /**
+   * The generation that receives new writes. When it is full, the old generation is cleared and the
+   * two swap.
+   */
   private young = new Generation();
   private old = new Generation();
 
@@ -128,7 +147,9 @@ export class LatestWrites {
     this.outages = outages;
   }
 
-  /** Nobody may change the bytes of a value any more. */
+  /**
+   * Caches the latest write of an item. The caller must not modify the value's bytes afterwards.
+   */
   put(key: RecordKey, found: FoundItem): void {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
     if (this.young.add(key, found)) return;
@@ -137,19 +158,22 @@ export class LatestWrites {
     this.young.add(key, found);
   }
 
-  /** Removes and returns the last write; `null` if it is not known. */
+  /** Removes and returns the latest write of an item, or `null` if it is not cached. */
   take(key: RecordKey): FoundItem | null {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.copy(key, true) ?? this.old.copy(key, true);
   }
 
-  /** Returns the last write and keeps it; `null` if it is not known, or another one may be under way. */
+  /**
+   * Returns the latest write without removing it. Returns `null` if it is not cached, or if a
+   * change has taken it.
+   */
   peek(key: RecordKey): FoundItem | null {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.copy(key, false) ?? this.old.copy(key, false);
   }
 
-  /** As {@link take}, without the value. */
+  /** Works like {@link take}, but does not copy the value. */
   takeVersion(key: RecordKey): Pick<FoundItem, 'sequenceNumber' | 'context'> | null {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
     return this.young.take(key) ?? this.old.take(key);

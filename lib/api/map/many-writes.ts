@@ -1,34 +1,35 @@
 /**
- * Writes many items, a limited number of them at the same time. There is no promise for each, and no item
- * is taken before there is room for it.
+ * Implements `setMany` with bounded concurrency. It creates no promise per write, and applies
+ * backpressure by taking the next entry from the iterator only when there is room for it.
  */
 import { withIndex } from '../../core/base/lists.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
 import type { ItemLocation } from './item-requests.ts';
 import type { NewValue } from './sequencer.ts';
 
-/** A write whatever the item was. */
+/** An unconditional write of one item. */
 export interface PlannedWrite {
   readonly location: ItemLocation;
   readonly next: NewValue;
 }
 
-/** Carries out the writes. */
+/** The store-specific part of {@link writeMany}, which performs single writes. */
 export interface ItemWriter {
-  /** Writes that are under way at the same time. */
+  /** The maximum number of writes in flight. */
   readonly countMax: number;
-  /** Calls one of the two functions, perhaps at once. */
+  /** Starts a write, and calls exactly one of the callbacks, possibly synchronously. */
   begin(write: PlannedWrite, onStored: () => void, onFailed: (error: unknown) => void): void;
 }
 
-/** Bytes of the values that are under way at the same time. */
+/** The maximum total size of the values in flight. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
 /**
- * @param writes A later write to the same item replaces an earlier one.
- * @param firstIndex The number of the first one, for errors.
- * @throws the first error, with the number of its write, once all that had begun have ended. It is
- * indefinite if another write may have been stored.
+ * Writes many items. If an item appears more than once, its last write wins.
+ *
+ * @param firstIndex The index of the first write, for error messages.
+ * @throws The first error, with the index of its write, once all started writes have settled. It is
+ * indefinite if any other write may have been stored.
  */
 export function writeMany(
   writer: ItemWriter,
@@ -42,7 +43,7 @@ export function writeMany(
     let bytes = 0;
     let isOver = false;
     let failure: { readonly error: unknown } | null = null;
-    /** Some of the writes are stored, or may be. */
+    /** True if any write is stored or may be, which makes a failure indefinite. */
     let mayHaveStored = firstIndex > 0;
     let isBeginning = false;
 
@@ -50,7 +51,7 @@ export function writeMany(
       isOver = true;
       if (failure !== null) return;
       failure = { error };
-      // The application's generator may have something to close.
+      // Closing the iterator lets the application's generator run its cleanup code.
       rest.return?.();
     };
     const begin = (write: PlannedWrite) => {
@@ -61,7 +62,8 @@ export function writeMany(
       const end = () => {
         inFlightCount--;
         bytes -= size;
-        // A write that ends at once is followed by the loop that has begun it.
+        // If the write completed synchronously, the loop that started it continues, which avoids
+        // recursion.
         if (!isBeginning) advance();
       };
       const onStored = () => {
@@ -84,7 +86,7 @@ export function writeMany(
           else begin(write.value);
         }
       } catch (error) {
-        // The value cannot be stored, or the application's iterator has failed.
+        // Either a value is invalid, or the application's iterator has thrown.
         fail(error);
       }
       isBeginning = false;

@@ -1,4 +1,7 @@
-/** Maps as an application reaches them: through a cluster, a client or a table, or in the simulator. */
+/**
+ * The `map()` and `transaction()` methods that clusters, clients, tables and simulated clusters
+ * have in common.
+ */
 import { ClusterMap } from './cluster-map.ts';
 import type { StoreEnvironment } from './map-environment.ts';
 import type {

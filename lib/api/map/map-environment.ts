@@ -1,4 +1,4 @@
-/** The parts of a store that its maps use. */
+/** The internal services that a store provides to its maps. */
 import type { Prng } from '../../core/base/prng.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import type { Limits } from '../../core/config/limits.ts';
@@ -21,13 +21,13 @@ export interface QueueSupport {
   readonly watch: ItemAccess['watch'];
 }
 
-/** The parts that maps use of any store. */
+/** The services that every kind of store provides to its maps. */
 export interface MapServices {
-  /** Tells the partition of a key. */
+  /** The ring that assigns keys to partitions. */
   readonly ring: Ring;
   readonly items: ItemAccess;
   readonly limits: Limits;
-  /** The items that one transaction should take. @default 256 */
+  /** The recommended maximum number of items in one transaction. @default 256 */
   readonly transactionItemCountMax?: number;
   readonly queues?: QueueSupport;
   readonly random: Prng;

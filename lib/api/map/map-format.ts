@@ -39,15 +39,15 @@ interface FormatEnvironment {
   readonly limits: Pick<Limits, 'keyBytesMax'>;
 }
 
-/** Which keys of a map are listed. */
+/** The options that select which keys a scan returns. */
 export type Bounds = Omit<ItemListOptions, 'group' | 'timeoutMs' | 'signal' | 'copy'>;
 
 export class MapFormat {
   /** The name that the application gave the map. */
   readonly publicName: string;
-  /** The name of the map in records. */
+  /** The map's name as it is encoded in record keys. */
   readonly name: string;
-  /** The beginning of all keys of this map in records. */
+  /** The common prefix of all record keys of this map. */
   readonly prefix: string;
   private readonly environment: FormatEnvironment;
 
@@ -59,7 +59,11 @@ export class MapFormat {
     this.environment = environment;
   }
 
-  /** @throws {RingletError} what is wrong with the key */
+  /**
+   * Returns the record key and partition of an item.
+   *
+   * @throws {RingletError} if the key is invalid.
+   */
   locate(key: ItemKey): ItemLocation {
     const { ring, limits } = this.environment;
     if (!Array.isArray(key)) {
@@ -77,8 +81,8 @@ export class MapFormat {
   }
 
   /**
-   * The beginning of all keys of a group, and its partition. Without a group, that of all keys of
-   * the map, which are in all partitions.
+   * Returns the key prefix and the partition of a group. Without a group, it returns the map's
+   * prefix and a `null` partition, because the map spans all partitions.
    */
   rangeOf(group: Key | undefined): { start: string; partition: PartitionId | null } {
     if (group === undefined) return { start: this.prefix, partition: null };
@@ -87,9 +91,9 @@ export class MapFormat {
   }
 
   /**
-   * Bounds of a listing of all keys, as they compare with stored keys.
+   * Encodes the bounds of a scan of the whole map, so that they can be compared with stored keys.
    *
-   * @throws {RingletError} what is wrong with a bound
+   * @throws {RingletError} if a bound is invalid.
    */
   boundsOf({ gt, gte, lt, lte, prefix, ...others }: Bounds): ScanOptions {
     const stored = (bound: ItemKey | undefined) => {
@@ -107,9 +111,10 @@ export class MapFormat {
   }
 
   /**
-   * Bounds of a listing of a group. Each is a key in the group, or one as the listing returns it.
+   * Converts the bounds of a group scan to keys within the group. Each bound may be such a key, or
+   * a `[group, key]` pair.
    *
-   * @throws {RingletError} what is wrong with a bound
+   * @throws {RingletError} if a bound is invalid.
    */
   boundsIn(group: Key, { gt, gte, lt, lte, ...others }: Bounds): ScanOptions {
     const own = (name: string, bound: ItemKey | undefined) => {
@@ -131,7 +136,7 @@ export class MapFormat {
     };
   }
 
-  /** The partition of a stored key. */
+  /** Returns the partition of a record key. */
   partitionOf(key: RecordKey): PartitionId {
     const end = key.indexOf(GROUP_SEPARATOR, this.prefix.length);
     return partitionOf(this.environment.ring, end < 0 ? key : key.slice(0, end));

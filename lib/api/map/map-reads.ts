@@ -1,4 +1,4 @@
-/** Checks the options of a map's reads and lists, and passes these to its store. */
+/** Validates the options of a map's reads and scans, and passes the requests to its store. */
 
 import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../core/base/check.ts';
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
@@ -54,7 +54,9 @@ export class MapReads {
   }
 
   /**
-   * @param list Asks the reader for items, or for their keys.
+   * Validates the options of a scan and runs it.
+   *
+   * @param list Requests either the items or only their keys from the reader.
    */
   async *scan<Found>(
     options: ItemListOptions,
@@ -116,24 +118,31 @@ export class MapReads {
     return { ...scan, home, isHomeOnly: partition !== null };
   }
 
-  /** See {@link ItemReads.readerOf}. */
+  /** Validates the `copy` option and returns a reader. See {@link ItemReads.readerOf}. */
   readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
     return this.store.readerOf(copy === undefined ? copy : checkCopy(copy), settings);
   }
 
-  /** The range of some items, and the only partition that has them; `null` if all have some. */
+  /**
+   * Returns the key range of a scan and the partition that contains it, which is `null` if the
+   * range spans all partitions.
+   */
   rangeOf(group: Key | undefined, bounds: Bounds): Scan & ItemRange {
     const { start, partition } = this.format.rangeOf(group);
     const { keyBytesMax } = this.environment.limits;
     const { scan } =
       group === undefined
-        ? // Stored keys may be longer than those of the application.
+        ? // Escaping can make stored keys longer than the limit for the application's keys.
           readScanOptions(start, this.format.boundsOf(bounds), Number.POSITIVE_INFINITY)
         : readScanOptions(start, this.format.boundsIn(group, bounds), keyBytesMax);
     return { ...scan, partition };
   }
 
-  /** @param what See {@link readOptions}. */
+  /**
+   * Reads one item.
+   *
+   * @param what Names the options in error messages. See {@link readOptions}.
+   */
   read(what: string, key: ItemKey, options: ReadOptions): Promise<Item> {
     const given = readOptions(what, options, readOptionNames);
     const settings = this.settingsOf(given);
@@ -153,12 +162,11 @@ export class MapReads {
   }
 }
 
-/** Lists and reads of maps whose items are on nodes. */
 class NodeReads implements ItemReads {
   private readonly environment: MapEnvironment;
-  /** Made when it is first needed: some programs open a map for each write. */
+  /** Created on first use, because some applications open a new map object for each write. */
   private singleReplicaReads: SingleReplicaReads | null = null;
-  /** {@link settings}, as long as the ring stays. */
+  /** The cached result of {@link settings}, which is valid until the ring changes. */
   private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
 
   constructor(environment: MapEnvironment) {
@@ -204,7 +212,7 @@ class NodeReads implements ItemReads {
         throw withCaller(error);
       }
     };
-    // Without its value nobody knows how old a copy is.
+    // Comparing replicas needs their sequence numbers, which are stored in the values.
     const records = (scan: Scan) =>
       scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
     return this.readerFrom(records, read, true);
@@ -224,7 +232,8 @@ class NodeReads implements ItemReads {
       },
       async *keys(scan) {
         for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
-          // Without their values nobody knows which of several writes is the newest.
+          // If the record has siblings, a keys-only scan cannot tell whether the newest one is a
+          // delete.
           yield { key, partition, isKnownToExist: siblingCount(decodeVersionSet(record)) === 1 };
         }
       },

@@ -1,4 +1,7 @@
-/** Opens the items of a cluster, with promises, and errors that lead to the caller. */
+/**
+ * Starts the sequencer and the watches of a cluster. It wraps the sequencer's coroutines in
+ * promises, whose errors have the caller's stack trace.
+ */
 import type { HostTime } from '../../core/base/time.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { rejected } from '../bucket/requests.ts';
@@ -14,7 +17,7 @@ interface AccessEnvironment extends SequencerEnvironment {
   readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
   readonly limits: SequencerEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
   readonly time: HostTime;
-  /** Tells to which trace the running code belongs. */
+  /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
 }
 
@@ -25,7 +28,7 @@ interface Scope<Store> {
 
 const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
 
-/** Writes of one `setMany` that are under way at the same time. */
+/** The maximum number of writes that one `setMany` call has in flight. */
 const MANY_COUNT_MAX = 1024;
 
 export function openItems(environment: AccessEnvironment): OwnItems {
@@ -49,7 +52,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     ready: (settings) => promised(sequencer.ready(settings)),
     indexes: openIndexes(sequencer, promised),
     watch: (...request) => watches.open(...request),
-    // A caller in this thread ends together with the keeper.
+    // A caller in this thread exits together with the sequencer, so its items need no tracking.
     setEphemeral: async (_location, _isEphemeral, settings) => {
       await items.ready(settings);
       return { term: sequencer.earlierMax, isBeside: true };
@@ -88,8 +91,9 @@ export function openItems(environment: AccessEnvironment): OwnItems {
 }
 
 /**
- * All requests of a change belong to the trace of its caller, or to none. A change goes on when a
- * message arrives, or when somebody else's change of the same key has ended.
+ * Returns a function that resumes a change in its caller's trace context. Otherwise the change
+ * would continue in the context of whatever woke it, such as another caller's change of the same
+ * key.
  */
 function resumeIn(scope: Scope<unknown>): Resume {
   const store = scope.getStore();

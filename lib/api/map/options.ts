@@ -1,4 +1,7 @@
-/** Options of maps and of requests to them. */
+/**
+ * The public option and result types of maps, and the lists of option names that validation
+ * accepts.
+ */
 
 import type { Codec } from '../../core/base/codec.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';

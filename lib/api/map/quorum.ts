@@ -1,8 +1,14 @@
-/** The quorums of maps: more than half of the owners, so that any two have a node in common. */
+/**
+ * The majority quorums of maps. Any two majorities of a key's replica nodes have a node in common.
+ */
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 
-/** @param replication Of the cluster. Its N may be greater than the number of nodes. */
+/**
+ * Returns strict majority quorums for reads and writes.
+ *
+ * @param replication The cluster's settings, whose N may be greater than the number of nodes.
+ */
 export function majorityOf(replication: Replication, { members }: Ring): Replication {
   const owners = Math.min(replication.n, members.length);
   const majority = Math.floor(owners / 2) + 1;

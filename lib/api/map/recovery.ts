@@ -1,8 +1,10 @@
 /**
- * The work of a process before its first change of an item: it reserves tickets, and carries out
- * the transactions that an earlier process has left.
+ * Crash recovery for maps, which runs once before a process first accesses an item. It reserves
+ * sequence numbers, loads the index definitions, and replays the transaction intents that earlier
+ * processes left behind. After an unclean shutdown, it also starts resolving in-doubt writes.
  *
- * Invariant: the first caller does it for all that come meanwhile.
+ * Invariant: only one recovery runs at a time. The first caller starts it, and later callers wait
+ * for it.
  */
 
 import type { StepTime } from '../../core/base/time.ts';
@@ -24,16 +26,16 @@ interface RecoveryOptions {
   readonly intents: IntentRecords;
   readonly indexes: Pick<ItemIndexes, 'load'>;
   readonly inDoubtWrites: InDoubtWrites;
-  /** The settings of requests that no caller waits for. */
+  /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
 }
 
 export class Recovery {
   private readonly options: RecoveryOptions;
   isDone = false;
-  /** When the application first let answers in after it had begun a change. */
+  /** The time at which the application first yielded to the event loop after starting a request. */
   private firstYieldMs = 0;
-  /** The requests that wait until the recovery has ended. */
+  /** The callbacks of the requests that wait for recovery, or `null` if it is not running. */
   private waiting: ((error: unknown) => void)[] | null = null;
 
   constructor(options: RecoveryOptions) {
@@ -41,23 +43,24 @@ export class Recovery {
   }
 
   /**
-   * Call this before each change until {@link isDone}.
+   * Runs recovery or waits for it. Call it before each request until {@link isDone} is true.
    *
-   * @returns the settings of the change, with the time that it has
-   * @throws {RingletError} definite
+   * @returns The request's settings, with a deadline that may have been extended.
+   * @throws {RingletError} Always definite.
    */
   *complete(settings: TimedSettings): Steps<TimedSettings> {
     for (let hasWaited = false; ; hasWaited = true) {
       const isFirst = this.waiting === null;
-      // All go on in the order in which they came, the first one too.
+      // The first caller joins the queue too, so that all callers resume in arrival order.
       const error = yield* wait<unknown>((onDone) => {
         this.waiting ??= [];
         this.waiting.push(onDone);
         if (isFirst) this.begin(settings);
       });
       if (this.isDone) return this.extendDeadline(settings);
-      // The caller that began may have had less time, or have begun before the nodes were back.
-      // If it failed again while this caller waited, it would fail for this caller too.
+      // The first caller may have had a shorter timeout, or may have started before the nodes were
+      // back, so a waiting caller retries. After a second failure it gives up, unless that was a
+      // timeout.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
       const isLate = this.options.time.nowMs >= this.extendDeadline(settings).endMs;
       if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
@@ -78,8 +81,8 @@ export class Recovery {
   }
 
   /**
-   * An application may begin thousands of changes before it lets any answer in. Their time counts from
-   * then on.
+   * Counts a request's timeout from the first yield to the event loop. An application may start
+   * thousands of requests before any response can be processed.
    */
   private extendDeadline(settings: TimedSettings): TimedSettings {
     const endMs = this.firstYieldMs + settings.timeoutMs;
@@ -107,7 +110,8 @@ export class Recovery {
       intent = yield* intents.read(location, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      // Nobody can read what the transaction was to write. What it has written stays.
+      // The intent is corrupt, so its remaining writes are lost. The writes that were already
+      // applied stay.
       yield* requests.store(location, this.removalAfter(0), null, settings);
       return;
     }
@@ -115,7 +119,8 @@ export class Recovery {
     if (intent.sequenceNumber > sequenceNumbers.resolvedUpTo) {
       yield* new Transaction(requests, intent).complete(settings);
     }
-    // Transactions of this process will use the record, and then nobody else may remove it.
+    // The intent is removed now, because a later removal could hit a new transaction that reuses
+    // the record.
     const { context } = yield* requests.read(location, settings);
     yield* requests.store(location, this.removalAfter(intent.sequenceNumber), context, settings);
   }

@@ -1,8 +1,11 @@
 /**
- * Tickets: numbers that name writes to items in their order.
+ * Allocates the sequence numbers that order all writes to map items.
  *
- * Invariant: a ticket is greater than all that were given out before, also by earlier processes. So
- * each process reserves some, and the next one begins after them, even if the clock was set back.
+ * Invariant: each sequence number is greater than all earlier ones, including those of earlier
+ * processes. A process reserves a range of numbers by storing its upper bound in a special record.
+ * The next process starts above that bound, even if the clock was set back.
+ *
+ * The same record stores the replication factor, and whether the process shut down cleanly.
  */
 import { type PartitionId, SEQUENCE_KEY } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
@@ -13,10 +16,10 @@ import type { FoundItem } from './item.ts';
 import type { ItemRequests, TimedSettings } from './item-requests.ts';
 import { runInBackground, type Steps } from './steps.ts';
 
-/** Tickets for each millisecond. They follow the clock. */
+/** Sequence numbers follow the wall clock, with this many numbers per millisecond. */
 const NUMBERS_PER_MS = 1024;
 
-/** The number of tickets for ten minutes. */
+/** The size of a reserved range, which corresponds to ten minutes. */
 const RESERVED_COUNT = 600_000 * NUMBERS_PER_MS;
 
 const CLOSED = 1;
@@ -32,11 +35,11 @@ const NONE: FoundItem = {
 interface SequenceNumbersOptions {
   readonly requests: ItemRequests;
   readonly time: Clocks;
-  /** The partition of the record whose ticket is the last that was reserved. */
+  /** The partition of the record that stores the reserved upper bound. */
   readonly partition: PartitionId;
-  /** The number of copies of all items. The record has it too. */
+  /** The replication factor of all map items, which is also stored in the record. */
   readonly replicationFactor: number;
-  /** The settings of requests in the background. */
+  /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
 }
 
@@ -46,19 +49,24 @@ export class SequenceNumbers {
   private reserved = 0;
   private isReserving = false;
   /**
-   * Transactions with tickets up to this one have taken effect, or never will. Their intents may still
-   * turn up, at a node that nobody asked when the process began.
+   * Transactions with sequence numbers up to this one have either been applied or never will be.
+   * Their intents can still reappear from a node that was not read during recovery, and must then
+   * be ignored.
    */
   resolvedUpTo = 0;
-  /** The context for the next write of the record. */
+  /** The context for the next write to the reservation record. */
   private context: FoundItem['context'] = null;
-  /** The ticket of the last record that this process has tried to store. */
+  /** The upper bound of the last reservation that this process tried to store. */
   private tried = 0;
-  /** All tickets of earlier processes are at most this. `Infinity` until that is known. */
+  /**
+   * An upper bound on the sequence numbers of earlier processes, or `Infinity` until it is known.
+   */
   earlierMax = Number.POSITIVE_INFINITY;
-  /** The process before has closed, or there was none. So all that it began has ended. */
+  /**
+   * True if the previous process shut down cleanly or there was none, so that no write is in doubt.
+   */
   isClean = false;
-  /** No earlier process has written items. */
+  /** True if no earlier process has written items. */
   isFirst = false;
 
   constructor(options: SequenceNumbersOptions) {
@@ -66,24 +74,31 @@ export class SequenceNumbers {
   }
 
   take(above: number): number {
-    // If the clock leaps, tickets do not: half of those that are reserved are left to count.
+    // If the clock jumps forward, the numbers follow it only to the middle of the reserved range,
+    // so that half remains.
     const half = this.reserved - RESERVED_COUNT / 2;
     const atLeast = Math.min(Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS, half);
     this.last = Math.max(this.last + 1, above + 1, atLeast);
     if (this.last > half && !this.isReserving) {
-      // If this fails, the next ticket tries again.
+      // If the reservation fails, the next call retries it.
       runInBackground(this.reserve(this.options.settings()));
     }
     return this.last;
   }
 
-  /** Call this when the transactions of earlier processes are carried out. */
+  /**
+   * Records that the transactions of earlier processes are resolved. Call it after their intents
+   * have been replayed.
+   */
   *markEarlierResolved(settings: TimedSettings): Steps<void> {
     this.resolvedUpTo = this.last;
     yield* this.reserve(settings);
   }
 
-  /** Reserves further tickets. Call this once before the first ticket is taken. */
+  /**
+   * Reserves the next range of sequence numbers. It must complete once before the first
+   * {@link take}.
+   */
   *reserve(settings: TimedSettings): Steps<void> {
     const { requests, replicationFactor } = this.options;
     this.isReserving = true;
@@ -95,7 +110,8 @@ export class SequenceNumbers {
       const isOwn = found.sequenceNumber === this.reserved;
       const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
       const from = Math.max(this.last, atLeast, isOwn ? 0 : found.sequenceNumber);
-      // The first attempt may have been stored although it failed.
+      // A failed attempt of this process may have been stored, and must not be mistaken for an
+      // earlier process's record.
       if (this.reserved === 0 && (this.tried === 0 || found.sequenceNumber !== this.tried)) {
         this.earlierMax = from;
         this.isFirst = found.sequenceNumber === 0 && found.isOnMajority;
@@ -113,7 +129,10 @@ export class SequenceNumbers {
     }
   }
 
-  /** Notes that all writes of this process have ended. Afterwards no ticket may be taken. */
+  /**
+   * Records a clean shutdown, which means that all writes are complete. No sequence number may be
+   * taken afterwards.
+   */
   *close(settings: TimedSettings): Steps<void> {
     if (this.isReserving) return;
     const { requests, replicationFactor } = this.options;
@@ -126,7 +145,10 @@ export class SequenceNumbers {
     return { partition: this.options.partition, recordKey: SEQUENCE_KEY };
   }
 
-  /** If every copy of the record is damaged, the clock has to do. */
+  /**
+   * Reads the record from any intact replica. If all replicas are corrupt, only the clock
+   * determines the next number.
+   */
   private *findIntact(settings: TimedSettings): Steps<FoundItem> {
     try {
       return yield* this.options.requests.readReplicas(this.location, 1, settings);
@@ -147,7 +169,8 @@ export class SequenceNumbers {
       return yield* this.findIntact(settings);
     }
     try {
-      // With fewer copies than now, one owner alone may have it. Half of the time is for the rest.
+      // If the replication factor used to be lower, a single replica node may have the record. This
+      // read gets half of the remaining time.
       const { nowMs } = this.options.time;
       const endMs = nowMs + (settings.endMs - nowMs) / 2;
       return yield* requests.readAllReplicas(this.location, { ...settings, endMs });
@@ -158,8 +181,8 @@ export class SequenceNumbers {
 }
 
 /**
- * The number of copies, {@link SequenceNumbers.resolvedUpTo}, and a byte that only a process that has closed
- * leaves.
+ * Encodes the reservation record: the replication factor, {@link SequenceNumbers.resolvedUpTo}, and
+ * a byte that marks a clean shutdown.
  */
 function encodeRecord(
   replicationFactor: number,
@@ -186,7 +209,8 @@ function decodeRecord(stored: Uint8Array | null) {
 }
 
 /**
- * With more copies than before, most of the owners would not have the items.
+ * Rejects a changed replication factor. With a higher one, a majority of the replica nodes might
+ * not have the items.
  *
  * @throws {RingletError} RINGLET_OPTION_N
  */

@@ -1,18 +1,33 @@
 /**
- * Reads and changes items. Of two changes of an item at the same time the second begins when the first
- * has ended. {@link Sequencer.set} writes an item whatever it was. {@link Sequencer.change} reads
- * items, lets the caller decide, and then writes them.
+ * The sequencer, which makes map operations atomic and linearizable on top of the eventually
+ * consistent nodes.
  *
- * All changes of a cluster go through one keeper, whichever thread asks. That takes no consensus
- * between nodes, because one process has the data folder.
+ * Every change of a cluster's maps goes through one sequencer, whichever thread or process requests
+ * it. Only one process at a time holds the lock of the data directory, so the nodes need no
+ * consensus protocol. A change has these steps:
+ *
+ * 1. Lock the keys in memory. Changes of the same key wait in a queue, and run one at a time.
+ * 2. Complete any earlier write of these keys whose outcome is unknown (`unfinished-changes.ts`).
+ * 3. For {@link Sequencer.change}, read the items from the cache or from a majority, and let the
+ *    caller decide on their new values. {@link Sequencer.set} writes unconditionally, and normally
+ *    skips the read.
+ * 4. Assign the write a sequence number that is greater than all earlier ones
+ *    (`sequence-numbers.ts`).
+ * 5. Store the write on a majority of the replicas (`change-writer.ts`), and release the locks.
+ *
+ * A read takes no lock, unless the item has an unfinished change or its newest write is not yet on
+ * a majority. The first request of a process waits for crash recovery (`recovery.ts`).
  *
  * Invariants:
- * 1. The newest write to an item is known by its ticket, whatever was lost or late.
- * 2. A write that may or may not have been stored is finished before the next change of its key
- *    decides anything. Nobody finds an item that later was never there.
- * 3. What a reader is told is held by more than half of the owners. So later readers find it too, or
- *    something newer.
- * 4. What an item is changes by writes of this process alone: see {@link InDoubtWrites}.
+ *
+ * 1. The write with the highest sequence number is the newest, whichever messages were lost or
+ *    delayed.
+ * 2. A write whose outcome is unknown is completed before the next change of its key decides
+ *    anything. No caller sees a value that later turns out never to have been written.
+ * 3. A read returns only a write that a majority of the replicas holds, so later reads see that
+ *    write or a newer one.
+ * 4. Once an item has been read, only the writes of this process change it (see
+ *    {@link InDoubtWrites}).
  */
 import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
@@ -52,7 +67,9 @@ import { type LocatedWrite, Transaction } from './transaction.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
 export interface SequencerEnvironment {
-  /** Without `recall` every read asks the nodes. */
+  /**
+   * The client that sends requests to the nodes. If it has no `recall`, reads never use the cache.
+   */
   readonly client: Pick<
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
@@ -64,24 +81,27 @@ export interface SequencerEnvironment {
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
 }
 
-/** The value and the end that a change gives an item. */
+/** The new value and expiry that a change gives an item. */
 export interface NewValue extends Expiry {
-  /** `null` deletes the item. */
+  /** The encoded value, or `null` to delete the item. */
   readonly value: Uint8Array | null;
-  /** Reads what the indexes of the map want of values. Without it they are read as bytes. */
+  /** Extracts the indexed fields from values. By default, the values are treated as raw bytes. */
   readonly indexer?: Indexer | undefined;
 }
 
-/** Deletes an item. */
+/** The new value that deletes an item. */
 export const REMOVAL: NewValue = Object.freeze({ value: null, ttlMs: 0, expiresMs: NO_EXPIRY });
 
-/** For each item what becomes of it; `null` leaves it as it is. */
+/** The new value for each item of a change, or `null` to leave that item unchanged. */
 export type Decision = readonly (NewValue | null)[];
 
-/** Decides what to write. If it throws an error, nothing is written and the caller gets the error. */
+/**
+ * A callback that computes new values from the current items. If it throws, nothing is written and
+ * the caller gets the error.
+ */
 export type Decide = (items: readonly Item[]) => Decision | Promise<Decision>;
 
-/** A change that may take effect, and therefore has to. */
+/** A change that may already have taken effect, and that must therefore be completed. */
 interface Unfinished {
   readonly location: ItemLocation;
   complete(settings: TimedSettings): Steps<void>;
@@ -89,14 +109,17 @@ interface Unfinished {
 
 type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
 
-/** The pause between attempts to finish what callers have given up, and how long one takes. */
+/** The delay between background attempts to complete unfinished changes. */
 const FINISH_DELAY_MS = 1000;
 const FINISH_TIMEOUT_MS = 5000;
 
-/** Closing a cluster takes no longer, even if its nodes do not answer. */
+/**
+ * The timeout for recording a clean shutdown, so that unresponsive nodes cannot delay `close()` for
+ * longer.
+ */
 const CLOSE_TIMEOUT_MS = 500;
 
-/** Unfinished changes. With more of them nothing else can be changed. */
+/** With this many unfinished changes, new writes are rejected with RINGLET_OVERLOADED. */
 const UNFINISHED_COUNT_MAX = 10_000;
 
 export class Sequencer {
@@ -106,18 +129,21 @@ export class Sequencer {
   private readonly sequenceNumbers: SequenceNumbers;
   private readonly intents: IntentRecords;
   private readonly appliedIntents: AppliedIntents;
-  /** Tells of each change that has taken effect. */
+  /** Publishes each change to watches after it has taken effect. */
   readonly changes = new ChangeFeed();
-  /** By the keys of their items. Clients in other threads see the keys. */
+  /**
+   * The changes that are not known to be completely stored, by item key. Clients in other threads
+   * can check the keys.
+   */
   readonly unfinished = new SharedKeyMap<Unfinished>();
-  /** Deletes of single items that the nodes have not answered yet. */
+  /** The single-item deletes that are in flight. */
   private readonly removals = new Set<ItemLocation>();
   private isFinishing = false;
   private readonly latest: LatestWrites;
   private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
   readonly indexes: ItemIndexes;
-  /** For values that somebody writes as bytes. */
+  /** The indexer for writes that do not provide one, such as writes of raw bytes. */
   private readonly bytesIndexer: Indexer;
   isClosed = false;
 
@@ -179,7 +205,11 @@ export class Sequencer {
     });
   }
 
-  /** @throws {RingletError} as `bucket.get` */
+  /**
+   * Reads an item linearizably.
+   *
+   * @throws {RingletError} The same errors as `bucket.get()`.
+   */
   *read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
     const called = this.withDeadline('get', settings);
     const withDeadline = this.recovery.isDone ? called : yield* this.recovery.complete(called);
@@ -192,7 +222,8 @@ export class Sequencer {
         : yield* this.requests.read(location, withDeadline);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
-    // Somebody is writing, or did not get to the end.
+    // A write to the item is in flight or in doubt, so the read takes the lock and runs as an empty
+    // change.
     let item!: Item;
     const decide = ([present]: readonly Item[]) => {
       item = present!;
@@ -211,12 +242,12 @@ export class Sequencer {
   }
 
   /**
-   * Writes an item whatever it was, without reading it.
+   * Writes an item unconditionally. It reads the old value only if an index or a watch needs it.
    *
-   * @param shouldCache The next change of the item need not read it. That costs as much as the rest of
-   * the work in this thread.
-   * @returns its ticket
-   * @throws {RingletError} as `bucket.put`
+   * @param shouldCache Whether to cache the write, so that the item's next change needs no read.
+   * Caching costs as much as all other work in this thread.
+   * @returns The sequence number of the write.
+   * @throws {RingletError} The same errors as `bucket.put()`.
    */
   *set(
     operation: string,
@@ -227,28 +258,29 @@ export class Sequencer {
   ): Steps<number> {
     const { recordKey } = location;
     const keys = [recordKey];
-    // 1. Changes of an item follow each other. The first of all waits for what an earlier process has left.
+    // 1. Lock the key. The first change of a process also waits for recovery.
     const withDeadline = yield* this.lock(
       keys,
       this.withDeadline(operation, settings),
       next.value?.length,
     );
     try {
-      // 2. A write whose fate is unknown is finished.
+      // 2. Complete an earlier write to the key whose outcome is unknown.
       if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, withDeadline);
-      // 3. Those who watch the item are told what it was, and its indexes lose what they had of it.
+      // 3. Read the old value if watches must report it, or if its index entries must be removed.
       const indexed = this.indexes.of(recordKey);
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
       const found = needsOldValue ? yield* this.currentUnlessCorrupt(location, withDeadline) : null;
       const seenMs = this.environment.time.wallMs;
-      // 4. This write gets a ticket. It is greater than all before, so this is the newest write.
+      // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
+      //    write.
       const latest = found ?? this.latest.takeVersion(recordKey);
       const write = this.writeOf(
         next,
         this.nextSequenceNumber(latest?.sequenceNumber ?? 0, withDeadline),
       );
-      // 5. Most owners store it. It replaces the last write if its context is remembered, else
-      //    everything that the coordinator has.
+      // 5. Store the write on a majority. It replaces the previous write if that write's context is
+      //    cached, and otherwise all versions that the coordinator has.
       const cleanups =
         indexed &&
         (yield* this.addEntries([{ location, write, before: found, ...next }], withDeadline));
@@ -258,17 +290,18 @@ export class Sequencer {
       for (const remove of cleanups ?? []) remove();
       return write.sequenceNumber;
     } finally {
-      // 6. The next change of the item begins.
+      // 6. Release the lock, which starts the next change of the key.
       this.queue.free(keys);
     }
   }
 
   /**
-   * Reads items, decides what becomes of them, and writes that: all of it or nothing.
+   * Atomically reads items, calls `decide`, and writes the new values. Either all are written or
+   * none.
    *
-   * @returns the tickets of the items as they are now
-   * @throws {RingletError} as `bucket.get` and `bucket.put`. A failure is definite unless the change
-   * may take effect.
+   * @returns The sequence number of each item after the change.
+   * @throws {RingletError} The same errors as `bucket.get()` and `bucket.put()`. An error is
+   * definite unless the change may still take effect.
    */
   change(
     operation: string,
@@ -295,7 +328,8 @@ export class Sequencer {
         const decided = decide(items);
         decision = 'then' in decided ? yield* awaited(decided) : decided;
       } catch (error) {
-        // The items on which the refusal rests must stay.
+        // The callback has seen these values, so they must be on a majority before its error is
+        // reported.
         yield* this.writeBack(locations, found, withDeadline);
         throw error;
       }
@@ -318,7 +352,7 @@ export class Sequencer {
     }
   }
 
-  /** The writes that a decision asks for. They have the same ticket. */
+  /** Converts a decision into writes, which all share one sequence number. */
   private writesOf(
     decision: Decision,
     locations: readonly ItemLocation[],
@@ -350,7 +384,10 @@ export class Sequencer {
     return writes;
   }
 
-  /** Stores the entries that indexes get for some writes. @returns what removes those that go */
+  /**
+   * Stores the new index entries of some writes. Returns the functions that remove their obsolete
+   * entries.
+   */
   private *addEntries(
     writes: readonly (Omit<WrittenItem, 'seenMs'> & Pick<NewValue, 'indexer'>)[],
     settings: TimedSettings,
@@ -365,9 +402,8 @@ export class Sequencer {
   }
 
   /**
-   * Deletes an item if it has expired, so that those who watch it are told.
-   *
-   * @returns the item as it is then
+   * Deletes an item if it has expired, so that watches are notified. Returns the item's resulting
+   * state.
    */
   expire(location: ItemLocation): Steps<Item> {
     const settings = this.backgroundSettings(FINISH_TIMEOUT_MS);
@@ -388,7 +424,7 @@ export class Sequencer {
     return writeAsItem(write);
   }
 
-  /** Does something with an item while nobody else changes it. */
+  /** Locks an item, reads it, and runs `work` while no other change of the item can run. */
   *withLock<Result>(
     location: ItemLocation,
     settings: RequestSettings,
@@ -403,7 +439,7 @@ export class Sequencer {
     }
   }
 
-  /** Waits until all changes have ended that have begun by now. */
+  /** Waits until all changes that have started so far are complete. */
   *awaitChanges(settings: RequestSettings): Steps<void> {
     const withDeadline = yield* this.lock([], this.withDeadline('map', settings));
     const keys = this.queue.takenKeys as readonly RecordKey[];
@@ -418,46 +454,60 @@ export class Sequencer {
     this.queue.free([key]);
   }
 
-  /** True if the last write of an item may have been stored before {@link changes} tells of it. */
+  /**
+   * True if a write to the item may already be stored, although {@link changes} has not published
+   * it yet.
+   */
   isChanging(key: RecordKey): boolean {
     return this.queue.isTaken(key) || this.unfinished.has(key);
   }
 
-  /** The items that may be gone from the nodes before {@link changes} tells of it. */
+  /**
+   * The items that may already be deleted on the nodes, although {@link changes} has not published
+   * that yet.
+   */
   get unpublishedRemovals(): readonly ItemLocation[] {
     return [...this.removals, ...Array.from(this.unfinished.values(), ({ location }) => location)];
   }
 
   /**
-   * Carries out the transactions that an earlier process has left, unless that is done.
-   *
-   * @returns {@link isSettled}
+   * Waits for recovery, which replays the transactions of earlier processes. Returns
+   * {@link isSettled}.
    */
   *ready(settings: RequestSettings): Steps<boolean> {
     if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
     return this.isSettled;
   }
 
-  /** True if it is known that {@link changes} has told of all items that there are. */
+  /**
+   * True if no earlier process has written items, so that every item has passed through
+   * {@link changes}.
+   */
   get hasWrittenAll(): boolean {
     return this.recovery.isDone && this.sequenceNumbers.isFirst;
   }
 
-  /** All tickets of earlier processes are at most this. `Infinity` until that is known. */
+  /**
+   * An upper bound on the sequence numbers of earlier processes, or `Infinity` until it is known.
+   */
   get earlierMax(): number {
     return this.sequenceNumbers.earlierMax;
   }
 
-  /** False as long as what nodes hold of an item may not be what {@link read} returns. */
+  /**
+   * True if recovery is done and no in-doubt writes can exist, so that the nodes' records match
+   * what {@link read} returns.
+   */
   get isSettled(): boolean {
     return this.recovery.isDone && !this.inDoubtWrites.mayExist;
   }
 
   /**
-   * Refuses all further changes.
+   * Rejects all further changes.
    *
-   * @returns `false` if some are under way or in doubt, so that the next process must look for them, or
-   * if there is nothing to tell it. Otherwise {@link recordCleanShutdown} tells it.
+   * @returns `true` if the shutdown is clean, and should be recorded with
+   * {@link recordCleanShutdown}. It is `false` if changes are in flight or in doubt, if recovery
+   * never ran, or if the sequencer was already closed.
    */
   close(): boolean {
     const isFirst = !this.isClosed;
@@ -471,12 +521,13 @@ export class Sequencer {
     return this.sequenceNumbers.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
   }
 
-  // --------------------------------------------------------------------------------- changes
+  // --------------------------------------------------------------------------------- locks and
+  // reads
 
   /**
-   * Waits until nobody else changes one of the keys. They must be freed then.
+   * Waits for recovery, and then locks the keys. The caller must free them.
    *
-   * @param bytes Of a value that stays in memory meanwhile.
+   * @param bytes The size of the value that is held in memory while it waits.
    */
   private *lock(
     keys: readonly RecordKey[],
@@ -498,14 +549,20 @@ export class Sequencer {
     return wait<void>((begin, reject) => this.queue.take(keys, caller, begin, reject));
   }
 
-  /** The time of a call begins here, before it waits for anything. */
+  /**
+   * Adds a deadline to a call's settings. The timeout counts from now, before the call waits for
+   * anything.
+   */
   withDeadline(caller: string, settings: RequestSettings): TimedSettings {
     const { replication, timeoutMs, signal, required, coordinatorId } = settings;
     const endMs = this.environment.time.nowMs + timeoutMs;
     return { replication, timeoutMs, signal, required, coordinatorId, caller, endMs };
   }
 
-  /** An item as the next change has to find it. */
+  /**
+   * Returns the current state of a locked item, after resolving any unfinished or in-doubt write to
+   * it.
+   */
   private *current(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const { recordKey } = location;
     const latest = this.latest.take(recordKey);
@@ -520,7 +577,10 @@ export class Sequencer {
     }
   }
 
-  /** As {@link current}; `null` if nobody can read the item. It may be replaced all the same. */
+  /**
+   * Works like {@link current}, but returns `null` for a corrupt item, which can still be
+   * overwritten.
+   */
   private *currentUnlessCorrupt(
     location: ItemLocation,
     settings: TimedSettings,
@@ -533,7 +593,11 @@ export class Sequencer {
     }
   }
 
-  /** @throws {RingletError} definite: the caller's own change has not begun */
+  /**
+   * Completes the unfinished change of a locked key, if there is one.
+   *
+   * @throws {RingletError} Always definite, because the caller's own change has not started.
+   */
   private *finishFirst(key: RecordKey, settings: TimedSettings): Steps<void> {
     const unfinished = this.unfinished.get(key);
     if (unfinished === undefined) return;
@@ -545,7 +609,11 @@ export class Sequencer {
     this.unfinished.delete(key);
   }
 
-  /** @throws {RingletError} definite: nothing but what was there is written */
+  /**
+   * Stores the items that were read on a majority of their replicas, unless they are there already.
+   *
+   * @throws {RingletError} Always definite, because only existing values are rewritten.
+   */
   private *writeBack(
     locations: readonly ItemLocation[],
     found: readonly FoundItem[],
@@ -565,7 +633,12 @@ export class Sequencer {
 
   // --------------------------------------------------------------------------------- writes
 
-  /** @throws {RingletError} if nothing more may be written; definite */
+  /**
+   * Returns the sequence number for a new write.
+   *
+   * @throws {RingletError} A definite error if the deadline has passed, or if too many changes are
+   * unfinished.
+   */
   private nextSequenceNumber(above: number, settings: TimedSettings): number {
     if (this.environment.time.nowMs >= settings.endMs) {
       throw rejection(
@@ -595,7 +668,12 @@ export class Sequencer {
     return itemAt(found, this.environment.time.wallMs);
   }
 
-  /** @returns the item as the nodes have it */
+  /**
+   * Stores a single write and publishes it. If its outcome is unknown, it is completed in the
+   * background.
+   *
+   * @returns The item as the nodes now store it.
+   */
   private *store(
     written: WrittenItem,
     context: FoundItem['context'],
@@ -621,7 +699,7 @@ export class Sequencer {
     }
   }
 
-  /** Finishes a write whose fate is unknown. */
+  /** Completes a write whose outcome is unknown, and publishes it. */
   private *complete(
     written: WrittenItem,
     context: FoundItem['context'],
@@ -643,7 +721,8 @@ export class Sequencer {
     const { outageCount } = this.environment.client;
     const replaced = yield* this.appliedIntents.take(expiringKeys, settings);
     const { location: record, context } = replaced ?? this.intents.allocate();
-    // The record may have got a greater ticket than that of the items while their entries were stored.
+    // The intent needs its own sequence number. While the index entries were being stored, its
+    // record may have received a higher one than the items have.
     const own = this.sequenceNumbers.take(sequenceNumber);
     const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
     const transaction = new Transaction(this.requests, intent, (context) => {
@@ -652,7 +731,7 @@ export class Sequencer {
     });
     const complete = (settings: TimedSettings) =>
       this.applyTransaction(transaction, record, settings);
-    // From here on, a caller that wants one of the items first completes all of them.
+    // From now on, a caller that accesses one of the items first completes the entire transaction.
     for (const { location } of writes) {
       this.unfinished.set(location.recordKey, { location, complete });
     }
@@ -669,7 +748,8 @@ export class Sequencer {
       throw error;
     }
     this.forget(writes);
-    // Nodes that went down meanwhile may have lost the items that were written first.
+    // A node that went down during the transaction may have lost the earlier writes, so they are
+    // not cached.
     if (this.environment.client.outageCount !== outageCount) return;
     for (const [key, stored] of transaction.firstStored) this.latest.put(key, stored);
   }
@@ -683,7 +763,8 @@ export class Sequencer {
     { recordKey }: ItemLocation,
     settings: TimedSettings,
   ): Steps<void> {
-    // One at a time: the slower one of two would write items that others have changed and deleted since.
+    // Only one caller at a time may apply a transaction. Otherwise the slower one could rewrite
+    // items that others have since changed and deleted.
     const keys = [recordKey];
     yield* this.waitForLocks(keys, settings);
     try {
@@ -693,19 +774,23 @@ export class Sequencer {
     }
   }
 
-  // ------------------------------------------------------------------------------ left behind
+  // ------------------------------------------------------------------------------ unfinished
+  // changes
 
   private completeLater(change: Unfinished): void {
     this.unfinished.set(change.location.recordKey, change);
     this.finishLater();
   }
 
-  /** Finishes what callers have given up, so that it does not stay in memory. */
+  /**
+   * Schedules the completion of changes whose callers have given up, so that they do not stay in
+   * memory.
+   */
   private finishLater(): void {
     if (this.isFinishing) return;
     this.isFinishing = true;
     const finish = () => runInBackground(this.finishAll());
-    // A process need not wait for this after it has closed the cluster.
+    // This timer does not keep the process alive after the cluster has closed.
     void this.environment.time.sleep(FINISH_DELAY_MS, true).then(finish);
   }
 
@@ -725,7 +810,7 @@ export class Sequencer {
     if (this.unfinished.size > 0) this.finishLater();
   }
 
-  /** The settings of work that no caller waits for. */
+  /** Returns the settings for a background request, which uses majority quorums. */
   backgroundSettings(timeoutMs: number): TimedSettings {
     const { client, replication } = this.environment;
     const quorums = majorityOf(replication, client.ring);
@@ -747,7 +832,10 @@ function rejection(
   return new RingletError(code, `${callName(caller)}: ${problem}`, { definite: true, advice });
 }
 
-/** A transaction that failed on its way takes effect later. */
+/**
+ * Makes an error indefinite, because a transaction whose intent may be stored will still be applied
+ * later.
+ */
 function asIndefinite(error: unknown, { caller }: TimedSettings): unknown {
   if (!isRingletError(error) || !error.definite) return error;
   const problem = `${callName(caller)}: the transaction could not be completed in time, and will be completed in the background`;

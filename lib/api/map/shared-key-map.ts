@@ -1,19 +1,19 @@
 /**
- * A map by keys that lets other threads see which keys it has. They get a shared array that counts
- * keys by their hashes, so they may take a key for one that is there, but never miss one.
+ * A `Map` whose keys other threads can check. It maintains a counting Bloom filter with one hash
+ * function in shared memory, so a check can give a false positive but never a false negative.
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { shareMemory } from '../../core/base/bytes.ts';
 import { type HashSeed, hashKeyHigh } from '../../core/base/hash.ts';
 
-/** With more counters fewer keys share one. */
+/** The size of the filter. More counters mean fewer false positives. */
 const COUNTER_COUNT = 4096;
 
-/** All threads count alike. */
+/** The seed is fixed, so that all threads compute the same hashes. */
 const SEED: HashSeed = { high: 0x6d617073, low: 0x6b657973 };
 
 export class SharedKeyMap<Value> extends Map<RecordKey, Value> {
-  /** For {@link mayHaveKey}, in any thread. */
+  /** The shared counters, which any thread can pass to {@link mayHaveKey}. */
   readonly counters = new Int32Array(shareMemory(4 * COUNTER_COUNT));
 
   override set(key: RecordKey, value: Value): this {
@@ -32,7 +32,7 @@ export class SharedKeyMap<Value> extends Map<RecordKey, Value> {
   }
 }
 
-/** False if the map with these counters certainly lacks the key. */
+/** Returns false if the map with these counters certainly does not contain the key. */
 export function mayHaveKey(counters: Int32Array, key: RecordKey): boolean {
   return Atomics.load(counters, indexOf(key)) > 0;
 }

@@ -1,6 +1,6 @@
 /**
- * Reads of one copy, which may lack the last writes. They ask no other node, and also succeed while
- * most copies cannot be reached.
+ * Eventually consistent reads from a single replica, for the `copy` option. They may miss recent
+ * writes, but succeed even while a majority of the replicas is unreachable.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
@@ -36,7 +36,7 @@ export class SingleReplicaReads {
     this.lists = new PreferenceLists(client.ring);
   }
 
-  /** The reads that a {@link Client} has, each of one copy. */
+  /** Returns versions of the {@link Client}'s `get` and `scan` that read a single replica. */
   choose(choice: CopyChoice): Pick<Client, 'get' | 'scan'> {
     return {
       get: (partition, key, _, settings) => this.get(choice, partition, key, settings),
@@ -44,7 +44,7 @@ export class SingleReplicaReads {
     };
   }
 
-  /** As {@link Client.get}. */
+  /** Reads a record from a single replica, with the same result as {@link Client.get}. */
   get(
     choice: CopyChoice,
     partition: PartitionId,
@@ -54,11 +54,12 @@ export class SingleReplicaReads {
     const { client, replication } = this;
     const ask = (reader: ActorAddress) =>
       client.get(partition, key, 'quorum', { ...settings, replication, reader });
-    // Each `async` around a promise takes as long as a part of the read itself.
+    // This method is not `async`, because the extra promise would add measurably to the cost of a
+    // read.
     if (choice === 'any') return ask(this.random.pick(this.owners(partition)));
     const readAndKeep = async (reader: ActorAddress) => {
       const { record, ...rest } = await ask(reader);
-      // The bytes may be those of a message, and others are still to come.
+      // The bytes may be a view into a message buffer, which the other responses can overwrite.
       return { ...rest, record: record === null ? null : copyBytes(record) };
     };
     const replicas = this.owners(partition).map(readAndKeep);
@@ -87,10 +88,9 @@ export class SingleReplicaReads {
 }
 
 /**
- * The result whose writes are the oldest: their tickets are the smallest. Copies that cannot be read do
- * not count.
+ * Returns the result with the lowest sequence numbers, ignoring replicas that cannot be read.
  *
- * @throws {RingletError} the first error, if none can be read
+ * @throws {RingletError} The first error, if no replica can be read.
  */
 async function oldestOf<Result>(
   results: readonly Promise<Result>[],

@@ -1,23 +1,30 @@
 /**
- * Procedures that wait in between, as async functions do, but without promises. So they also run in
- * the simulator, where time stands still until a step has ended, and they cost less.
+ * Generator-based coroutines, which work like async functions but use callbacks instead of
+ * promises. They are cheaper than promises, and they also run in the simulator, whose steps must
+ * complete synchronously.
  *
  * @example
  * function* double(client: Client, key: string): Steps<number> {
- *   const value = yield* wait<number>((onDone, onFailed) => client.startGet(key, onDone, onFailed));
- *   return 2 * value;
+ *     const value = yield* wait<number>((onDone, onFailed) => client.startGet(key, onDone, onFailed));
+ *     return 2 * value;
  * }
  * run(double(client, 'a'), console.log, console.error);
  */
 import type { StepTiming } from '../../core/base/time.ts';
 
-/** Begins something. It calls exactly one of the two, once, at once or later. */
+/**
+ * Starts an asynchronous operation. It must call exactly one of the callbacks once, synchronously
+ * or later.
+ */
 type Begin<Result> = (onDone: (result: Result) => void, onFailed: (error: unknown) => void) => void;
 
-/** A procedure. `yield*` runs it as a part of another one. */
+/** A coroutine. Another coroutine calls it with `yield*`. */
 export type Steps<Result> = Generator<Begin<unknown>, Result, unknown>;
 
-/** Waits until something has ended. @throws what it failed with */
+/**
+ * Suspends a coroutine until a callback-based operation completes, and returns its result or throws
+ * its error.
+ */
 export function* wait<Result>(begin: Begin<Result>): Steps<Result> {
   return (yield begin as Begin<unknown>) as Result;
 }
@@ -26,13 +33,14 @@ export function sleep(time: StepTiming, durationMs: number, isIdle = false): Ste
   return wait((onDone) => void time.sleep(durationMs, isIdle).then(onDone));
 }
 
-/** Runs a part of a procedure, in the surroundings in which the procedure was begun. */
+/** Resumes a coroutine in the async context in which it was started. */
 export type Resume = (work: () => void) => void;
 
 /**
- * Runs a procedure. Exactly one of the two functions is called, once.
+ * Runs a coroutine, and calls exactly one of the callbacks once.
  *
- * @param resume `null`: the procedure goes on in the surroundings of whatever it has waited for.
+ * @param resume If it is `null`, the coroutine resumes in the async context of whatever it waited
+ * for.
  */
 export function run<Result>(
   steps: Steps<Result>,
@@ -41,11 +49,12 @@ export function run<Result>(
   resume: Resume | null = null,
 ): void {
   let state: 'running' | 'waiting' | 'ended' = 'running';
-  /** How the last thing ended that the procedure has waited for. */
+  /** True if the last awaited operation failed. `given` holds its error or its result. */
   let hasFailed = false;
   let given: unknown;
   const advance = (): void => {
-    // Steps that end at once go on in this loop, so that long procedures do not fill the stack.
+    // Operations that complete synchronously continue in this loop, so long coroutines cannot
+    // overflow the stack.
     do {
       let next: IteratorResult<Begin<unknown>, Result>;
       state = 'running';
@@ -77,13 +86,20 @@ export function run<Result>(
   advance();
 }
 
-/** Runs a procedure that nobody waits for. A caller that needs its work tries again if it fails. */
+/**
+ * Runs a coroutine without waiting for it, and ignores its errors. A caller that needs its effect
+ * must retry.
+ */
 export function runInBackground(steps: Steps<unknown>): void {
   const ignore = () => {};
   run(steps, ignore, ignore);
 }
 
-/** Runs procedures side by side. @throws the first error, once all of them have ended */
+/**
+ * Runs coroutines concurrently and returns their results.
+ *
+ * @throws The first error, once all coroutines have finished.
+ */
 export function* all<Result>(procedures: readonly Steps<Result>[]): Steps<Result[]> {
   if (procedures.length === 0) return [];
   if (procedures.length === 1) return [yield* procedures[0]!];

@@ -1,4 +1,7 @@
-/** `cluster.transaction`: reads and changes several items in one step. */
+/**
+ * Implements `cluster.transaction()`: it validates the items, decodes their values for the
+ * callback, and submits the result to the store as one atomic change.
+ */
 import { equalBytes } from '../../core/base/bytes.ts';
 import {
   checkBoolean,
@@ -70,7 +73,10 @@ export type ChangeEntries<Items extends readonly ItemOf[]> = (
   entries: EntriesOf<Items>,
 ) => ChangedValuesOf<Items>;
 
-/** Items of one transaction. Each is a write, and the items of all others wait for them. */
+/**
+ * The maximum number of items in a transaction. Each needs a write, and all stay locked until the
+ * last is done.
+ */
 const ITEM_COUNT_MAX = 256;
 
 export async function transact<Items extends readonly ItemOf[]>(
@@ -115,7 +121,11 @@ export async function transact<Items extends readonly ItemOf[]>(
   return values as ValuesOf<Items>;
 }
 
-/** @throws {RingletError} what is wrong with the value, and whose it is */
+/**
+ * Encodes the new value of one item.
+ *
+ * @throws {RingletError} if the value is invalid. The message gives its index.
+ */
 function encodeAt(
   index: number,
   part: ItemHandle<unknown>,
@@ -130,8 +140,8 @@ function encodeAt(
 }
 
 /**
- * Whether an item may stay as it is. Compares bytes, because `change` may have changed an object and
- * returned the same one.
+ * True if an item needs no write. It compares bytes, because the callback may have mutated an
+ * object and returned it.
  */
 function isSame(item: Item, next: NewValue, { ttlMs, expiresMs }: ExpiryOptions): boolean {
   if (item.value === null || next.value === null) return item.value === next.value;
@@ -167,7 +177,9 @@ function checkItems(parts: readonly ItemHandle<unknown>[]): void {
 type Change = (values: unknown[], entries?: readonly ItemEntry<unknown>[]) => readonly unknown[];
 
 /**
- * @param entries `null` if `change` gets the values alone.
+ * Calls the transaction's callback and validates its result.
+ *
+ * @param entries The callback's second argument, or `null` if it receives only the values.
  * @throws {RingletError} RINGLET_VALUE_TYPE
  */
 function newValues(
@@ -175,7 +187,7 @@ function newValues(
   before: readonly unknown[],
   entries: readonly ItemEntry<unknown>[] | null,
 ): readonly unknown[] {
-  // A copy, so that a change of the list itself is noticed.
+  // The callback gets a copy of the array, so that a change of its length is detected.
   const decided = entries === null ? change([...before]) : change([...before], entries);
   const values = refusePromise('transaction', decided);
   if (Array.isArray(values) && values.length === before.length) return values;

@@ -1,14 +1,16 @@
 /**
- * A change of several items that takes effect as a whole. First all its writes are stored together,
- * as one record, the intent. From then on the transaction takes effect, whatever fails. Then each
- * item is written, and in the end the intent is removed, or replaced by the next one.
+ * Commits a change of several items atomically, using an intent record as a redo log. All writes
+ * are first stored together in one record, the intent. That is the commit point: from then on, the
+ * transaction is applied whatever fails. Each item is then written, and finally the intent is
+ * removed or overwritten by the next one.
  *
- * Intents that a process left behind are carried out when the next one begins. That may happen
- * again and again: each write has its ticket, and loses against newer ones.
+ * The next process replays the intents that a crashed process left behind. Replay is idempotent,
+ * because each write has a sequence number and loses against newer writes.
  *
  * Invariants:
+ *
  * 1. No item is written before the intent is stored.
- * 2. An intent is removed or replaced only once all its items are written.
+ * 2. An intent is removed or replaced only once all of its items are written.
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
@@ -18,34 +20,37 @@ import type { FoundItem, ItemWrite } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { all, type Steps } from './steps.ts';
 
-/** A write of a transaction. */
+/** One write of a transaction, with the location of its item. */
 export interface LocatedWrite {
   readonly location: ItemLocation;
   readonly write: ItemWrite;
   /**
-   * The writes that this one replaces: see {@link FoundItem}. It is `undefined` in the intent of an
-   * earlier process.
+   * The versions that this write replaces (see {@link FoundItem}). It is `undefined` in an intent
+   * that is replayed from an earlier process.
    */
   readonly context?: FoundItem['context'];
 }
 
 export interface Intent {
   readonly location: ItemLocation;
-  /** More than half of the owners have the record. */
+  /** True if a majority of the replicas already has the intent. */
   readonly isStored: boolean;
   readonly sequenceNumber: number;
   readonly writes: readonly LocatedWrite[];
-  /** The writes that the record replaces: see {@link FoundItem}. */
+  /** The versions of the intent's record that this intent replaces (see {@link FoundItem}). */
   readonly context: FoundItem['context'];
 }
 
 export class Transaction {
-  /** The items that its first attempt has stored, as the nodes have them. */
+  /** The items that the first attempt stored, which the sequencer can cache. */
   readonly firstStored: [RecordKey, FoundItem][] = [];
   private readonly requests: ItemRequests;
   private readonly intent: Intent;
   private readonly onDone: (context: FoundItem['context']) => void;
-  /** The state of the intent: not stored, perhaps stored, stored, or carried out. */
+  /**
+   * Whether the intent is stored: `no`, `maybe` or `yes`. The state is `done` once all items are
+   * written.
+   */
   private state: 'no' | 'maybe' | 'yes' | 'done';
   private hasTried = false;
   /** The context of the intent's record, which the next write to that record replaces. */
@@ -60,7 +65,10 @@ export class Transaction {
     this.state = intent.isStored ? 'yes' : 'no';
   }
 
-  /** False if it has not taken effect, and never will unless it is completed. */
+  /**
+   * True if the intent is stored or may be. Otherwise the transaction has had no effect, and can be
+   * abandoned.
+   */
   get mayBeCommitted(): boolean {
     return this.state !== 'no';
   }
@@ -70,7 +78,7 @@ export class Transaction {
     if (this.state === 'no' || this.state === 'maybe') yield* this.storeIntent(settings);
   }
 
-  /** Carries the transaction out, from where it stopped. Others may do the same meanwhile. */
+  /** Applies the transaction, resuming wherever an earlier attempt stopped. */
   *complete(settings: TimedSettings): Steps<void> {
     if (this.state === 'done') return;
     yield* this.begin(settings);
@@ -118,7 +126,10 @@ export class Transaction {
     this.state = 'yes';
   }
 
-  /** Stores an intent that some nodes may have, unless the record has a newer write. */
+  /**
+   * Retries storing an intent that some nodes may already have, unless its record has a newer
+   * write.
+   */
   private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
     const { location } = this.intent;
     const found = yield* this.requests.read(location, settings);
@@ -144,7 +155,11 @@ function encodeWrites(writes: readonly LocatedWrite[]): Uint8Array {
   return writer.take();
 }
 
-/** The writes of a stored intent. @throws {MalformedError} */
+/**
+ * Decodes the writes of a stored intent.
+ *
+ * @throws {MalformedError}
+ */
 export function decodeWrites(bytes: Uint8Array): LocatedWrite[] {
   const reader = new ByteReader(bytes);
   return Array.from({ length: reader.varint() }, () => {

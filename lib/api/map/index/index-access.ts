@@ -1,4 +1,8 @@
-/** The calls by which maps reach the keeper of their indexes: see {@link ItemIndexes}. */
+/**
+ * The interface through which maps manage secondary indexes, and its implementation on the
+ * sequencer (see {@link ItemIndexes}). The method names are sent between processes and must not
+ * change. A *fill* is a backfill.
+ */
 
 import { checkAborted } from '../../../core/errors.ts';
 import type { RequestSettings } from '../../client/client.ts';
@@ -9,14 +13,17 @@ import type { Steps } from '../steps.ts';
 import type { IndexBackfill, Indexer } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
 
-/** `map` is the name of a map as record keys have it. */
+/**
+ * The index operations of a store. `map` is always a map's name as it is encoded in record keys.
+ */
 export interface IndexAccess {
   /**
-   * Adds indexes to a map, unless it has them.
+   * Adds indexes to a map, unless it already has them.
    *
-   * @param asked The caller wants only this index. If that is whole, the answer may be a few seconds old.
-   * @returns all that it has
-   * @throws {RingletError} RINGLET_OPTION_INVALID if one has other fields
+   * @param asked The only index that the caller needs. If it is complete, the result may come from
+   * a cache that is a few seconds old.
+   * @returns All indexes of the map.
+   * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
    */
   define(
     map: string,
@@ -24,21 +31,31 @@ export interface IndexAccess {
     settings: RequestSettings,
     asked?: string,
   ): Promise<readonly MapIndex[]>;
-  /** Removes an index. @returns those of this name, also earlier ones, whose entries are left */
+  /**
+   * Drops an index. Returns all dropped indexes with this name whose entries still have to be
+   * deleted.
+   */
   drop(map: string, name: string, settings: RequestSettings): Promise<readonly MapIndex[]>;
-  /** A dropped index has no entries any more. */
+  /** Removes the definition of a dropped index after all of its entries have been deleted. */
   forget(map: string, id: number, settings: RequestSettings): Promise<void>;
   /**
-   * Call this before the items are listed that may lack entries.
+   * Starts a backfill. Call it before scanning the items that may be missing entries.
    *
-   * @returns what {@link endFill} needs; `null` if all indexes of the map are whole
+   * @returns The state to pass to {@link endFill}, or `null` if all indexes of the map are
+   * complete.
    */
   beginFill(map: string, settings: RequestSettings): Promise<IndexBackfill | null>;
-  /** Stores the entries that an item lacks. */
+  /** Backfills the missing index entries of one item. */
   fill(item: ItemLocation, indexer: Indexer, settings: RequestSettings): Promise<void>;
-  /** The indexes of the fill are whole, unless an item was written without entries meanwhile. */
+  /**
+   * Marks the backfilled indexes as complete, unless an item was written without entries during the
+   * backfill.
+   */
   endFill(map: string, fill: IndexBackfill, settings: RequestSettings): Promise<void>;
-  /** Removes an entry if its item does not have these values any more. */
+  /**
+   * Deletes an index entry if it is stale, which means that its item no longer has the indexed
+   * values.
+   */
   check(
     item: ItemLocation,
     entry: ItemLocation,
@@ -47,7 +64,11 @@ export interface IndexAccess {
   ): Promise<void>;
 }
 
-/** @param promised Runs a procedure. */
+/**
+ * Implements {@link IndexAccess} on a sequencer.
+ *
+ * @param promised Runs a coroutine and returns a promise for its result.
+ */
 export function openIndexes(
   sequencer: Sequencer,
   promised: <Result>(steps: Steps<Result>) => Promise<Result>,
@@ -57,11 +78,12 @@ export function openIndexes(
     define: (map, wanted, settings) =>
       promised(
         (function* () {
-          // The answer may come from memory, where no request would notice these two.
+          // The result may come from memory, in which case no request would detect an abort or a
+          // shutdown.
           checkAborted('Map request', settings.signal);
           if (sequencer.isClosed) throw closedError('map');
           yield* sequencer.ready(settings);
-          // Each question asks for the indexes, and need not wait for others then.
+          // Every query calls this with no new indexes, and must not have to wait for the lock.
           if (wanted.length > 0) {
             yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
           }

@@ -1,12 +1,13 @@
 /**
- * Keeps the entries of indexes while items change.
+ * Maintains the secondary indexes of a cluster's maps as their items change, and stores the index
+ * definitions.
  *
- * An entry is stored before its item, and removed after it. So an item that exists always has its entries,
- * whatever fails in between. Entries may be left over: whoever finds one looks at the item, and then has it
- * removed.
+ * An index entry is written before its item and removed after it, so an existing item always has
+ * its entries, whatever fails in between. Stale entries can remain. A query verifies each entry
+ * against its item, and has the stale ones removed.
  *
- * Invariant: while an item is written without its entries, because nobody here can read its value, its map's
- * indexes do not count as whole. They are then looked through again.
+ * Invariant: if an item is written without entries, because the writer lacks the codec to decode
+ * its value, the map's indexes are first marked incomplete. They are then backfilled again.
  */
 
 import {
@@ -34,26 +35,34 @@ import {
   withoutIndex,
 } from './map-index.ts';
 
-/** For each index the values by which an item is found in it: see `entriesOf`. */
+/** The encoded index values of an item, with one array for each index. See `entriesOf`. */
 export type ItemEntries = readonly (readonly string[])[];
 
-/** Reads a stored value; `null` if its codec is not known there. */
+/**
+ * Extracts the index values from a stored value. Returns `null` if the value's codec is not
+ * available.
+ */
 export type Indexer = (
   value: Uint8Array,
   indexes: readonly MapIndex[],
 ) => ItemEntries | null | Promise<ItemEntries | null>;
 
-/** The indexes of a map. */
+/**
+ * The index definitions of a map. They are stored as JSON, so the property names must not change.
+ */
 interface IndexedMap extends DeclaredIndexes {
   readonly name: string;
-  /** Counts the writes without entries. */
+  /** The number of writes that were stored without index entries. */
   readonly unknownCount: number;
 }
 
-/** The indexes that a fill makes whole. */
+/** A backfill in progress, with the IDs of the indexes that it builds. */
 export interface IndexBackfill {
   readonly ids: readonly number[];
-  /** If it has grown by the end, an item was written without entries meanwhile. */
+  /**
+   * The map's count of writes without index entries when the backfill started. If it has grown by
+   * the end, the backfill must be repeated.
+   */
   readonly unknownCount: number;
 }
 
@@ -62,10 +71,10 @@ interface ItemIndexesOptions {
   readonly latest: LatestWrites;
   readonly ring: Ring;
   readonly time: { readonly wallMs: number };
-  /** The partition of the records that tell which indexes there are. */
+  /** The partition that stores the index definitions. */
   readonly partition: PartitionId;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
-  /** Waits until nobody else has a key. {@link unlock} must follow. */
+  /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
 }
@@ -85,14 +94,14 @@ export class ItemIndexes {
     return this.maps.size === 0;
   }
 
-  /** The indexes of an item's map; `null` if it has none. */
+  /** Returns the index definitions of an item's map, or `null` if it has none. */
   of(key: RecordKey): IndexedMap | null {
     if (this.maps.size === 0) return null;
     const { kind, name } = splitRecordKey(key);
     return kind === 'map' ? (this.maps.get(name) ?? null) : null;
   }
 
-  /** @param map Its name as in record keys. */
+  /** Returns the indexes of a map, given its name as it is encoded in record keys. */
   indexesOf(map: string): readonly MapIndex[] {
     return this.maps.get(map)?.indexes ?? [];
   }
@@ -100,10 +109,12 @@ export class ItemIndexes {
   // ------------------------------------------------------------------------------ entries
 
   /**
-   * Stores the entries that a write adds. The write must follow, and the caller must have the item.
+   * Stores the index entries that a write adds. The caller must hold the item's lock, and write the
+   * item next.
    *
-   * @returns what removes the entries that are no longer right, once the item is written
-   * @throws {RingletError} definite: RINGLET_VALUE_TYPE if a field has no order; as {@link ItemRequests.store}
+   * @returns A function that removes the obsolete entries. Call it once the item is written.
+   * @throws {RingletError} Always definite: RINGLET_VALUE_TYPE if a field has no sort order, or an
+   * error of {@link ItemRequests.store}.
    */
   *add(
     map: IndexedMap,
@@ -114,7 +125,7 @@ export class ItemIndexes {
     settings: TimedSettings,
   ): Steps<() => void> {
     const entries = yield* this.read(map, write.value, indexer);
-    // If the old value cannot be read, its entries stay until a question finds them, and has them removed.
+    // If the old value cannot be decoded, its entries remain until a query finds and removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
@@ -135,7 +146,7 @@ export class ItemIndexes {
     };
   }
 
-  /** The entries of a value; `null` if nobody can read it. */
+  /** Returns the index entries of a value, or `null` if its codec is not available. */
   private *read(
     { indexes }: IndexedMap,
     value: Uint8Array | null,
@@ -147,7 +158,10 @@ export class ItemIndexes {
     return yield* wait<ItemEntries | null>((onDone, onFailed) => read.then(onDone, onFailed));
   }
 
-  /** As {@link read}, and `null` in place of an error. */
+  /**
+   * Returns the index entries of a stored item like {@link read}, but returns `null` instead of
+   * throwing.
+   */
   private *readOld(
     map: IndexedMap,
     before: FoundItem | null,
@@ -169,7 +183,11 @@ export class ItemIndexes {
     return entryLocations(this.options.ring, recordKey, indexes, entries);
   }
 
-  /** @param sequenceNumber Of the write that has made the entry wrong. */
+  /**
+   * Deletes an index entry.
+   *
+   * @param sequenceNumber The sequence number of the write that made the entry stale.
+   */
   *remove(
     entryLocation: ItemLocation,
     sequenceNumber: number,
@@ -177,10 +195,12 @@ export class ItemIndexes {
   ): Steps<void> {
     const { latest, requests, time } = this.options;
     const write = removalWith(sequenceNumber, time.wallMs);
-    // Without the context of the entry it would have to be read, or a newer one could be replaced.
+    // Without a cached context, the entry must be read first, so that a newer write is not
+    // overwritten.
     const known = latest.takeVersion(entryLocation.recordKey);
     if (known === null) yield* requests.ensureStored(entryLocation, write, settings);
-    // The item may have the entry again by now, so this is not remembered as the last write.
+    // The delete is not cached as the latest write, because the item may have this entry again by
+    // now.
     else yield* requests.store(entryLocation, write, known.context, settings);
   }
 
@@ -198,8 +218,9 @@ export class ItemIndexes {
   }
 
   /**
-   * Stores the entries that an item lacks. The caller must have the item. One that is older than the index may
-   * have values without an order, and then has none in that index.
+   * Backfills the missing index entries of an item. The caller must hold the item's lock. An item
+   * that predates an index may have a value without a sort order, and then gets no entry in that
+   * index.
    */
   *fill(
     location: ItemLocation,
@@ -227,7 +248,10 @@ export class ItemIndexes {
     );
   }
 
-  /** Removes an entry unless it is one of the item's. The caller must have the item. */
+  /**
+   * Deletes an index entry unless it matches the item's current value. The caller must hold the
+   * item's lock.
+   */
   *check(
     location: ItemLocation,
     found: FoundItem,
@@ -244,16 +268,16 @@ export class ItemIndexes {
     yield* this.remove(entry, nextSequenceNumber(found.sequenceNumber, settings), settings);
   }
 
-  // ------------------------------------------------------------------------------ which there are
+  // ------------------------------------------------------------------------------ definitions
 
-  /** Learns which indexes a map has. An earlier process has stored that. */
+  /** Loads the index definitions that an earlier process stored for a map. */
   *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
     const name = recordKey.slice(INDEXED_PREFIX.length);
     const { value } = yield* this.options.requests.read(this.definitionLocationOf(name), settings);
     if (value !== null) this.maps.set(name, JSON.parse(decoder.decode(value)) as IndexedMap);
   }
 
-  /** Lets changes of a map's indexes follow each other. */
+  /** Runs `work` under the lock of a map's index definitions. */
   private *withLock<Result>(
     map: string,
     settings: TimedSettings,
@@ -270,9 +294,9 @@ export class ItemIndexes {
   }
 
   /**
-   * Adds indexes to a map. They are whole once all items have their entries.
+   * Adds indexes to a map. They are incomplete until a backfill has covered all items.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID if it has one of the name with other fields
+   * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
    */
   define(map: string, wanted: readonly WantedIndex[], settings: TimedSettings): Steps<void> {
     return this.withLock(map, settings, () => this.defineLocked(map, wanted, settings));
@@ -285,7 +309,8 @@ export class ItemIndexes {
   ): Steps<void> {
     const present = this.maps.get(map) ?? {
       name: map,
-      // The map may have had indexes before.
+      // The map may have had indexes before, so IDs start at an arbitrary point to avoid reusing
+      // theirs.
       lastId: nextId(this.options.nextSequenceNumber(0, settings)),
       indexes: [],
       dropped: [],
@@ -295,7 +320,7 @@ export class ItemIndexes {
     if (next !== present) yield* this.save(next, settings);
   }
 
-  /** @returns the indexes of this name that were removed, now or before, and may still have entries */
+  /** Drops an index. Returns all dropped indexes with this name that may still have entries. */
   drop(map: string, name: string, settings: TimedSettings): Steps<readonly MapIndex[]> {
     return this.withLock(map, settings, () => this.dropLocked(map, name, settings));
   }
@@ -312,7 +337,9 @@ export class ItemIndexes {
     return next.dropped.filter((index) => index.name === name);
   }
 
-  /** Call this when a dropped index has no entries any more. */
+  /**
+   * Removes the definition of a dropped index. Call it after all of its entries have been deleted.
+   */
   forget(map: string, id: number, settings: TimedSettings): Steps<void> {
     return this.withLock(map, settings, () => this.forgetLocked(map, id, settings));
   }
@@ -324,7 +351,7 @@ export class ItemIndexes {
     yield* this.save({ ...present, dropped }, settings);
   }
 
-  /** @returns `null` if all indexes of the map are whole */
+  /** Starts a backfill, or returns `null` if all indexes of the map are complete. */
   beginFill(map: string): IndexBackfill | null {
     const present = this.maps.get(map);
     const ids = present?.indexes.flatMap(({ id, isWhole }) => (isWhole ? [] : [id])) ?? [];
@@ -333,7 +360,10 @@ export class ItemIndexes {
       : { ids, unknownCount: present.unknownCount };
   }
 
-  /** All items have their entries in the indexes of a fill, unless one was written without them meanwhile. */
+  /**
+   * Marks the backfilled indexes as complete, unless an item was written without entries during the
+   * backfill.
+   */
   endFill(map: string, fill: IndexBackfill, settings: TimedSettings): Steps<void> {
     return this.withLock(map, settings, () => this.endFillLocked(map, fill, settings));
   }
@@ -358,7 +388,8 @@ export class ItemIndexes {
     const unknownCount = present.unknownCount + 1;
     const indexes = present.indexes.map((index) => ({ ...index, isWhole: false }));
     const isKnown = present.indexes.every(({ isWhole }) => !isWhole);
-    // Before the first of them is written, the next process must be able to learn of it.
+    // The incomplete state must be stored before the first unindexed item, so that the next process
+    // sees it. Later writes only need to be counted in memory.
     if (isKnown) this.maps.set(map, { ...present, unknownCount });
     else yield* this.save({ ...present, unknownCount, indexes }, settings);
   }
@@ -386,7 +417,7 @@ export class ItemIndexes {
 
 function removeNothing(): void {}
 
-/** True if both are known, and list the same entries in the same order. */
+/** True if both lists of entries are known and contain the same entries in the same order. */
 function areSame(one: ItemEntries | null, other: ItemEntries | null): boolean {
   if (one === null || other === null) return false;
   return one.every((values, index) => {

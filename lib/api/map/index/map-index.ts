@@ -1,15 +1,15 @@
 /**
- * Indexes of a map, and the keys of their entries. An entry says that an item has some values; the item
- * has the last word on that.
+ * The key format of secondary index entries. An entry states that an item has certain field values.
+ * It can be stale, so the item itself is authoritative.
  *
- * | part of an entry's key | |
+ * | part of an entry's key | content |
  * | --- | --- |
- * | start | a byte for all indexes, the length and the name of the map, the number of the index |
- * | values | each as {@link orderedValue} has it, with 255 after each 0, and then 0 and 1 |
- * | item | its key, as the map stores it |
+ * | prefix | a byte common to all indexes, the length and name of the map, and the index ID |
+ * | values | each encoded by {@link orderedValue}, with 255 after each 0 byte, and terminated by the bytes 0 and 1 |
+ * | item | the item's key, as the map stores it |
  *
- * The first value decides the partition. So entries with the same first value are on the same nodes, in
- * order.
+ * The first value determines the partition, so entries with the same first value are stored in
+ * order on the same nodes.
  */
 import {
   indexPrefix,
@@ -28,23 +28,26 @@ import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import { type IndexedValue, ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
 
-/** An index as it is stored with its map. */
+/** The definition of an index. It is stored as JSON, so the property names must not change. */
 export interface MapIndex {
   readonly name: string;
-  /** It comes again after 65,534 others. Entries of an index that was removed are gone by then. */
+  /**
+   * The index ID. It is reused after 65,534 others, by which time the entries of a dropped index
+   * are gone.
+   */
   readonly id: number;
-  /** Paths of fields in the value, such as `owner.id`. */
+  /** The paths of the indexed fields in the value, such as `owner.id`. */
   readonly fields: readonly string[];
-  /** The name of the codec of the map that has declared it. */
+  /** The name of the codec with which the index was declared. */
   readonly codec: string;
-  /** False while items that were there before may lack their entries. */
+  /** True if the index is complete. It is false until existing items have been backfilled. */
   readonly isWhole: boolean;
 }
 
-/** Entries of one item in one index. More are refused. */
+/** The maximum number of entries for one item in one index. A write with more is rejected. */
 const ENTRY_COUNT_MAX = 100;
 const INDEX_COUNT_MAX = 32;
-/** Numbers of indexes: see `indexPrefix`. */
+/** The largest index ID. An ID takes two bytes in an entry's key (see `indexPrefix`). */
 const ID_MAX = 0xffff;
 const FIELD_COUNT_MAX = 8;
 
@@ -52,12 +55,12 @@ export function nextId(id: number): number {
   return (id % ID_MAX) + 1;
 }
 
-/** The part of an entry's key that tells the values. */
+/** The part of an entry's key that encodes the indexed values. */
 type EntryValues = string;
 
 /**
- * The values by which an item is found in an index: none if it lacks one of the fields, several if one is a
- * list.
+ * Returns the encoded values under which an item appears in an index. There are none if an indexed
+ * field is missing, and several if a field is an array.
  *
  * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_KEY_TOO_LARGE
  */
@@ -99,18 +102,25 @@ function ownFieldAt(value: unknown, path: string): unknown {
   return field;
 }
 
-/** @param what Names the value, if there is an error. */
+/**
+ * Encodes one indexed value, including its terminator.
+ *
+ * @param what Describes the value for an error message.
+ */
 function encoded(value: unknown, what: () => string, bytesMax: number): string {
   return encodedStart(value, what, bytesMax) + GROUP_SEPARATOR;
 }
 
-/** The beginning of all values that begin with this one, if it is text or bytes. */
+/**
+ * Encodes one indexed value without its terminator. For strings and bytes, the result is a prefix
+ * of all values that start with it.
+ */
 function encodedStart(value: unknown, what: () => string, bytesMax: number): string {
   let ordered: string | null;
   try {
     ordered = orderedValue(value, bytesMax);
   } catch (error) {
-    // The text is too long, or none.
+    // The string is too long or is not well-formed Unicode.
     if (!isRingletError(error)) throw error;
     const advice =
       error.code === 'RINGLET_KEY_TOO_LARGE'
@@ -129,7 +139,11 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
   return ordered.replaceAll('\0', '\0\xff');
 }
 
-/** Where the entries of an item are, by their keys. @param entries For each index the item's values. */
+/**
+ * Returns the locations of an item's index entries, by their keys.
+ *
+ * @param entries The item's encoded values for each index.
+ */
 export function entryLocations(
   ring: Ring,
   item: RecordKey,
@@ -148,12 +162,12 @@ export function entryLocations(
   return locations;
 }
 
-/** The partition of the entries with a first value. */
+/** Returns the partition of an index entry, which depends only on its first value. */
 function partitionOfValues(ring: Ring, start: string, values: EntryValues): PartitionId {
   return partitionOf(ring, start + values.slice(0, values.indexOf(GROUP_SEPARATOR)));
 }
 
-/** The values and the item of an entry. */
+/** Splits the key of an index entry into its encoded values and its item key. */
 export function splitEntry(
   map: string,
   { id, fields }: MapIndex,
@@ -167,13 +181,15 @@ export function splitEntry(
   return { values: key.slice(start, end), itemKey: key.slice(end) };
 }
 
-// ------------------------------------------------------------------------------- questions
+// ------------------------------------------------------------------------------- queries
 
-/** Which items are listed by an index. */
+/** The conditions of an index query. */
 export interface IndexBounds {
-  /** The value of the first field, or a list of those of the first ones. */
+  /** The required value of the first field, or an array of values for the leading fields. */
   readonly equals?: IndexedValue | readonly IndexedValue[];
-  /** Bounds of the next field, or arrays with bounds of the next fields. */
+  /**
+   * The range bounds on the first field after `equals`. An array also bounds the following fields.
+   */
   readonly gt?: unknown;
   readonly gte?: unknown;
   readonly lt?: unknown;
@@ -187,7 +203,7 @@ export interface EntryRange {
   readonly to: RecordKey;
   /** The common prefix of their keys, which ends with the values of `equals`. */
   readonly start: string;
-  /** Whether they all have the same first value, and are therefore in one partition. */
+  /** True if all entries have the same first value, and are therefore in one partition. */
   readonly isHomeOnly: boolean;
 }
 
@@ -214,7 +230,7 @@ export function entryRange(
   bytesMax: number,
 ): EntryRange {
   const { equals, gt, gte, lt, lte, prefix: wanted } = bounds;
-  // A variable that is not set would list the items of everybody.
+  // Treating an unset variable as an omitted option would return every item in the index.
   if (equals === undefined && 'equals' in bounds) {
     throw new RingletError('RINGLET_OPTION_INVALID', 'The query option `equals` is undefined', {
       advice: 'Pass a value, or omit `equals` to list all items in the index.',
@@ -274,10 +290,14 @@ function valuesOf(given: unknown): readonly unknown[] {
  */
 export type IndexOptions = Readonly<Record<string, string | readonly string[]>>;
 
-/** An index that an application wants. */
+/** An index as an application declares it, before it has an ID. */
 export type WantedIndex = Pick<MapIndex, 'name' | 'fields' | 'codec'>;
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Validates the `indexes` option of a map.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 export function checkIndexes(indexes: IndexOptions, codec: string): readonly WantedIndex[] {
   const isObject = typeof indexes === 'object' && indexes !== null && !Array.isArray(indexes);
   const given = isObject ? Object.entries(indexes) : [];
@@ -300,20 +320,20 @@ export function checkIndexes(indexes: IndexOptions, codec: string): readonly Wan
   });
 }
 
-/** The indexes of a map, as its store keeps them. */
+/** The index definitions of a map, in their stored form. */
 export interface DeclaredIndexes {
-  /** The number of the index that was added last. */
+  /** The ID of the most recently added index. */
   readonly lastId: number;
   readonly indexes: readonly MapIndex[];
-  /** Indexes that were removed, and may still have entries. */
+  /** Indexes that were dropped, and may still have entries. */
   readonly dropped: readonly MapIndex[];
 }
 
 /**
- * Adds indexes that are not whole yet.
+ * Returns the definitions with the wanted indexes added as incomplete, or `present` itself if it
+ * has them all.
  *
- * @returns the same object if it has them all
- * @throws {RingletError} RINGLET_OPTION_INVALID if it has one of the name with other fields
+ * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
  */
 export function withIndexes<Declared extends DeclaredIndexes>(
   present: Declared,
@@ -351,7 +371,10 @@ export function withIndexes<Declared extends DeclaredIndexes>(
   return { ...present, lastId, indexes: [...present.indexes, ...indexes] };
 }
 
-/** @returns the same object if it has no such index */
+/**
+ * Returns the definitions with an index moved to `dropped`, or `present` itself if there is no such
+ * index.
+ */
 export function withoutIndex<Declared extends DeclaredIndexes>(
   present: Declared,
   name: string,

@@ -1,4 +1,10 @@
-/** The indexes of a map that an application has opened: it declares them, fills them, lists by them, and removes them. */
+/**
+ * The secondary indexes of an open map, on the application's side. It declares, backfills, queries
+ * and removes them through the store's {@link IndexAccess}.
+ *
+ * A query scans the index entries, reads their items, and skips each entry that no longer matches
+ * its item.
+ */
 
 import {
   indexPrefix,
@@ -41,14 +47,14 @@ import {
 } from './map-index.ts';
 import { checkReadable } from './value-indexer.ts';
 
-/** A map as its indexes see it. */
+/** The properties of a map that index queries and backfills need. */
 interface ScannedMap {
-  /** As record keys have it. */
+  /** The map's name as it is encoded in record keys. */
   readonly name: string;
   readonly indexer: Indexer;
-  /** The partition of a stored key. */
+  /** Returns the partition of an item's record key. */
   readonly partitionOf: (key: RecordKey) => PartitionId;
-  /** The partition of an entry of one of its indexes. */
+  /** Returns the partition of an index entry. */
   readonly partitionOfEntry: (index: MapIndex, key: RecordKey) => PartitionId;
 }
 
@@ -57,17 +63,17 @@ export interface IndexedRecord extends ListedRecord {
   readonly entryKey: RecordKey;
 }
 
-/** An entry of an index, and the item that it names. */
+/** An index entry and the location of the item that it points to. */
 interface Entry {
   readonly entryLocation: ItemLocation;
   readonly values: string;
   readonly location: ItemLocation;
 }
 
-/** Items that are read or written at the same time. */
+/** The number of items that are read or written concurrently. */
 const PARALLEL_COUNT = 64;
 
-/** Fills that are under way, by the names of the maps. All map objects of a cluster or client share them. */
+/** The backfills in progress, by map name. All map objects of a cluster or client share them. */
 const backfills = new WeakMap<IndexAccess, Map<string, Promise<void>>>();
 
 export class MapIndexes {
@@ -77,7 +83,10 @@ export class MapIndexes {
   private readonly codec: Codec<never>;
   private readonly wanted: readonly WantedIndex[];
   private readonly reads: MapReads;
-  /** The first call that gives the map its indexes, unless it has failed. */
+  /**
+   * The request that declares the map's indexes. It is reset after a failure, so that the next call
+   * retries.
+   */
   private defining: Promise<void> | null = null;
 
   constructor(
@@ -102,19 +111,20 @@ export class MapIndexes {
     };
   }
 
-  /** False once the map has the indexes that the application wants. */
+  /** True until the indexes that the map was opened with have been declared in the store. */
   isMissing: boolean;
 
   /**
-   * Gives the map the indexes that the application wants, and begins to fill them.
+   * Declares the indexes that the map was opened with, and starts their backfill.
    *
-   * @throws {RingletError} RINGLET_OPTION_INVALID if it has others of the same names
+   * @throws {RingletError} RINGLET_OPTION_INVALID if an index of the same name has other fields.
    */
   ensureDefined(settings: RequestSettings): Promise<void> {
     this.defining ??= this.define(settings).then(
       (indexes) => {
         this.isMissing = false;
-        // A question notices if that fails.
+        // A failure is ignored here, because the next query restarts the backfill and reports the
+        // error.
         if (indexes.some(({ isWhole }) => !isWhole)) this.backfill().catch(() => {});
       },
       (error: unknown) => {
@@ -125,7 +135,10 @@ export class MapIndexes {
     return this.defining;
   }
 
-  /** Adds an index once only, since somebody may remove it later. */
+  /**
+   * Returns the map's current indexes. It declares the wanted ones only once, so that an index that
+   * was removed later is not created again.
+   */
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing ? this.wanted : [];
     return this.environment.items.indexes.define(this.map.name, wanted, settings, asked);
@@ -136,7 +149,8 @@ export class MapIndexes {
     const { indexes } = environment.items;
     const others = backfills.get(indexes) ?? new Map<string, Promise<void>>();
     backfills.set(indexes, others);
-    // No caller has to wait for it.
+    // The backfill is shared, so it uses default settings instead of one caller's timeout and
+    // signal.
     const settings = this.reads.settingsOf(noOptions);
     const reader = this.reads.readerOf(undefined, settings);
     const filling =
@@ -148,7 +162,7 @@ export class MapIndexes {
     return filling;
   }
 
-  /** @param waitMs After this the caller wants an error. */
+  /** Waits for the backfill of the map's indexes, and throws RINGLET_TIMEOUT after `waitMs`. */
   private async awaitBackfill(waitMs: number, signal: AbortSignal | null): Promise<void> {
     const late = async () => {
       await this.environment.time.sleep(waitMs, true);
@@ -219,11 +233,16 @@ export class MapIndexes {
     settings: RequestSettings,
   ): AsyncGenerator<IndexedRecord, void, void> {
     const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
-    // The index may have been removed meanwhile, together with the entries that were still to come.
+    // The index may have been dropped during the scan, together with entries that were not read
+    // yet.
     if (isAll) find(await this.define(settings, index.name), index.name, index.id);
   }
 
-  /** Waits until an index has entries for all items. @throws {RingletError} RINGLET_OPTION_INVALID */
+  /**
+   * Waits until an index is completely backfilled, and returns its definition.
+   *
+   * @throws {RingletError} RINGLET_OPTION_INVALID
+   */
   private async awaitComplete(
     name: string,
     waitMs: number,
@@ -237,7 +256,7 @@ export class MapIndexes {
     }
   }
 
-  /** @returns `false` if there was no such index */
+  /** Drops an index and deletes its entries. Returns `false` if there was no such index. */
   async remove(name: string, settings: RequestSettings): Promise<boolean> {
     const { items } = this.environment;
     const { indexes } = items;
@@ -249,7 +268,7 @@ export class MapIndexes {
         await indexes.forget(this.map.name, index.id, settings);
       }
     } catch (error) {
-      // From now on no query can use it.
+      // The index is already dropped and unusable for queries, so the error is not definite.
       throw indefinite(error);
     }
     return dropped.length > 0;
@@ -257,7 +276,9 @@ export class MapIndexes {
 }
 
 /**
- * @param id The number that it must still have.
+ * Returns the index with this name.
+ *
+ * @param id The ID that the index must still have.
  * @throws {RingletError} RINGLET_OPTION_INVALID
  */
 function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex {
@@ -278,10 +299,10 @@ function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex
 }
 
 /**
- * The items of a range of entries. An entry whose item has other values by now is left out, and removed.
+ * Yields the items that a range of index entries points to. Stale entries are skipped and removed.
  *
- * @param scan The entries. Its limit is that of the items.
- * @returns `true` if there are no more than it has listed
+ * @param scan The range of entries. Its limit counts items, not entries.
+ * @returns `true` if the range is exhausted.
  */
 export async function* scanIndex(
   { indexes }: ItemAccess,
@@ -303,7 +324,8 @@ export async function* scanIndex(
   ): Promise<boolean> => {
     const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
     if (entries.includes(values)) return true;
-    // Perhaps the item is just being written. That is known once nobody writes it.
+    // The item may be in the middle of a write, so the store verifies the entry again before it
+    // deletes it.
     if (!reader.mayBeStale)
       indexes.check(location, entryLocation, map.indexer, settings).catch(() => {});
     return false;
@@ -330,13 +352,13 @@ export async function* scanIndex(
       else to = last;
     }
     if (entryCount < limit) return true;
-    // Some were left out, so there may be more.
+    // Stale entries used up part of the limit, so the scan continues for the remaining items.
     limit -= foundCount;
   }
   return false;
 }
 
-/** Makes the entries that items lack, until all indexes of the map are whole. */
+/** Backfills the entries of all items, repeating until every index of the map is complete. */
 async function backfillIndexes(
   { indexes }: ItemAccess,
   map: ScannedMap,

@@ -1,16 +1,16 @@
 /**
- * Values as binary strings that have their order. Values of different types follow each other as the table
- * lists them.
+ * An order-preserving encoding of indexed values as binary strings. Values of different types sort
+ * in the order of this table.
  *
  * | value | bytes |
  * | --- | --- |
  * | `null` | 1 |
  * | `false`, `true` | 2 and 3 |
- * | number | 4, then its eight bytes: the first bit inverted, of negative numbers all |
- * | bigint | 5, then the number of its bytes and these; of negative ones all inverted |
- * | date | 6, then its milliseconds as a number |
- * | text | 7, then its UTF-8 |
- * | bytes | 8, then these |
+ * | number | 4, then its eight bytes with the sign bit inverted, or with all bits inverted if it is negative |
+ * | bigint | 5, then its length and its bytes, both inverted if it is negative |
+ * | date | 6, then its Unix time in milliseconds, encoded like a number |
+ * | string | 7, then its UTF-8 bytes |
+ * | bytes | 8, then the bytes themselves |
  */
 import { binaryStringOf, isBytes } from '../../../core/base/bytes.ts';
 import { binaryKey } from '../../../core/base/key.ts';
@@ -24,7 +24,9 @@ export type IndexedValue = null | boolean | number | bigint | Date | string | Ui
 
 const view = new DataView(new ArrayBuffer(8));
 
-/** The first byte of bigints, by their length: below 0x80 for negative ones. */
+/**
+ * The length byte of a bigint is this value plus its length, or minus its length if it is negative.
+ */
 const BIGINT_ZERO = 0x80;
 const BIGINT_BYTES_MAX = 100;
 
@@ -32,8 +34,10 @@ const BIGINT_BYTES_MAX = 100;
 export const ORDERED_BYTES_MAX = BIGINT_BYTES_MAX + 2;
 
 /**
- * @param bytesMax The longest text or bytes.
- * @returns `null` if the value has no place in an order
+ * Encodes a value so that byte order matches value order. Returns `null` if the value has no sort
+ * order.
+ *
+ * @param bytesMax The maximum size of a string or byte array.
  */
 export function orderedValue(value: unknown, bytesMax: number): string | null {
   if (value === null) return '\x01';
@@ -48,7 +52,7 @@ export function orderedValue(value: unknown, bytesMax: number): string | null {
 }
 
 function numberBytes(value: number): string {
-  // -0 and 0 are the same.
+  // Adding 0 turns -0 into 0, so that both have the same encoding.
   view.setFloat64(0, value + 0);
   const high = view.getUint32(0);
   if (value < 0) {

@@ -1,4 +1,4 @@
-/** Reads what indexes want of stored values. */
+/** Decodes stored values and extracts their indexed fields. */
 
 import { show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
@@ -10,7 +10,10 @@ import { entriesOf, type MapIndex } from './map-index.ts';
 
 const usual = json<unknown>();
 
-/** Codecs whose values have no fields. A map that is opened with one of them may have other values all the same. */
+/**
+ * The codecs whose values have no fields. A map that is opened with one of them may still contain
+ * values of another codec.
+ */
 const plainCodecs: readonly object[] = [bytes, string];
 
 export function hasFields(codec: Codec<never>): boolean {
@@ -18,12 +21,15 @@ export function hasFields(codec: Codec<never>): boolean {
 }
 
 /**
- * @param codec That of the map as it was opened: the prompt, the page and an import write bytes.
- * @returns `null` if another codec has to read the values
+ * Returns an indexer for a map's values. The indexer returns `null` if the indexes need a codec
+ * that is not available.
+ *
+ * @param codec The codec that the map was opened with. The REPL, the web UI and imports write raw
+ * bytes.
  */
 export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
   return (value, indexes) => {
-    // All indexes of a map are for one codec.
+    // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
     if (reader === null) return null;
     let decoded: unknown;
@@ -40,7 +46,11 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
   };
 }
 
-/** @throws {RingletError} RINGLET_VALUE_UNREADABLE if the codec cannot read the values of an indexed map */
+/**
+ * Checks that the values of an indexed map can be decoded with the available codecs.
+ *
+ * @throws {RingletError} RINGLET_VALUE_UNREADABLE
+ */
 export function checkReadable(codec: Codec<never>, index: MapIndex): void {
   if (readerFor(codec as Codec<unknown>, index) !== null) return;
   const problem = `The index ${show(index.name)} was created with the codec ${show(index.codec)}, but the map was opened with ${show(codec.name)}`;
@@ -49,7 +59,10 @@ export function checkReadable(codec: Codec<never>, index: MapIndex): void {
   });
 }
 
-/** The codec of the map that has declared an index, if it is known here. */
+/**
+ * Returns the codec that an index was declared with, or `null` if it is neither the map's own codec
+ * nor JSON.
+ */
 function readerFor(own: Codec<unknown>, { codec: wanted }: MapIndex): Codec<unknown> | null {
   return [own, usual].find(({ name }) => name === wanted) ?? null;
 }

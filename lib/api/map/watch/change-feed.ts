@@ -1,49 +1,56 @@
 /**
- * Tells listeners of the changes of items. The keeper publishes a change when it has taken effect, before
- * the next change of the item begins. So the changes of an item come in their order, and none twice.
+ * The change feed, which delivers item changes to listeners. The sequencer publishes a change after
+ * it has taken effect and before the item's next change starts. The changes of each item therefore
+ * arrive in order, and exactly once.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { type FoundItem, type Item, type ItemWrite, writeAsItem } from '../item.ts';
 import type { ItemLocation } from '../item-requests.ts';
 
-/** A change of an item, with its value before. */
+/** A change of an item, with its previous value. */
 export interface StoredChange {
   readonly recordKey: RecordKey;
-  /** The item as it is now. */
+  /** The item after the change. */
   readonly item: Item;
-  /** The value that it had; `null` if there was none, or if the change began before the listener came. */
+  /**
+   * The previous value. It is `null` if there was none, or if the change started before the
+   * listener was added.
+   */
   readonly before: Uint8Array | null;
-  /** The item did not change: it was there when the listener came. */
+  /** True if this is not a change, but an existing item from the initial scan. */
   readonly isInitial: boolean;
 }
 
-/** Hears of the items from `from` to just before `to`. */
+/** A listener for the changes of the keys from `from` (inclusive) to `to` (exclusive). */
 export interface ChangeListener {
   readonly from: RecordKey;
   readonly to: RecordKey;
   /**
-   * Must not throw.
+   * Receives a change. It must not throw.
    *
-   * @param isExpiry The item had expired, perhaps long ago.
+   * @param isExpiry True if the change reports that the item expired, which may have been long ago.
    */
   onChange(change: StoredChange, location: ItemLocation, isExpiry: boolean): void;
 }
 
-/** A write and what it replaces. */
+/** A write together with the item that it replaces. */
 export interface WrittenItem {
   readonly location: ItemLocation;
   readonly write: ItemWrite;
-  /** Expired or not; `null` if that is not known. */
+  /** The previous write, even if it has expired, or `null` if it was not read. */
   readonly before: FoundItem | null;
-  /** When that was looked at, by the wall clock. It may have expired since. */
+  /** The Unix time at which `before` was read, which decides whether it counts as expired. */
   readonly seenMs: number;
 }
 
 export class ChangeFeed {
-  /** Replaced when one comes or goes, so that a listener may leave while it is told. */
+  /**
+   * This array is replaced instead of modified, so that a listener can be removed during a
+   * notification.
+   */
   private listeners: readonly ChangeListener[] = [];
-  /** Called for each write of a value that expires, whether or not somebody listens. */
+  /** Called for each write of a value with an expiry time, even if the key has no listener. */
   onExpiring: ((key: RecordKey) => void) | null = null;
 
   get listenerCount(): number {
@@ -68,7 +75,7 @@ export class ChangeFeed {
     if (this.listeners.length === 0 || !this.isWatched(recordKey)) return;
     let before = found?.value ?? null;
     if (before !== null && found!.expiresMs <= seenMs) {
-      // The item had expired before, and nobody was told.
+      // The old value had expired without being reported, so its expiry is published first.
       const item = { ticket: found!.sequenceNumber, value: null, expiresMs: found!.expiresMs };
       this.notify({ recordKey, item, before, isInitial: false }, location, true);
       before = null;

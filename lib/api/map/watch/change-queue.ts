@@ -1,32 +1,32 @@
 /**
- * The changes that a reader has not taken yet.
+ * The bounded buffer of changes that a watch's consumer has not read yet.
  *
- * Invariant: they need no more than `bytesMax` of memory. A reader that is slower than the changes gets an
- * error instead of the next ones.
+ * Invariant: the buffered changes use at most `bytesMax` of memory. If the consumer falls further
+ * behind, the watch fails with RINGLET_WATCH_BEHIND.
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { withOwnBuffer } from '../../../core/base/bytes.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { StoredChange } from './change-feed.ts';
 
-/** Memory of a change beside its key and its values. */
+/** The estimated memory of a change, excluding its key and values. */
 const CHANGE_BYTES = 200;
 
 interface ChangeQueueOptions {
   readonly bytesMax: number;
-  /** Keeps only the last of several changes of an item. */
+  /** True to coalesce the unread changes of each item into the latest one. */
   readonly isLatestOnly: boolean;
-  /** Called once, when no more changes are taken. */
+  /** Called once, when the queue closes. */
   readonly onEnd: () => void;
 }
 
 export class ChangeQueue {
   private readonly options: ChangeQueueOptions;
   private changes: StoredChange[] = [];
-  /** With `isLatestOnly`: where the change of an item stands. */
+  /** The index of each item's change in `changes`. It is used only with `isLatestOnly`. */
   private readonly positions = new Map<RecordKey, number>();
   private bytes = 0;
-  /** Why there will be no further changes; `undefined` if there is no reason. */
+  /** The reason why the queue was closed, or `undefined` while it is open. */
   private end: { readonly error: unknown } | undefined;
   private waiting: (() => void) | null = null;
 
@@ -38,7 +38,7 @@ export class ChangeQueue {
     return this.end !== undefined;
   }
 
-  /** True if there is room for much more. */
+  /** True if the queue is less than a quarter full, so that the initial scan may continue. */
   get hasRoom(): boolean {
     return this.bytes < this.options.bytesMax / 4;
   }
@@ -68,10 +68,10 @@ export class ChangeQueue {
   }
 
   /**
-   * Waits until there are changes, and takes them.
+   * Waits until there are changes, and then removes and returns all of them.
    *
-   * @returns `null` if there will be no more
-   * @throws what the queue was closed with
+   * @returns `null` if the queue was closed without an error.
+   * @throws The error that the queue was closed with.
    */
   async take(): Promise<readonly StoredChange[] | null> {
     while (this.changes.length === 0 && this.end === undefined) {
@@ -87,11 +87,15 @@ export class ChangeQueue {
     this.changes = [];
     this.positions.clear();
     this.bytes = 0;
-    // An item that came and went meanwhile is nothing to tell.
+    // An item that was created and deleted since the last read is not reported.
     return this.options.isLatestOnly ? taken.filter(isChange) : taken;
   }
 
-  /** Ends the reader's wait. What it has not taken is dropped. @param error `null` if nothing is wrong */
+  /**
+   * Closes the queue, drops its unread changes, and wakes the consumer.
+   *
+   * @param error The error for the consumer, or `null` for a normal close.
+   */
   close(error: unknown): void {
     if (this.end !== undefined) return;
     this.end = { error };
@@ -115,7 +119,10 @@ function bytesOf({ recordKey, item, before }: StoredChange): number {
   return CHANGE_BYTES + recordKey.length + (item.value?.length ?? 0) + (before?.length ?? 0);
 }
 
-/** Values that wait must not keep the larger buffers alive that they are parts of. */
+/**
+ * Copies values that are views into larger buffers, so that a queued change does not keep those
+ * buffers alive.
+ */
 function withOwnBytes({ recordKey, item, before, isInitial }: StoredChange): StoredChange {
   return { recordKey, item: { ...item, value: own(item.value) }, before: own(before), isInitial };
 }

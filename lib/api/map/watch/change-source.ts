@@ -1,31 +1,31 @@
-/** The request of a reader for changes, and the list of changes that answers it. */
+/** The request that opens a watch, and the stream of changes that a store returns for it. */
 import type { PartitionId, RecordKey } from '../../../core/base/address.ts';
 import type { StoredChange } from './change-feed.ts';
 
-/** Some items of a map. */
+/** A key range of a map. */
 export interface ItemRange {
-  /** The items from here to just before `to`. */
+  /** The first key of the range, which extends up to but excluding `to`. */
   readonly from: RecordKey;
   readonly to: RecordKey;
-  /** The only partition that can have them; `null`: all. */
+  /** The partition that contains the whole range, or `null` if it spans all partitions. */
   readonly partition: PartitionId | null;
 }
 
-/** Which changes a reader wants. */
+/** The key range and options of a watch. */
 export interface WatchRequest extends ItemRange {
-  /** First tells of the items that exist. */
+  /** True to report the existing items before any changes. */
   readonly isInitial: boolean;
-  /** If several changes of an item wait for the reader, it gets only the last one. */
+  /** True to coalesce the unread changes of each item into the latest one. */
   readonly isLatestOnly: boolean;
 }
 
-/** The changes for one reader. */
+/** The stream of changes for one watch. */
 export interface ChangeSource {
   /**
-   * Waits for changes. One call at a time.
+   * Waits for the next batch of changes. Calls must not overlap.
    *
-   * @returns `null` if the source or the cluster was closed
-   * @throws {RingletError} RINGLET_WATCH_BEHIND; what the list of existing items has failed with
+   * @returns `null` if the source or the cluster was closed.
+   * @throws {RingletError} RINGLET_WATCH_BEHIND, or an error of the initial scan.
    */
   take(): Promise<readonly StoredChange[] | null>;
   close(): void;

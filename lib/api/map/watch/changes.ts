@@ -1,4 +1,4 @@
-/** The changes of a map as an application reads them: `map.watch`. */
+/** The async iterator that `map.watch()` returns, and its public types. */
 import type { ItemKey } from '../../../core/base/key.ts';
 import { checkAborted } from '../../../core/errors.ts';
 import type { ItemEntry } from '../options.ts';
@@ -37,10 +37,10 @@ export interface ItemChanges<T> extends AsyncIteratorObject<ItemChange<T>, void,
 const END: IteratorReturnResult<void> = Object.freeze({ done: true, value: undefined });
 
 /**
- * Reads changes in parts.
+ * Turns the batches of a change source into an iterator of single changes.
  *
- * @param signal Ends the stream with RINGLET_ABORTED.
- * @param decode Called for each change when the application takes it.
+ * @param signal Aborts the iteration with RINGLET_ABORTED.
+ * @param decode Decodes each change at the time that the application reads it.
  */
 export function readChanges<T>(
   source: ChangeSource,
@@ -49,7 +49,7 @@ export function readChanges<T>(
 ): ItemChanges<T> {
   let part: readonly StoredChange[] | null = [];
   let index = 0;
-  /** The next part. Several callers may wait for it. */
+  /** The pending request for the next batch, which concurrent `next()` calls share. */
   let taking: Promise<void> | null = null;
   const take = async () => {
     part = await source.take();

@@ -1,8 +1,9 @@
 /**
- * When items expire that somebody watches. One timer serves all of them.
+ * A priority queue of the expiry times of watched items, served by a single timer.
  *
- * Invariant: it knows a limited number of ends, the next ones. Before later ones are due it asks for them
- * again ({@link ExpiryQueueOptions.onReloadNeeded}).
+ * Invariant: the queue holds a bounded number of expiry times. When it is full, it evicts the
+ * latest ones, and has them reloaded when the first of those is due
+ * ({@link ExpiryQueueOptions.onReloadNeeded}).
  */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { Alarm } from '../../../core/base/alarm.ts';
@@ -13,29 +14,35 @@ import type { ItemLocation } from '../item-requests.ts';
 interface ExpiryQueueOptions {
   readonly time: Pick<StepTime, 'wallMs' | 'sleep'>;
   readonly onDue: (location: ItemLocation) => void;
-  /** Must add the ends of all items anew. */
+  /**
+   * Called when an evicted expiry time is due. It must schedule the expiry times of all items
+   * again.
+   */
   readonly onReloadNeeded: () => void;
-  /** Ends that it knows at a time. @default 100000 */
+  /** The maximum number of expiry times in the queue. @default 100000 */
   readonly countMax?: number | undefined;
 }
 
 interface QueuedExpiry {
   readonly location: ItemLocation;
-  /** `Infinity` if the item has no end any more. */
+  /** The item's expiry as Unix time in milliseconds, or `Infinity` if it no longer expires. */
   expiresMs: number;
 }
 
 const COUNT_MAX = 100_000;
-/** The wall clock may be set meanwhile, so no timer is longer. */
+/** The maximum duration of a timer, which limits the delay if the wall clock is adjusted. */
 const TIMER_MS_MAX = 60_000;
 
 export class ExpiryQueue {
   private readonly options: ExpiryQueueOptions;
   private readonly countMax: number;
   private readonly expiries = new Map<RecordKey, QueuedExpiry>();
-  /** Each end once. One that was put off stays where it is, and is then looked at too early. */
+  /**
+   * The expiries in order of time. A postponed expiry keeps its position, and is requeued when that
+   * comes up.
+   */
   private readonly queue = new DelayQueue<QueuedExpiry>();
-  /** The first end that was forgotten for want of room. */
+  /** The earliest expiry time that was evicted because the queue was full. */
   private evictedMs = Number.POSITIVE_INFINITY;
   private readonly alarm: Alarm;
 
@@ -52,7 +59,7 @@ export class ExpiryQueue {
     this.alarm = new Alarm(wall, () => this.onAlarm());
   }
 
-  /** Notes when an item expires: in milliseconds since 1970, `Infinity` if it does not. */
+  /** Sets an item's expiry as Unix time in milliseconds. `Infinity` cancels it. */
   schedule(location: ItemLocation, expiresMs: number): void {
     const known = this.expiries.get(location.recordKey);
     if (known !== undefined && expiresMs >= known.expiresMs) {
@@ -60,7 +67,7 @@ export class ExpiryQueue {
       return;
     }
     if (expiresMs === Number.POSITIVE_INFINITY) return;
-    // An earlier end needs a place of its own in the queue. The other one is no longer the item's.
+    // An earlier expiry time needs a new queue entry. The old entry is ignored when it comes up.
     const expiry = { location, expiresMs };
     this.expiries.set(location.recordKey, expiry);
     this.queue.push(expiresMs, expiry);
@@ -68,7 +75,7 @@ export class ExpiryQueue {
     this.alarm.set(expiresMs);
   }
 
-  /** As {@link schedule}, but leaves an earlier end that is known. */
+  /** Works like {@link schedule}, but never postpones an expiry that is already scheduled. */
   scheduleIfEarlier(location: ItemLocation, expiresMs: number): void {
     const knownMs = this.expiries.get(location.recordKey)?.expiresMs ?? Number.POSITIVE_INFINITY;
     if (expiresMs < knownMs) this.schedule(location, expiresMs);
@@ -80,7 +87,7 @@ export class ExpiryQueue {
     this.evictedMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Keeps the next ends, half of as many as there may be. */
+  /** Evicts the latest expiry times until the queue is half full. */
   private evictLatest(): void {
     const known = [...this.expiries.values()].filter(({ expiresMs }) => Number.isFinite(expiresMs));
     known.sort((a, b) => a.expiresMs - b.expiresMs);

@@ -1,9 +1,10 @@
 /**
- * Opens watches. Lists for each what there is, and deletes watched items that have expired, so that their
- * readers are told.
+ * Implements `map.watch()` for a cluster. It subscribes each watch to the sequencer's change feed,
+ * runs its initial scan, and deletes watched items when they expire, so that the expiry is reported
+ * as a change.
  *
- * To learn when items expire it reads their keys. It does so once for watches of the same items, and not
- * where it knows that nothing expires.
+ * Expiry times come from a keys-only scan. Watches of the same range share that scan, and it is
+ * skipped for ranges that are known to have no expiring items.
  */
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
 import type { HostTime } from '../../../core/base/time.ts';
@@ -28,12 +29,15 @@ import { ExpiryQueue } from './expiry-queue.ts';
 interface WatchesEnvironment {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly ring: Ring;
-  /** Tests lower `watchExpiryCountMax`: see {@link ExpiryQueue}. */
+  /** `watchExpiryCountMax` lets tests lower the capacity of the {@link ExpiryQueue}. */
   readonly limits: Pick<Limits, 'watchBytesMax'> & { readonly watchExpiryCountMax?: number };
   readonly time: HostTime;
 }
 
-/** Keys from `from` to just before `to`, of one partition or (`null`) of all. */
+/**
+ * The keys from `from` (inclusive) to `to` (exclusive), in one partition or, if that is `null`, in
+ * all.
+ */
 interface Range {
   readonly from: RecordKey;
   readonly to: RecordKey;
@@ -45,20 +49,29 @@ interface OpenWatch extends ChangeListener, Range {
   readonly settings: RequestSettings;
   readonly watch: ItemWatch;
   readonly queue: ChangeQueue;
-  /** The time of the first change that the reader has to hear of, by the wall clock. */
+  /** The Unix time at which the watch was opened. Earlier expirations are not reported. */
   readonly sinceMs: number;
-  /** `true` once it is known when the items expire, `false` if the watch ends before; `null`: nobody looks. */
+  /**
+   * Resolves to `true` once the expiry times in the range are loaded, or to `false` if the watch
+   * closes first. It is `null` if loading has not started.
+   */
   areExpiriesLoaded: Promise<boolean> | null;
 }
 
-/** Ranges without ends that are remembered. */
+/** The maximum number of ranges that are cached as having no expiring items. */
 const RANGE_COUNT_MAX = 64;
-/** Maps with values that expire. With more of them it is not remembered which these are. */
+/**
+ * The maximum number of maps with expiring values to track. Beyond it, any map is assumed to have
+ * some.
+ */
 const EXPIRING_COUNT_MAX = 1024;
 
-/** The pause before the ends of items are asked for again, or an expired item is tried again. */
+/**
+ * The delay before a failed scan for expiry times, or a failed delete of an expired item, is
+ * retried.
+ */
 const RETRY_DELAY_MS = 1000;
-/** The pause of a list while its reader has enough to do. */
+/** How long the initial scan pauses while the consumer's queue is too full. */
 const BACKPRESSURE_DELAY_MS = 5;
 
 export class ItemWatches {
@@ -67,10 +80,16 @@ export class ItemWatches {
   private readonly items: Pick<ItemAccess, 'ready' | 'read'>;
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
-  /** No item in them expires. The first value that does takes a range out of both lists. */
+  /**
+   * The ranges in which no item expires. A write with an expiry time removes its range from this
+   * list and from `beingRead`.
+   */
   private rangesWithoutExpiry: readonly Range[] = [];
   private beingRead: readonly Range[] = [];
-  /** The names of maps to which this process has written values that expire; `null`: too many. */
+  /**
+   * The names of the maps to which this process has written expiring values, or `null` if there are
+   * too many.
+   */
   private expiring: Set<string> | null = new Set();
 
   constructor(environment: WatchesEnvironment, sequencer: Sequencer, items: ItemWatches['items']) {
@@ -101,7 +120,7 @@ export class ItemWatches {
     return this.all.size;
   }
 
-  /** Tells of all changes from now on. */
+  /** Opens a watch that reports all changes from now on. */
   open(request: WatchRequest, settings: RequestSettings): ChangeSource {
     const { limits, time } = this.environment;
     const { from, to, partition, isInitial, isLatestOnly } = request;
@@ -110,7 +129,8 @@ export class ItemWatches {
     const watch = new ItemWatch(to, queue, !isInitial);
     const onChange: OpenWatch['onChange'] = (change, location, isExpiry) => {
       this.trackExpiry(location, change.item);
-      // An item may have expired before, and only now somebody comes across it.
+      // An item that expired before the watch was opened may be discovered only now, and is not
+      // reported.
       if (!isExpiry || change.item.expiresMs > sinceMs) watch.onChange(change, location);
     };
     const sinceMs = time.wallMs;
@@ -131,12 +151,12 @@ export class ItemWatches {
     if (this.all.size === 0) this.expiries.clear();
   }
 
-  /** Ends all watches, because the cluster closes. */
+  /** Closes all watches when the cluster shuts down. */
   close(): void {
     for (const { queue } of this.all) queue.close(null);
   }
 
-  // --------------------------------------------------------------------------- what there is
+  // --------------------------------------------------------------------------- initial scan
 
   private async list(open: OpenWatch): Promise<void> {
     const { request, watch, queue } = open;
@@ -149,7 +169,8 @@ export class ItemWatches {
         for (const recordKey of watch.endPartition()) {
           await new Promise<void>((onDone, onFailed) => {
             const show = (item: Item) => {
-              // Nobody has changed it yet, although somebody else may have the key already.
+              // The next change may already hold the item's lock, but it cannot have been applied
+              // yet.
               watch.show(initialChange(recordKey, item));
               onDone();
             };
@@ -167,7 +188,8 @@ export class ItemWatches {
   private async listPartition(open: OpenWatch, home: PartitionId): Promise<void> {
     const { settings, watch, queue, sinceMs } = open;
     const scan = { ...scanOf(open, false), home, isHomeOnly: true };
-    // Items that have expired since then are there, and their end is told next.
+    // The scan uses the watch's start time, so items that have expired since are listed, and their
+    // expiry follows.
     const time = { wallMs: sinceMs };
     const environment = { ...this.environment, ...this.readerFor(open, home), time };
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
@@ -182,8 +204,9 @@ export class ItemWatches {
   }
 
   /**
-   * Reads for the list of a partition. An answer lacks items whose delete is stored and not told yet. They are
-   * read again, or the reader would hear of the end of an item that it never got.
+   * Wraps the reads of a partition's initial scan. A response omits items whose delete is stored
+   * but not yet published. Those items are reread, because the consumer would otherwise see the
+   * delete of an item that it never received.
    */
   private readerFor({ from, to, watch }: OpenWatch, home: PartitionId) {
     const { client } = this.environment;
@@ -204,21 +227,23 @@ export class ItemWatches {
     return { client: noting, items };
   }
 
-  // --------------------------------------------------------------------------- what expires
+  // --------------------------------------------------------------------------- expiry
 
   private trackExpiry(location: ItemLocation, { value, expiresMs }: Item): void {
     this.expiries.schedule(location, value === null ? NO_EXPIRY : expiresMs);
   }
 
   /**
-   * Learns when the items of a watch expire. Those that have expired since it began count too.
+   * Schedules the expiry times of a watch's items, including items that have expired since it was
+   * opened.
    *
-   * @returns `false` if the watch has ended before
+   * @returns `false` if the watch closed first.
    */
   private async loadExpiries(open: OpenWatch): Promise<boolean> {
     if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
-    // Another watch of these items has read them, or does so now. Since then it is told of changes.
-    // Only those that are there by now: a later one may wait for this one.
+    // Another watch of this range may already have loaded the expiry times, and its changes keep
+    // them current. Only existing watches are awaited, because a later one may be waiting for this
+    // one.
     const others = [...this.all].filter((other) => other !== open && covers(other, open));
     for (const areKnown of others.map(({ areExpiriesLoaded }) => areExpiriesLoaded)) {
       if (areKnown !== null && (await areKnown)) return true;
@@ -252,7 +277,8 @@ export class ItemWatches {
         }
         return true;
       } catch {
-        // Nodes are away. No item can expire before it can be read.
+        // The nodes are unavailable, so the scan is retried. An expired item could not be deleted
+        // now anyway.
         await time.sleep(RETRY_DELAY_MS, true);
       } finally {
         this.beingRead = this.beingRead.filter((other) => other !== range);
@@ -282,7 +308,7 @@ function initialChange(recordKey: RecordKey, item: Item): StoredChange {
   return { recordKey, item, before: null, isInitial: true };
 }
 
-/** Items of one partition that change while it is listed. */
+/** The maximum number of items that may change in a partition while it is being scanned. */
 const CHANGING_COUNT_MAX = 100_000;
 
 /**
@@ -296,16 +322,19 @@ const CHANGING_COUNT_MAX = 100_000;
 export class ItemWatch {
   private readonly to: RecordKey;
   private readonly queue: ChangeQueue;
-  /** The items of partitions before this one have been listed. `Infinity`: all of them. */
+  /**
+   * The partition that is being scanned. All lower partitions are done, and `Infinity` means that
+   * the scan is complete.
+   */
   private listedEnd: number;
-  /** The last item of that partition that has been listed. */
+  /** The last key that the scan has returned in the current partition. */
   private position = '' as RecordKey;
-  /** Items of that partition that have to be read again. */
+  /** The keys in the current partition that changed during the scan, and must be reread. */
   private readonly changing = new Set<RecordKey>();
 
   /**
-   * @param to All watched items come before this.
-   * @param isListed False if the items that exist are to be told first.
+   * @param to The exclusive upper bound of the watched keys.
+   * @param isListed True if no initial scan is needed.
    */
   constructor(to: RecordKey, queue: ChangeQueue, isListed: boolean) {
     this.to = to;
@@ -320,13 +349,17 @@ export class ItemWatch {
     else this.queue.add(change);
   }
 
-  /** Begins to list a partition. Those before it are done. */
+  /** Starts the scan of a partition. All lower partitions must be done. */
   enter(partition: PartitionId): void {
     this.listedEnd = partition;
     this.position = '' as RecordKey;
   }
 
-  /** @param isChanging Somebody is writing the item. */
+  /**
+   * Handles an item from the initial scan.
+   *
+   * @param isChanging True if a write to the item is in flight, so that it must be reread.
+   */
   list(change: StoredChange, isChanging: boolean): void {
     const { recordKey } = change;
     this.position = recordKey;
@@ -334,18 +367,21 @@ export class ItemWatch {
     else if (!this.changing.has(recordKey)) this.queue.add(change);
   }
 
-  /** The list may lack an item of its partition, because somebody is deleting it. */
+  /** Marks an item for rereading if the scan may miss it because of a delete in flight. */
   mayMiss(key: RecordKey): void {
     if (key > this.position) this.readAgain(key);
   }
 
-  /** @returns the items of the partition that have changed meanwhile. Each must be given to {@link show}. */
+  /**
+   * Ends the scan of a partition, and returns the keys that changed during it. The caller must
+   * reread each one and pass it to {@link show}.
+   */
   endPartition(): readonly RecordKey[] {
     this.position = this.to;
     return [...this.changing];
   }
 
-  /** Shows an item as it is now. Nobody may be changing it. */
+  /** Reports the current state of a reread item. No change of the item may be in flight. */
   show(change: StoredChange): void {
     this.changing.delete(change.recordKey);
     if (change.item.value !== null) this.queue.add(change);
