@@ -8,17 +8,11 @@
  * writes of the dead sequencer still arrive.
  */
 
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { ClientWrite, RequestSettings } from '../../api/client/client.ts';
+import type { RequestSettings } from '../../api/client/client.ts';
 import type { Item } from '../../api/map/item.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { majorityOf } from '../../api/map/quorum.ts';
-import {
-  type NewValue,
-  REMOVAL,
-  Sequencer,
-  type SequencerEnvironment,
-} from '../../api/map/sequencer.ts';
+import { type NewValue, REMOVAL } from '../../api/map/sequencer.ts';
 import { run, type Steps } from '../../api/map/steps.ts';
 import {
   INTENT_PREFIX,
@@ -28,7 +22,6 @@ import {
   recordKey,
 } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { sleepOf } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { NOTHING } from '../../core/clock/version-vector.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
@@ -37,8 +30,8 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-entries.ts';
 import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
-import { WatchChecker } from '../checkers/watch-checker.ts';
 import type { Plan } from '../plan/plan.ts';
+import { MapProcess } from './map-process.ts';
 
 interface MapSessionsOptions extends SharedRun {
   readonly random: Prng;
@@ -76,11 +69,6 @@ const RETRY_DELAY_MS = 50;
  * rest later.
  */
 const RESTART_RATE = 0.8;
-/**
- * In one of this many runs, writes go to the sequencer's preferred coordinator. In the other runs,
- * any replica node coordinates them.
- */
-const PREFERRING_RUNS = 7;
 /**
  * In one of this many runs, the map has no watch, so a write does not need the value that it
  * replaces.
@@ -460,107 +448,6 @@ export class MapSessions {
 
 /** The error that an update callback throws to abort its update. */
 const ABORTED_UPDATE = new Error('refused');
-
-/**
- * A simulated process with its own sequencer. When it crashes, the requests that it has already
- * sent remain in flight.
- */
-class MapProcess {
-  readonly sequencer: Sequencer;
-  /**
-   * One callback for each operation in flight, which abandons the operation if the process crashes.
-   */
-  readonly inFlight = new Set<() => void>();
-  isAlive = true;
-  isStarting = false;
-  /** The checker for this process's watch, or `null` if the run has no watch. */
-  watchChecker: WatchChecker | null = null;
-  private readonly aborter = new AbortController();
-
-  constructor({ world, plan }: Pick<MapSessionsOptions, 'world' | 'plan'>) {
-    const client = world.clients[0]!;
-    const whileAlive =
-      <Given extends unknown[]>(task: (...given: Given) => void) =>
-      (...given: Given) => {
-        if (this.isAlive) task(...given);
-      };
-    // Most runs spread the writes over all replica nodes, because a single coordinator per item
-    // would be exposed to few faults.
-    const isSpread = plan.seed % PREFERRING_RUNS !== 0;
-    const spread = (write: ClientWrite): ClientWrite =>
-      isSpread && write.preferred !== 'first' ? { ...write, preferred: null } : write;
-    const { signal } = this.aborter;
-    const gated: SequencerEnvironment['client'] = {
-      get ring() {
-        return client.ring;
-      },
-      get outageCount() {
-        return client.outageCount;
-      },
-      startGet: (partition, key, fanout, settings, onDone, onFailed) =>
-        client.startGet(
-          partition,
-          key,
-          fanout,
-          { ...settings, signal },
-          whileAlive(onDone),
-          whileAlive(onFailed),
-        ),
-      recall: (partition, settings, onDone) =>
-        client.recall(partition, { ...settings, signal }, whileAlive(onDone)),
-      startPut: (partition, key, write, settings, onDone, onFailed) =>
-        client.startPut(
-          partition,
-          key,
-          spread(write),
-          { ...settings, signal },
-          whileAlive(onDone),
-          whileAlive(onFailed),
-        ),
-      startScan: (wanted, settings, onDone, onFailed) =>
-        client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),
-      startRepair: (repair, onDone, onFailed) =>
-        client.startRepair({ ...repair, signal }, whileAlive(onDone), whileAlive(onFailed)),
-    };
-    this.sequencer = new Sequencer({
-      client: gated,
-      time: {
-        get nowMs() {
-          return world.nowMs;
-        },
-        get wallMs() {
-          return world.wallMs;
-        },
-        sleep: sleepOf((durationMs, task) => world.at(world.nowMs + durationMs, whileAlive(task))),
-      },
-      ring: world.ring,
-      replication: world.config.replication,
-      limits: world.config.limits,
-    });
-  }
-
-  /** Watches all items of the map, and checks the changes that are delivered (I22). */
-  watch({ model, plan, report }: Pick<MapSessionsOptions, 'model' | 'plan' | 'report'>): void {
-    // If faults exceed the model, an item can lose all of its replicas while its partition still
-    // converges and counts as intact.
-    const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
-    const watchChecker = new WatchChecker(report, isIntact);
-    const prefix = mapPrefix('m');
-    const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
-    this.sequencer.changes.add({ from, to, onChange: watchChecker.onChange });
-    this.watchChecker = watchChecker;
-  }
-
-  /** Aborts all requests of this process, including those that its client has not sent yet. */
-  abortRequests(): void {
-    this.aborter.abort();
-  }
-
-  crash(): void {
-    this.isAlive = false;
-    for (const giveUp of [...this.inFlight]) giveUp();
-  }
-}
 
 /** Returns a value that encodes the ID of the operation that writes it. */
 function newValue(operation: number): NewValue {

@@ -1,0 +1,119 @@
+/**
+ * One lifetime of the process that runs the map workload's sequencer. It wraps the world's first
+ * client and the timers, so that no response or timer reaches the sequencer after a crash.
+ */
+
+import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import type { ClientWrite } from '../../api/client/client.ts';
+import { Sequencer, type SequencerEnvironment } from '../../api/map/sequencer.ts';
+import { mapPrefix, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { sleepOf } from '../../core/base/time.ts';
+import type { SharedRun } from '../checkers/checked-run.ts';
+import { WatchChecker } from '../checkers/watch-checker.ts';
+
+/**
+ * In one of this many runs, writes go to the sequencer's preferred coordinator. In the other runs,
+ * any replica node coordinates them.
+ */
+const PREFERRING_RUNS = 7;
+
+/**
+ * A simulated process with its own sequencer. When it crashes, the requests that it has already
+ * sent remain in flight.
+ */
+export class MapProcess {
+  readonly sequencer: Sequencer;
+  /**
+   * One callback for each operation in flight, which abandons the operation if the process crashes.
+   */
+  readonly inFlight = new Set<() => void>();
+  isAlive = true;
+  isStarting = false;
+  /** The checker for this process's watch, or `null` if the run has no watch. */
+  watchChecker: WatchChecker | null = null;
+  private readonly aborter = new AbortController();
+
+  constructor({ world, plan }: Pick<SharedRun, 'world' | 'plan'>) {
+    const client = world.clients[0]!;
+    const whileAlive =
+      <Given extends unknown[]>(task: (...given: Given) => void) =>
+      (...given: Given) => {
+        if (this.isAlive) task(...given);
+      };
+    // Most runs spread the writes over all replica nodes, because a single coordinator per item
+    // would be exposed to few faults.
+    const isSpread = plan.seed % PREFERRING_RUNS !== 0;
+    const spread = (write: ClientWrite): ClientWrite =>
+      isSpread && write.preferred !== 'first' ? { ...write, preferred: null } : write;
+    const { signal } = this.aborter;
+    const gated: SequencerEnvironment['client'] = {
+      get ring() {
+        return client.ring;
+      },
+      get outageCount() {
+        return client.outageCount;
+      },
+      startGet: (partition, key, fanout, settings, onDone, onFailed) =>
+        client.startGet(
+          partition,
+          key,
+          fanout,
+          { ...settings, signal },
+          whileAlive(onDone),
+          whileAlive(onFailed),
+        ),
+      recall: (partition, settings, onDone) =>
+        client.recall(partition, { ...settings, signal }, whileAlive(onDone)),
+      startPut: (partition, key, write, settings, onDone, onFailed) =>
+        client.startPut(
+          partition,
+          key,
+          spread(write),
+          { ...settings, signal },
+          whileAlive(onDone),
+          whileAlive(onFailed),
+        ),
+      startScan: (wanted, settings, onDone, onFailed) =>
+        client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),
+      startRepair: (repair, onDone, onFailed) =>
+        client.startRepair({ ...repair, signal }, whileAlive(onDone), whileAlive(onFailed)),
+    };
+    this.sequencer = new Sequencer({
+      client: gated,
+      time: {
+        get nowMs() {
+          return world.nowMs;
+        },
+        get wallMs() {
+          return world.wallMs;
+        },
+        sleep: sleepOf((durationMs, task) => world.at(world.nowMs + durationMs, whileAlive(task))),
+      },
+      ring: world.ring,
+      replication: world.config.replication,
+      limits: world.config.limits,
+    });
+  }
+
+  /** Watches all items of the map, and checks the changes that are delivered (I22). */
+  watch({ model, plan, report }: Pick<SharedRun, 'model' | 'plan' | 'report'>): void {
+    // If faults exceed the model, an item can lose all of its replicas while its partition still
+    // converges and counts as intact.
+    const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
+    const watchChecker = new WatchChecker(report, isIntact);
+    const prefix = mapPrefix('m');
+    const [from, to] = [prefix as RecordKey, keyAfterPrefix(prefix) as RecordKey];
+    this.sequencer.changes.add({ from, to, onChange: watchChecker.onChange });
+    this.watchChecker = watchChecker;
+  }
+
+  /** Aborts all requests of this process, including those that its client has not sent yet. */
+  abortRequests(): void {
+    this.aborter.abort();
+  }
+
+  crash(): void {
+    this.isAlive = false;
+    for (const giveUp of [...this.inFlight]) giveUp();
+  }
+}
