@@ -57,7 +57,8 @@ export {
   withLastWriterWins,
   withSiblings,
 } from './plan/plan-changes.ts';
-export { runSeedTwice, watchSeed } from './swarm/run-seed.ts';
+export { runSeedTwice } from './swarm/determinism.ts';
+export { watchSeed } from './swarm/run-seed.ts';
 export { type RunPlan, type ShrinkProgress, shrinking } from './swarm/shrink.ts';
 export { FULL_SWEEP_SEED_COUNT, requiredSometimes } from './swarm/sometimes.ts';
 export { joinObservers } from './world/observers.ts';

@@ -21,8 +21,8 @@ const result: HuntResult = { found, seedCount, wallMs: performance.now() - start
 parentPort!.postMessage(result);
 
 async function runAll(): Promise<{ found: Found | null; seedCount: number }> {
-  const { drawPlan } = await import('../../lib/sim/plan/draw-plan.ts');
-  const { runSeed, runSeedTwice } = await import('../../lib/sim/swarm/run-seed.ts');
+  const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
+  const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
   for (const [index, { seed, plan, isTwice }] of runs.entries()) {
     const { violation } = (isTwice ? runSeedTwice : runSeed)(drawPlan(seed, plan));
     if (violation === null) continue;

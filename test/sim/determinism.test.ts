@@ -4,7 +4,8 @@
  */
 import test from 'ava';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
-import { runSeed, runSeedTwice } from '../../lib/sim/swarm/run-seed.ts';
+import { runSeedTwice } from '../../lib/sim/swarm/determinism.ts';
+import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
 import type { World } from '../../lib/sim/world/world.ts';
 
 /** Quick seeds that together have nearly all kinds of faults, and 3 to 15 nodes. */

@@ -22,7 +22,7 @@
  * | I13 | Every request completes by its deadline, with a typed outcome. | always | `lib/sim/checkers/deadlines.ts`, `lib/sim/swarm/workload.ts` |
  * | I14 | Mailboxes, hints and requests stay within their limits. | always | `lib/sim/checkers/limits.ts` |
  * | I15 | Every partition has as many distinct replica nodes as possible, and all members agree on the ring of an epoch. | always | `lib/sim/checkers/ring-agreement.ts` |
- * | I16 | The same seed gives the same run. | in a sample of seeds | `lib/sim/swarm/run-seed.ts` |
+ * | I16 | The same seed gives the same run. | in a sample of seeds | `lib/sim/swarm/determinism.ts` |
  * | I17 | Surviving nodes serve every key for which they can form a quorum. | after most nodes have failed | `lib/sim/swarm/liveness.ts` |
  * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/sim/checkers/oracle.ts` |
  * | I19 | Map operations are linearizable, and transactions are atomic. | after each round | `lib/sim/checkers/item-history.ts` |

@@ -162,28 +162,6 @@ export function watchSeed(plan: Plan, hooks: StoryHooks): SeedReport {
   return new Run(plan, hooks).execute();
 }
 
-/**
- * Runs a plan twice to check that it is deterministic. If the runs differ, the report has an `I16
- * determinism` violation with the first step at which they diverged.
- * @param onWorld Called with the world of each run before its first step.
- */
-export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): SeedReport {
-  const log = new StepLog(onWorld);
-  const first = runSeed(plan, log.recording());
-  const second = runSeed(plan, log.comparing());
-  const step = log.differentStep;
-  if (step === null && first.fingerprint === second.fingerprint) return first;
-  const message = `two runs of the same plan diverged at step ${step ?? first.stepCount}, with the fingerprints ${first.fingerprint} and ${second.fingerprint}`;
-  const violation: Violation = {
-    checker: 'I16 determinism',
-    message,
-    step: step ?? first.stepCount,
-    timeMs: log.differentMs,
-    story: [],
-  };
-  return { ...first, violation };
-}
-
 /** The number of recent faults that are listed at the start of a violation's timeline. */
 const FAULT_LINE_COUNT_MAX = 24;
 /**
@@ -541,54 +519,4 @@ export function schedulerOf(plan: Plan): NonNullable<WorldOptions['scheduler']> 
   const requestCount = (plan.durationMs / 1_000) * plan.operationsPerSecond;
   const stepCount = Math.ceil(requestCount * stepsPerRequest);
   return { type: 'priority', changePoints: plan.changePoints, stepCount };
-}
-
-/**
- * Records the fingerprint of a run at each step, to find the first step at which a second run
- * diverges.
- */
-class StepLog {
-  /**
-   * The first step at which the second run diverged, or `null` if it did not. `differentMs` is its
-   * virtual time.
-   */
-  differentStep: number | null = null;
-  differentMs = 0;
-  private readonly digests: number[] = [];
-  private world: World | null = null;
-  private readonly onWorld: (world: World) => void;
-
-  constructor(onWorld: (world: World) => void = () => {}) {
-    this.onWorld = (world) => {
-      this.world = world;
-      onWorld(world);
-    };
-  }
-
-  recording(): RunHooks {
-    return {
-      onWorld: this.onWorld,
-      observer: { onStep: () => this.digests.push(this.digest) },
-    };
-  }
-
-  comparing(): RunHooks {
-    let step = 0;
-    return {
-      onWorld: this.onWorld,
-      observer: {
-        onStep: () => {
-          if (this.digests[step] !== this.digest && this.differentStep === null) {
-            this.differentStep = step;
-            this.differentMs = this.world?.nowMs ?? 0;
-          }
-          step++;
-        },
-      },
-    };
-  }
-
-  private get digest(): number {
-    return this.world?.digest ?? 0;
-  }
 }
