@@ -20,13 +20,8 @@ import type { NodeEvent } from '../world/observers.ts';
 import { DiskFaults } from './disk-faults.ts';
 import { damageOf } from './fault-model.ts';
 import { FaultScope, type FaultScopeOptions } from './fault-scope.ts';
-import {
-  isLinkKind,
-  LinkFaultCounter,
-  LinkFaults,
-  type LinkKind,
-  linkSettingsOf,
-} from './link-faults.ts';
+import { LinkFaultCounter } from './link-fault-counter.ts';
+import { isLinkKind, LinkFaults, type LinkKind, linkSettingsOf } from './link-faults.ts';
 import { ProcessFaults } from './process-faults.ts';
 import { isRingKind, RingFaults } from './ring-faults.ts';
 
