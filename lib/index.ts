@@ -1,13 +1,14 @@
 /**
- * The entry `ringlet`: `Cluster.open`, codecs, resolvers, errors, and `connect` for clients in
- * other threads.
+ * The entry point `ringlet`, which exports `Cluster`, codecs, resolvers, errors, and `connect` for
+ * clients in other threads.
  */
-// For the types of `node:worker_threads`, whatever the application's tsconfig.json has.
+// This reference provides the types of `node:worker_threads`, regardless of the application's
+// tsconfig.json.
 /// <reference types="node" preserve="true" />
 import type { MessagePort } from 'node:worker_threads';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
 import { assertUnbundled } from '../workers/thread/assert-unbundled.ts';
-// Loaded here and not with `Cluster.open`: by then a test may have faked the timers.
+// The real timers are captured at import, because a test may have faked them before `Cluster.open`.
 import '../workers/system/host-time.ts';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
 import type { OpenedHost } from '../workers/host/open-host.ts';
@@ -178,7 +179,7 @@ export class Cluster extends RunningCluster<NodeStats> {
       return new Cluster(await openShared(options));
     }
     const workers = startWorkers(options);
-    // This loads the native module of SQLite, so it must come after the checks.
+    // This import loads SQLite's native module, so it must follow the version checks.
     const { openHost } = await import('../workers/host/open-host.ts').catch(async (error) => {
       await endWorkers(workers);
       throw error;

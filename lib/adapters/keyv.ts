@@ -1,6 +1,6 @@
 /**
- * The entry `ringlet/keyv`: a store for Keyv and for its sister `@keyvhq/core`. It imports neither
- * of them.
+ * The entry point `ringlet/keyv`: a storage adapter for Keyv and its fork `@keyvhq/core`. It
+ * imports neither package.
  */
 import { checkBoolean, invalidOption, noOptions, readOptions } from '../core/base/check.ts';
 import { string } from '../core/base/codecs.ts';
@@ -48,7 +48,7 @@ export class RingletStore {
   /** Every value that {@link namespace} has had. */
   private readonly namespaces = new Set<string | undefined>();
   private latestNamespace: string | undefined;
-  /** A Keyv 6 has seen {@link setMany}, and calls it from then on without looking again. */
+  /** True once Keyv 6 has detected {@link setMany}, which it then calls without checking again. */
   private isSetManyKnown = false;
 
   /**
@@ -88,8 +88,9 @@ export class RingletStore {
   set namespace(namespace: string | undefined) {
     this.namespaces.add(namespace);
     this.latestNamespace = namespace;
-    // Keyv 5.3.0 to 5.5.2 call `setMany` with keys that lack the namespace. If there is none, all
-    // releases of Keyv 5 call `set` for each entry. Keyv 6 would store nothing and report success.
+    // Hide `setMany`, because Keyv 5.3.0 to 5.5.2 call it with keys that lack the namespace.
+    // Without it, Keyv 5 calls `set` for each entry, but Keyv 6 would store nothing and report
+    // success.
     if (!this.isSetManyKnown) Object.defineProperty(this, 'setMany', { value: undefined });
   }
 
@@ -150,7 +151,10 @@ export class RingletStore {
     return entries.map(() => true);
   }
 
-  /** A key without a namespace is whole if it is of a Keyv 6, but not if it is of a Keyv 5. */
+  /**
+   * Rejects a key outside the known namespaces. It is ambiguous, since Keyv 6 passes complete keys
+   * but some Keyv 5 releases omit the prefix.
+   */
   private checkNamespaces(entries: readonly StoreEntry[]): void {
     const prefixes = [...this.namespaces].map(prefixOf);
     if (prefixes.length === 0) return;
@@ -163,7 +167,7 @@ export class RingletStore {
 
   /** Deletes a key and returns whether it existed. */
   async delete(key: string | undefined): Promise<boolean> {
-    // `@keyvhq/core` passes on the key that it was called with, even if there was none.
+    // `@keyvhq/core` forwards its argument unchecked, so the key can be `undefined`.
     return key !== undefined && this.values.delete(key);
   }
 
@@ -207,14 +211,14 @@ function prefixOf(namespace: string | null | undefined): string {
   return namespace == null ? '' : `${namespace}:`;
 }
 
-// The values of a store for Keyv: in a bucket, or in a map.
+// The storage behind the adapter, which is either a bucket or a map.
 
 interface KeyvValues {
   get(key: string): Promise<string | undefined>;
   getMany(keys: readonly string[]): Promise<(string | undefined)[]>;
   has(key: string): Promise<boolean>;
   set(key: string, value: string, options: { readonly ttlMs: number }): Promise<unknown>;
-  /** @returns whether the key existed */
+  /** Deletes a key, and returns whether it existed. */
   delete(key: string): Promise<boolean>;
   clear(range: { readonly prefix: string }): Promise<unknown>;
   entries(range: {

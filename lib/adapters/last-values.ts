@@ -1,9 +1,9 @@
 /**
- * The common parts of the Keyv and the abstract-level adapter. Their interfaces know one value for
- * each key, so their buckets keep the value of the last writer. They also expect that a write of
- * many keys succeeds or fails as a whole, which a bucket cannot offer.
+ * Helpers that the Keyv and abstract-level adapters share. Both interfaces have one value per key,
+ * so their buckets use last-writer-wins. Both also expect a multi-key write to be atomic, which a
+ * bucket cannot guarantee.
  *
- * Invariant: an error is never called definite if a part of the operation may have been done.
+ * Invariant: an error is never reported as definite if part of the operation may have been applied.
  */
 import type { Codec } from '../core/base/codec.ts';
 import { indefinite } from '../core/errors.ts';
@@ -17,18 +17,18 @@ export interface BucketSource {
   bucket<T>(name: string, options: BucketOptions<T>): Bucket<T>;
 }
 
-/** Deletes that are sent in one batch. */
+/** The maximum number of deletes in one batch. */
 const DELETE_COUNT_MAX = 256;
 
-/** Opens a bucket that keeps the last value of each key, and no siblings. */
+/** Opens a bucket in last-writer-wins mode, so its keys never have siblings. */
 export function lastValues<T>(cluster: BucketSource, name: string, codec: Codec<T>): Bucket<T> {
   return cluster.bucket(name, { codec, lastWriterWins: true });
 }
 
 /**
- * Executes all operations, each for a key of its own.
+ * Runs a batch of operations on distinct keys.
  *
- * @throws {RingletError} the error of the first that failed
+ * @throws {RingletError} the error of the first operation that failed
  */
 export async function writeAll<T>(
   bucket: Bucket<T>,
@@ -39,7 +39,7 @@ export async function writeAll<T>(
   }
 }
 
-/** Deletes the keys in `range`, one batch after the other. */
+/** Deletes the keys in `range` in batches. */
 export async function deleteRange<T>(bucket: Bucket<T>, range: ScanOptions): Promise<void> {
   const found: BatchOperation<T>[] = [];
   try {

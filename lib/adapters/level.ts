@@ -1,10 +1,10 @@
 /**
- * The entry `ringlet/level`: a database with the interface of `abstract-level`, like `level` and
+ * The entry point `ringlet/level`: a database with the `abstract-level` interface, like `level` and
  * `memory-level`.
  *
- * Keys are stored as they are, with one exception. Buckets have no empty key, so it is stored as a
- * zero byte. Keys that begin with a zero byte get another one in front, which keeps them apart from
- * it and all keys in order.
+ * Keys are stored unchanged, with one exception. Buckets do not allow an empty key, so it is stored
+ * as a zero byte. Keys that start with a zero byte get another one prepended, which avoids a
+ * collision and preserves the sort order.
  */
 import {
   type AbstractDatabaseOptions,
@@ -36,7 +36,7 @@ type LevelOperation =
   | { readonly type: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Uint8Array };
 
-/** The bounds of a range, as keys of the bucket. */
+/** The bounds of a range, converted to bucket keys. */
 type StoredRange = { [Bound in 'gt' | 'gte' | 'lt' | 'lte']?: Uint8Array } & { reverse: boolean };
 
 /**
@@ -62,7 +62,7 @@ export class RingletLevel<K = string, V = string> extends AbstractLevel<Uint8Arr
     this.bucket = bucket;
   }
 
-  // abstract-level calls the methods with an underscore, with keys and values as bytes.
+  // abstract-level calls the underscore methods, and passes keys and values as bytes.
 
   /** Implements `get()` for `abstract-level`. */
   protected async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -150,7 +150,7 @@ class RingletIterator<Database, K, V> extends AbstractIterator<Database, K, V> {
     return [levelKey(key), value as Uint8Array];
   }
 
-  /** After a seek outside of its range the iterator ends, even if the range lies ahead. */
+  /** Seeks to a key. A seek outside the iterator's range ends it, even if the range lies ahead. */
   _seek(target: Uint8Array): void {
     const { range } = this;
     const key = storedKey(target);
@@ -180,7 +180,8 @@ function levelKey(key: Key): Uint8Array {
 }
 
 /**
- * If `gte` and `gt` are both given, `gte` counts, as in abstract-level; likewise `lte` and `lt`.
+ * Converts a range to bucket keys. As in abstract-level, `gte` overrides `gt`, and `lte` overrides
+ * `lt`.
  */
 function storedRange(options: LevelRange): StoredRange {
   const range: StoredRange = { reverse: options.reverse };

@@ -1,7 +1,7 @@
 /**
- * The entry `ringlet/opentelemetry`: a cluster's counters as instruments of OpenTelemetry, and its
- * traces as spans. It needs the package `@opentelemetry/api`. The application chooses what exports
- * them.
+ * The entry point `ringlet/opentelemetry`, which reports a cluster's metrics as OpenTelemetry
+ * instruments and its traces as spans. It requires `@opentelemetry/api`, and the application
+ * configures the exporter.
  */
 import {
   type BatchObservableCallback,
@@ -16,7 +16,7 @@ import {
 } from '@opentelemetry/api';
 import type { Cluster, LatencyReport, MetricFamily, Trace, TraceSpan } from '../index.ts';
 
-/** The share of requests that took no longer. */
+/** The value of the `quantile` attribute for each latency percentile. */
 const quantiles = { p50Ms: 0.5, p99Ms: 0.99, p999Ms: 0.999 } as const;
 
 /**
@@ -84,8 +84,8 @@ export function recordTrace(trace: Trace<unknown>, tracer: Tracer): void {
   for (const own of trace.spans) {
     const active = context.active();
     const parent = own.parent === null ? active : traceApi.setSpan(active, spans[own.parent]!);
-    // These are times of `performance.now()`, as the trace has them. The SDK converts them, and
-    // knows by how much the wall clock was set since.
+    // Trace times come from `performance.now()`. The SDK converts them to wall-clock time, and
+    // corrects for clock adjustments.
     const startTime = own.startMs;
     const kind = own.parent === null ? SpanKind.CLIENT : SpanKind.INTERNAL;
     const name = `ringlet ${own.type}`;
@@ -93,7 +93,7 @@ export function recordTrace(trace: Trace<unknown>, tracer: Tracer): void {
     if (own.hasFailed) span.setStatus({ code: SpanStatusCode.ERROR, message: own.status });
     spans.push(span);
   }
-  // Spans end in a second loop, so that every parent ends after its children have begun.
+  // Spans are ended in a second loop, so that no parent ends before its children have started.
   for (const [id, { startMs, endMs }] of trace.spans.entries()) {
     spans[id]!.end(endMs ?? startMs);
   }

@@ -1,9 +1,9 @@
 /**
- * The entry `ringlet/structured`: a codec for what JSON does not have. It writes values with the
- * serializer of V8, whose later releases read what earlier ones have written.
+ * The entry point `ringlet/structured`: a codec for types that JSON cannot represent. It uses V8's
+ * serializer, whose format is backward compatible.
  *
- * A value is a byte with the number of the format, and what the serializer makes of it. Typed arrays
- * have a form of their own, because that of V8 would also hold the rest of their memory.
+ * An encoded value is a format byte followed by the serializer's output. Typed arrays have a custom
+ * encoding, because V8's would include their entire underlying buffer.
  */
 import { Deserializer, Serializer } from 'node:v8';
 import type { Codec } from '../core/base/codec.ts';
@@ -12,7 +12,9 @@ import { messageOf, RingletError, typeName } from '../core/errors.ts';
 
 const FORMAT = 1;
 
-/** The index of each is stored: add new ones at the end. */
+/**
+ * The supported typed array classes. Values store an index into this list, so only append to it.
+ */
 const viewNames = [
   'Buffer',
   'Uint8Array',
@@ -32,12 +34,12 @@ const viewNames = [
 
 type ViewClass = new (buffer: ArrayBuffer) => ArrayBufferView;
 
-/** A setting that is in the documents of Node.js, but not in its types. */
+/** A serializer method that Node.js documents, but omits from its type declarations. */
 interface ViewSetting {
   _setTreatArrayBufferViewsAsHostObjects(isOwn: boolean): void;
 }
 
-/** Node.js calls the methods with an underscore. */
+/** A serializer that writes typed arrays through the `_writeHostObject` hook of Node.js. */
 class ValueSerializer extends Serializer {
   constructor() {
     super();
@@ -88,7 +90,7 @@ export function structured<T>(): Codec<T> {
         return serializer.releaseBuffer();
       } catch (error) {
         if (error instanceof RingletError) throw error;
-        // The message may show a function whole.
+        // V8's message can contain a function's entire source, so it is truncated.
         const problem = `The \`structured\` codec cannot encode the value: ${messageOf(error).slice(0, 200)}`;
         throw new RingletError('RINGLET_VALUE_TYPE', problem, {
           cause: error,
@@ -107,11 +109,14 @@ export function structured<T>(): Codec<T> {
   });
 }
 
-/** Refuses `undefined`, which would look like no value, and objects of which V8 would store nothing. */
+/**
+ * Rejects `undefined`, which would look like a missing value, and objects whose contents V8 would
+ * silently drop.
+ */
 function checkContent(value: unknown): void {
   if (value === undefined) throw new TypeError('it is undefined');
   const found = new Set<unknown>([value]);
-  // A set hands out what is added while it is walked.
+  // Iterating over a Set also visits the elements that are added during the loop.
   for (const part of found) {
     if (typeof part !== 'object' || part === null || ArrayBuffer.isView(part)) continue;
     const type = typeName(part);
@@ -130,7 +135,7 @@ function checkContent(value: unknown): void {
   }
 }
 
-/** Others with content that is no member. V8 stores them or says that it cannot. */
+/** Built-in types with internal state that V8 either serializes or rejects with an error. */
 const clonedTypes: ReadonlySet<string> = new Set([
   ...['Date', 'RegExp', 'Error', 'Number', 'String', 'Boolean', 'BigInt', 'ArrayBuffer'],
   ...['SharedArrayBuffer', 'Promise', 'WeakMap', 'WeakSet', 'WeakRef'],

@@ -1,4 +1,6 @@
-/** `cluster.network`: makes the links between nodes fail, for tests of an application. */
+/**
+ * `cluster.network`: injects faults into the simulated links between nodes, to test an application.
+ */
 
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, invalidOption, readOptions, show } from '../../core/base/check.ts';

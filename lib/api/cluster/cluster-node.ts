@@ -1,4 +1,4 @@
-/** `cluster.node(id)`: a node of a running cluster, to stop, start or watch it. */
+/** `cluster.node(id)`: a handle for stopping, restarting and monitoring one node. */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';

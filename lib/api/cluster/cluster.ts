@@ -1,8 +1,8 @@
 /**
- * The cluster as an application holds it. A {@link ClusterHost} runs its nodes: on threads, in another process, or in
- * the simulator.
+ * The public API of a running cluster. It delegates to a {@link ClusterHost}, which runs the nodes
+ * on worker threads, in another process, or in the simulator.
  */
-// For `Symbol.asyncDispose`, whatever the application's tsconfig.json has.
+// This reference provides `Symbol.asyncDispose`, regardless of the application's tsconfig.json.
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { ActorAddress } from '../../core/base/address.ts';
@@ -47,7 +47,10 @@ import {
   verifyCopies,
 } from './verification.ts';
 
-/** The parts that buckets and maps use. The client can also repair, trace and change the ring. */
+/**
+ * The services that buckets and maps use, plus the client methods for repairs, traces and ring
+ * changes.
+ */
 export interface ClusterEnvironment extends BucketEnvironment {
   readonly client: BucketEnvironment['client'] &
     Pick<
@@ -391,7 +394,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    */
   async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
     const given = readOptions('verify option', options, { signal: true, onProgress: true });
-    // In a closed cluster no node is up. No copies would be compared, and all would seem well.
+    // No node of a closed cluster is up, so verification would compare nothing and report success.
     if (this.host.isClosed) throw closedError('verify');
     return verifyCopies(this.verifyScope, given);
   }
@@ -424,7 +427,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
 
   /**
    * For internal use. Emits an event that the nodes reported, such as a node stopping, to the
-   * listeners of `cluster.events`. For internal use.
+   * listeners of `cluster.events`.
    */
   dispatch({ member, ...event }: HostEvent): void {
     this.events.publish({ ...event, node: this.names.idOf(member) });
@@ -461,7 +464,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   }
 }
 
-/** For reads of a node that may have gone down: it then counts as having nothing. */
+/** Turns the error of a node that stopped during a read into `undefined`, which means "down". */
 function ignoreStopped(error: unknown): undefined {
   if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
 }

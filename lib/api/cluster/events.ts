@@ -1,6 +1,5 @@
 /**
- * `cluster.events`: reports what happens to nodes and buckets, as it happens, and remembers the
- * last events.
+ * `cluster.events`: emits events about nodes, disks and buckets, and keeps the most recent ones.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { checkFunction, checkOneOf } from '../../core/base/check.ts';
@@ -119,10 +118,7 @@ const eventTypes = [
 
 const RECENT_COUNT_MAX = 1000;
 
-/**
- * Buckets for which a `copies` event is published. More names are not remembered, so that memory
- * stays bounded.
- */
+/** The maximum number of buckets that get a `copies` event. It bounds the set of reported names. */
 const REPORTED_BUCKET_COUNT_MAX = 1000;
 
 /**
@@ -172,7 +168,7 @@ export class ClusterEvents {
     if (isTyped) checkOneOf('event type', typeOrListener, eventTypes);
     checkFunction('listener', listener);
     const guarded = guardListener(listener, this.onListenerError);
-    // A new function for each call: a listener that was added twice can be removed one at a time.
+    // Each call gets its own wrapper, so a listener that was added twice can be removed once.
     const own: Listener = (event) => {
       if (!isTyped || event.type === typeOrListener) guarded(event);
     };
@@ -190,8 +186,8 @@ export class ClusterEvents {
   publish(event: ClusterEvent): void {
     this.latest.push(event);
     if (this.latest.length > RECENT_COUNT_MAX) this.latest.shift();
-    // Each listener runs in a microtask of its own: one that throws must not stop the host in the
-    // middle of a change.
+    // Each listener runs in its own microtask, so that an exception cannot interrupt the host in
+    // the middle of a state change.
     for (const listener of this.listeners) {
       queueMicrotask(() => {
         if (this.listeners.has(listener)) listener(event);
@@ -200,7 +196,7 @@ export class ClusterEvents {
   }
 }
 
-/** Reports keys with fewer copies as events, one for each bucket. */
+/** Returns a listener that emits one `copies` event for each bucket with under-replicated keys. */
 export function fewerCopiesListener(
   events: ClusterEvents,
   nameOf: (node: ActorAddress) => string,

@@ -1,6 +1,6 @@
 /**
- * `cluster.export`: lists all that the buckets and maps hold, as lines that other programs can read and
- * `cluster.import` takes back.
+ * `cluster.export`: lists the contents of buckets and maps as JSON Lines, which `cluster.import`
+ * and other programs can read.
  */
 
 import { readOptions } from '../../core/base/check.ts';
@@ -80,7 +80,7 @@ const HINT_STALL_MS = 10_000;
 
 const HINT_POLL_MS = 50;
 
-/** The lines of all keys that exist, bucket by bucket and map by map, in the order of the keys. */
+/** Yields a line for every live key, one bucket or map after another and in key order. */
 export async function* exportLines(
   environment: ExportEnvironment,
   options: ExportOptions,
@@ -96,10 +96,11 @@ export async function* exportLines(
   const hintCount =
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
   for (const scan of bucketScans) yield* linesOf(environment, scan, settings);
-  // This comes after the scan, whose own error names the nodes if some are down.
+  // This check follows the scan, because the scan's own error is more helpful if nodes are down.
   if (hintCount > 0) throw incompleteError(hintCount);
   if (mapScans.length === 0) return;
-  // With fewer nodes than all, most copies of an item may be out of reach.
+  // Items are resolved through a majority only if `r` is not given. With a lower `r`, a majority
+  // may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
   if (await hasAny(environment, allKeys.transactions, settings)) {
     await environment.items.ready(settings);
@@ -152,7 +153,10 @@ function scansOf(option: 'buckets' | 'maps', names: readonly string[] = []): Sca
   return [...new Set(prefixes)].map((prefix) => readScanOptions(prefix, {}, 1).scan);
 }
 
-/** Tells whether there are items. Without any, an export need not settle them, which would write. */
+/**
+ * Returns true if the range contains a key. The export checks this to avoid map recovery, which
+ * writes, when there is nothing to recover.
+ */
 async function hasAny(
   environment: ExportEnvironment,
   scan: Scan,
@@ -179,16 +183,19 @@ async function* linesOf(
       names.kind === 'map'
         ? newestOf(record, time.wallMs)
         : valuesOf(withoutExpired(set, time.wallMs));
-    // The last value may have expired since the scan looked at it.
+    // The key's last value may have expired since the scan checked it.
     if (values.length === 0) continue;
-    // A line names its own N only if it is not the cluster's, as that of all maps is.
+    // A line includes `n` only if it differs from the cluster's. Maps always use the cluster's.
     const isUsual = names.kind === 'map' || replicationFactor === replication.n;
     const n = isUsual ? null : replicationFactor;
     yield formatRecord({ ...names, n, lastWriterWins, values });
   }
 }
 
-/** The value of an item of a map; none if it does not exist. */
+/**
+ * Returns the current value of a map item as a one-element array, or an empty array if the item is
+ * deleted or expired.
+ */
 function newestOf(record: Uint8Array, wallMs: number): LineValue[] {
   const { value, expiresMs } = itemAt(findItem(record, true), wallMs);
   return value === null ? [] : [{ bytes: value, expiresMs }];

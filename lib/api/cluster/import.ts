@@ -1,11 +1,12 @@
 /**
- * `cluster.import`: writes what `cluster.export` has listed. Each key is read first, and replaced
- * as a whole unless it already holds the same. So an import that was cut off can be repeated.
+ * `cluster.import`: writes the lines that `cluster.export` produced. Each key is read first, and is
+ * replaced unless it already has the same value. An import is therefore idempotent, and can be
+ * rerun after an interruption.
  *
  * Invariants:
- * 1. The error that ends an import is about the first line that is not stored. After a line that
- *    cannot be used no further line begins.
- * 2. Two lines of one key are never under way together, since they would become siblings.
+ * 1. The error that stops an import refers to the first line that was not stored. No further line
+ *    is started after an invalid one.
+ * 2. Two lines for the same key are never in flight together, because they would become siblings.
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { equalBytes, isBytes } from '../../core/base/bytes.ts';
@@ -86,13 +87,13 @@ export interface ImportResult {
 
 const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as const;
 
-/** Keys that are under way at the same time. */
+/** The maximum number of keys that are written concurrently. */
 const KEY_COUNT_MAX = 256;
 
-/** A longer line, in characters or bytes, is written alone, so that memory stays bounded. */
+/** A line with more characters or bytes than this is written alone, which bounds memory use. */
 const SHARED_LENGTH_MAX = 64 * 1024;
 
-/** Attempts for one key after the first. The deadline usually ends them earlier. */
+/** The maximum number of retries for one key. The deadline usually comes first. */
 const RETRY_COUNT = 100;
 
 export async function importLines(
@@ -120,7 +121,7 @@ interface ImportEnvironment extends BucketEnvironment {
   readonly items: Pick<ItemAccess, 'change' | 'set'>;
 }
 
-/** A line that is to be written. */
+/** A validated line that is ready to be written. */
 interface ImportedWrite extends Pick<LineRecord, 'kind' | 'lastWriterWins' | 'values'> {
   readonly line: number;
   readonly location: ItemLocation;
@@ -152,7 +153,7 @@ class Importer {
     return this.failure !== null;
   }
 
-  /** Resolves when the next line may be added. */
+  /** Starts to import a line. Resolves when there is room for the next one. */
   async add(text: string | Uint8Array): Promise<void> {
     this.lineCount++;
     checkAborted('import()', this.signal);
@@ -171,18 +172,18 @@ class Importer {
     if (!isShared) await end;
   }
 
-  /** Resolves when no line is under way. */
+  /** Resolves when no write is in flight. */
   end(): Promise<void> {
     return this.slots.allFree();
   }
 
-  /** @throws what is wrong with the first line that was not stored */
+  /** Returns the counts, or throws the error of the first line that was not stored. */
   result(): ImportResult {
     if (this.failure !== null) throw this.failure.error;
     return { ...this.counts };
   }
 
-  /** @returns `null` if the line cannot be used */
+  /** Parses and validates a line. Returns `null` if it is invalid. */
   private read(text: string | Uint8Array): ImportedWrite | null {
     const line = this.lineCount;
     try {
@@ -212,7 +213,7 @@ class Importer {
     }
   }
 
-  /** @returns `false` if the key already holds the same */
+  /** Replaces a key's values. Returns `false` if the key already has the same ones. */
   private async replace(
     { kind, location, lastWriterWins, values }: ImportedWrite,
     settings: RequestSettings,
@@ -227,7 +228,7 @@ class Importer {
     );
     const found = record === null ? [] : valuesOf(decodeVersionSet(record));
     if (areSame(found, values)) return false;
-    // All writes have the context of the same read, so none of them replaces another.
+    // All siblings are written with the context of the same read, so none replaces another.
     const context = vectorOf(record);
     for (const { bytes: value, expiresMs } of values) {
       const write = { value, expiresMs, context, preferred, lastWriterWins };
@@ -252,7 +253,7 @@ class Importer {
       await items.change('import', [location], decide, settings);
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
-      // Nobody can read the item. This replaces whatever is there.
+      // The item is corrupt and cannot be read, so it is overwritten unconditionally.
       await items.set('import', location, wanted, settings);
     }
     return isNew;
@@ -264,11 +265,11 @@ class Importer {
   }
 }
 
-/** The settings by which a cluster accepts or refuses a line. */
+/** The cluster settings against which a line is validated. */
 type LineLimits = Pick<BucketEnvironment, 'limits' | 'replication' | 'ring'>;
 
 /**
- * Reads a line, and finds out before anything is written whether the cluster would refuse it.
+ * Parses a line, and checks before anything is written that the cluster would accept it.
  *
  * @throws {RingletError} RINGLET_LINE_INVALID
  */
@@ -314,10 +315,10 @@ function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLoc
 }
 
 /**
- * Checks a line without a cluster, as an import into one with default limits would.
+ * Validates a line without a cluster, against the default limits.
  *
- * @param line The number of the line, counted from 1.
- * @returns `null` if the line can be used
+ * @param line The line number, starting at 1.
+ * @returns the error, or `null` if the line is valid
  */
 export function problemOfLine(text: string | Uint8Array, line: number): RingletError | null {
   const replication = defaultReplication(1);
@@ -329,7 +330,7 @@ export function problemOfLine(text: string | Uint8Array, line: number): RingletE
   }
 }
 
-/** The smallest ring. It has a partition for every key. */
+/** Returns a minimal ring, which is enough to locate any key during validation. */
 function singleRing(): Ring {
   const members = createMembers([{ id: 'a', weight: 1, rack: null }]);
   return createRing({
@@ -346,7 +347,7 @@ function withLine(error: RingletError, line: number): RingletError {
   return new RingletError(code, problem, { definite, cause, advice: adviceOf(error) });
 }
 
-/** Compares siblings without regard to their order. */
+/** Returns true if two lists contain the same siblings, in any order. */
 function areSame(found: readonly LineValue[], wanted: readonly LineValue[]): boolean {
   const left = [...found];
   for (const { bytes, expiresMs } of wanted) {
@@ -359,18 +360,18 @@ function areSame(found: readonly LineValue[], wanted: readonly LineValue[]): boo
   return left.length === 0;
 }
 
-/** True for a line that an import skips. */
+/** Returns true for a line with only whitespace, which an import skips. */
 export function isBlank(line: string | Uint8Array): boolean {
   if (typeof line === 'string') return !/\S/.test(line);
   if (!isBytes(line)) return false;
-  // A file may have its byte order mark on a line of its own.
+  // A file's first line may contain nothing but a byte order mark.
   const start = BYTE_ORDER_MARK.every((byte, index) => line[index] === byte) ? 3 : 0;
   return line.subarray(start).every((byte) => byte <= 0x20);
 }
 
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
-/** False for a single text or byte array: it can be iterated, but it is no list of lines. */
+/** Returns true for an iterable of lines. A single string or byte array does not qualify. */
 function isIterable(lines: unknown): boolean {
   if (typeof lines !== 'object' || lines === null || ArrayBuffer.isView(lines)) return false;
   return Symbol.asyncIterator in lines || Symbol.iterator in lines;

@@ -1,6 +1,6 @@
 /**
- * Nodes by id and by address. Nodes that have gone keep their names here, because events and
- * counters still mention them.
+ * Translates between node IDs and addresses. Removed nodes keep their entries, because events and
+ * counters still refer to them.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { show } from '../../core/base/check.ts';
@@ -11,7 +11,7 @@ import type { HostNode } from '../../core/runtime/host.ts';
 /** Translates between node ids and their numeric addresses. For internal use. */
 export class NodeNames {
   private readonly present: () => readonly HostNode[];
-  /** Names by address, also of nodes that have gone. */
+  /** The ID for each address, including those of removed nodes. */
   private readonly known = new Map<ActorAddress, string>();
 
   constructor(present: () => readonly HostNode[]) {
@@ -50,10 +50,10 @@ export class NodeNames {
   }
 }
 
-/** A longer list would make the error message hard to read. */
+/** An error message lists at most this many node IDs, to stay readable. */
 const IDS_LISTED_MAX = 6;
 
-/** The error for an id that is not one of `ids`. */
+/** Returns the error for a node ID that is not in `ids`. */
 export function unknownNodeError(
   code: ErrorCode,
   id: string,

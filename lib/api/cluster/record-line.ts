@@ -1,12 +1,13 @@
 /**
- * A record as a line of JSON, for `cluster.export` and `cluster.import`:
- * `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. An item of a map has `map` instead of `bucket`, and a key in a group is a list of two.
+ * The JSON Lines format of `cluster.export` and `cluster.import`:
+ * `{"bucket":"carts","key":"cart:42","json":{"items":["book"]}}`. A map item has `map` instead of
+ * `bucket`, and a grouped key is a two-element array.
  *
  * Invariants:
- * 1. The bytes of a key or a value come back as they were, whatever codec wrote them.
- * 2. A line contains no line end of any kind.
- * 3. What is not understood is refused, not skipped. So is what `JSON.parse` would change: a number
- *    that JavaScript cannot hold exactly, or a member that occurs twice.
+ * 1. Keys and values round-trip byte for byte, whichever codec wrote them.
+ * 2. A line contains no line terminator of any kind.
+ * 3. Unknown fields are rejected, not ignored. So is any input that `JSON.parse` would alter, such
+ *    as a number that JavaScript cannot represent exactly, or a duplicate field.
  */
 import { isBytes } from '../../core/base/bytes.ts';
 import { checkWhole, readOptions } from '../../core/base/check.ts';
@@ -23,23 +24,23 @@ import type { ItemKey } from '../../core/base/key.ts';
 import { NO_EXPIRY, siblingsOf, type VersionSet } from '../../core/clock/version-set.ts';
 import { adviceOf, messageOf, problemOf, RingletError, typeName } from '../../core/errors.ts';
 
-/** The content of a line. */
+/** The parsed form of a line. */
 export interface LineRecord {
   readonly kind: 'bucket' | 'map';
   /** The name of the bucket or the map. */
   readonly name: string;
-  /** A key in a group is one of a map. */
+  /** The key. Only map items can have a grouped key. */
   readonly key: ItemKey;
-  /** The N of the bucket or the map; `null` if it is the cluster's. */
+  /** The replication factor of the key, or `null` if it is the cluster's. */
   readonly n: number | null;
   readonly lastWriterWins: boolean;
-  /** One value, or several siblings. Items of maps have one. */
+  /** The key's value, or its siblings. A map item always has exactly one value. */
   readonly values: readonly LineValue[];
 }
 
 export interface LineValue {
   readonly bytes: Uint8Array;
-  /** When the value expires: milliseconds since 1970, or `NO_EXPIRY`. */
+  /** The expiry as Unix time in milliseconds, or `NO_EXPIRY`. */
   readonly expiresMs: number;
 }
 
@@ -67,17 +68,17 @@ const lineNames = {
   siblings: true,
 } as const;
 
-/** Skips the byte order mark that some files begin with. */
+/** A strict UTF-8 decoder, which also strips a leading byte order mark. */
 const lineDecoder = new TextDecoder('utf-8', { fatal: true });
 
-/** The values of a version set, without tombstones. */
+/** Returns the values of a version set, without its tombstones. */
 export function valuesOf(set: VersionSet): LineValue[] {
   return siblingsOf(set).flatMap(({ value, expiresMs }) =>
     value === null ? [] : [{ bytes: value, expiresMs }],
   );
 }
 
-/** Formats a record as a line, without a line end. */
+/** Formats a record as a line, without a line terminator. */
 export function formatRecord(record: LineRecord): string {
   const { kind, name, key, n, lastWriterWins, values } = record;
   const members = [
@@ -89,7 +90,7 @@ export function formatRecord(record: LineRecord): string {
       ? formatValue(values[0]!)
       : `"siblings":[${values.map((value) => `{${formatValue(value)}}`).join()}]`,
   ];
-  // These two characters are allowed in JSON, but some tools end a line there.
+  // JSON allows U+2028 and U+2029 in strings, but some tools treat them as line breaks.
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16)}`;
   return `{${members.join()}}`.replace(/[\u2028\u2029]/g, escaped);
 }
@@ -100,9 +101,10 @@ function formatValue({ bytes, expiresMs }: LineValue): string {
 }
 
 /**
- * Parses a line of {@link formatRecord}. Names, keys and sizes are not checked against limits.
+ * Parses a line that {@link formatRecord} wrote. It does not check names, keys or sizes against
+ * limits.
  *
- * @param line Text, or its UTF-8.
+ * @param line The line as a string or as UTF-8 bytes.
  * @throws {RingletError} RINGLET_LINE_INVALID
  */
 export function parseRecord(line: string | Uint8Array): LineRecord {
@@ -123,13 +125,13 @@ export function parseRecord(line: string | Uint8Array): LineRecord {
   }
 }
 
-/** Turns what is wrong with a line into the error that says so. */
+/** Wraps a parsing or validation error as RINGLET_LINE_INVALID, with advice on how to continue. */
 export function lineError(cause: unknown): RingletError {
   const advice = `${adviceOf(cause) ?? 'Fix the line.'} Then run the import again, which skips keys that are already imported.`;
   return new RingletError('RINGLET_LINE_INVALID', problemOf(cause), { cause, advice });
 }
 
-/** An invalid line with specific advice, to which {@link lineError} adds how to continue. */
+/** Returns an error with specific advice, to which {@link lineError} adds how to continue. */
 function invalidLine(problem: string, advice?: string): RingletError {
   return new RingletError('RINGLET_LINE_INVALID', problem, { advice });
 }
@@ -169,8 +171,8 @@ function parseText(text: string): unknown {
 }
 
 /**
- * Says where and why a text is no JSON, as far as the engine tells. The engine's own message quotes
- * the data; this shows one character at most.
+ * Describes where and why a text is not valid JSON, based on the engine's message. That message
+ * quotes the user's data, whereas this description shows at most one character.
  */
 function describeJsonError(text: string, message: string): [reason: string, advice?: string] {
   if (/^\s*\[/.test(text)) return [': it starts an array', ONE_RECORD_A_LINE];
@@ -190,14 +192,14 @@ function describeJsonError(text: string, message: string): [reason: string, advi
   ];
 }
 
-/** @throws if a value is no plain object */
+/** Throws unless the value is a plain object. */
 function checkObject(name: string, value: unknown, expected: string): void {
   if (typeName(value) !== 'Object') {
     throw new Error(`Invalid ${name}: got ${typeName(value)}, expected ${expected}`);
   }
 }
 
-/** Refuses what only lines of buckets have. */
+/** Rejects the fields that are valid only in the lines of buckets. */
 function checkMapLine(members: LineMembers): void {
   for (const name of ['bucket', 'lastWriterWins', 'siblings'] as const) {
     if (members[name] !== undefined)

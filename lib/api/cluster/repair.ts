@@ -131,7 +131,10 @@ interface RepairEnvironment {
   readonly config: Pick<ClusterConfig, 'partitions' | 'replication' | 'requestTimeoutMs'>;
 }
 
-/** How often all partitions are checked again because a node stopped or hints were delivered. */
+/**
+ * The maximum number of times that all partitions are rechecked because a node stopped or hints
+ * were delivered.
+ */
 const RECHECK_COUNT_MAX = 2;
 /** The polling interval while hints are being delivered. */
 const HINT_POLL_MS = 100;
@@ -195,7 +198,7 @@ class Repair {
     return { ...counts, ...namesOf([...this.damaged]), isComplete };
   }
 
-  /** Runs anti-entropy on a partition. @returns `true` if its nodes report that they are in sync */
+  /** Runs anti-entropy on a partition. Returns `true` if its nodes report that they are in sync. */
   private async repair(partition: PartitionId): Promise<boolean> {
     const { client } = this.environment;
     const result = await client.repair({ ...this.request, partition }).catch(passOver);
@@ -240,7 +243,9 @@ class Repair {
     }
   }
 
-  /** @returns `false` if a node is down, or hints are still pending after the timeout */
+  /**
+   * Waits until all hints are delivered. Returns `false` if a node is down or the timeout expires.
+   */
   private async awaitHints(): Promise<boolean> {
     const { time } = this.environment;
     const endMs = time.nowMs + this.request.timeoutMs;
@@ -266,7 +271,7 @@ class Repair {
   }
 }
 
-/** The beginning of all record keys that are repaired. */
+/** Returns the prefix of the record keys to repair. */
 function prefixOf({ bucket, map }: RepairOptions): string {
   if (map === undefined) return bucket === undefined ? '' : bucketKeyPrefix(bucket);
   if (bucket === undefined) return mapKeyPrefix(map);
@@ -285,7 +290,7 @@ function namesOf(damaged: readonly RecordKey[]) {
   return { damagedKeys, damagedItems, damagedTransactionCount };
 }
 
-/** If nodes that it needs cannot be reached now, a repair goes on with the next partition. */
+/** Turns a transient error into `null`, so that the repair continues with the next partition. */
 function passOver(error: unknown): null {
   if (isTransient(error)) return null;
   throw error;

@@ -1,4 +1,4 @@
-/** Shows the copies of a key, node by node. */
+/** `cluster.replicas`: shows what each node stores for a key. */
 import type { Codec } from '../../core/base/codec.ts';
 import { decodeVersionSet, siblingsOf } from '../../core/clock/version-set.ts';
 import type { VersionVector } from '../../core/clock/version-vector.ts';
@@ -43,7 +43,11 @@ export interface ReplicaView<T> {
   readonly vector: VersionVector;
 }
 
-/** Reads a record. @param record `undefined` if the node is down. */
+/**
+ * Describes one node's record of a key.
+ *
+ * @param record The stored record, or `undefined` if the node is down.
+ */
 export function viewRecord<T>(
   node: string,
   record: StoredRecord | undefined,

@@ -1,4 +1,4 @@
-/** Builds the spans of a trace from what links and a client observed. */
+/** Builds the spans of a trace from the events that the client and the links recorded. */
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import type { Verdict, VerdictEvent } from '../../core/network/observers.ts';
 import { MessageKind } from '../../core/protocol/messages.ts';
@@ -8,7 +8,7 @@ import type { TraceSpan, TraceSpanType } from './trace.ts';
 
 type TracedOperation = 'get' | 'put' | 'scan';
 
-/** An event of a request that its client observed. */
+/** An event of a request, as recorded by its client. */
 type ClientObservation =
   | {
       readonly type: 'sent';
@@ -32,12 +32,12 @@ type ClientObservation =
       readonly status: string;
     };
 
-/** An event that a client or a link observed. */
+/** An event that the client or a link recorded. */
 export type Observation = ClientObservation | (VerdictEvent & { readonly type?: never });
 
 type ObservationOf<Type> = Extract<ClientObservation, { readonly type: Type }>;
 
-/** A span that may still change. */
+/** A span under construction. */
 interface SpanDraft {
   readonly type: TraceSpanType;
   readonly traceId: number;
@@ -50,16 +50,16 @@ interface SpanDraft {
   endMs: number | null;
   status: string;
   hasFailed: boolean;
-  /** An answer or a handoff may still follow. */
+  /** True if a response or a hinted handoff may still follow. */
   isOpen: boolean;
 }
 
-/** Answers that are no refusals. */
+/** The reply statuses that count as success. */
 const goodAnswers: readonly string[] = ['stored', 'found', 'missing', 'read'];
 
 const NO_ANSWER = 'no answer';
 
-/** The defaults of a span. */
+/** The default values of a span's optional fields. */
 const noDetails: Pick<SpanDraft, 'parent' | 'source' | 'target' | 'hintFor' | 'about' | 'endMs'> = {
   parent: null,
   source: null,
@@ -70,9 +70,9 @@ const noDetails: Pick<SpanDraft, 'parent' | 'source' | 'target' | 'hintFor' | 'a
 };
 
 /**
- * Builds spans from observations in any order.
+ * Builds spans from observations, which may be in any order.
  *
- * @returns `isOpen` is true if more may come of them.
+ * @returns the spans, and `isOpen`, which is true if more observations are expected
  */
 export function createSpans(
   observations: readonly Observation[],
@@ -100,9 +100,9 @@ export function createSpans(
 
 class SpanBuilder {
   readonly all: SpanDraft[] = [];
-  /** The first span of each request, by its trace id. */
+  /** The root span of each client request, by trace ID. */
   private readonly requests = new Map<number, SpanDraft>();
-  /** Questions between nodes, by sender, receiver and request id. */
+  /** The spans of requests between nodes, keyed by sender, receiver and request ID. */
   private readonly asked = new Map<string, SpanDraft>();
 
   add(observation: Observation): void {
@@ -156,13 +156,13 @@ class SpanBuilder {
     const { traceId, requestId, hintFor } = traced;
     const name = `${source} ${target} ${requestId}`;
     const problem = describeVerdict(verdict);
-    // Read repair sends records under negative ids and wants no answer. A request that was
-    // sent on is answered to the application, not to the node that sent it on.
+    // Two kinds of message expect no reply: read repairs, which have negative IDs, and forwarded
+    // requests, whose reply goes directly to the client.
     const isSilent = requestId < 0 || event.kind === MessageKind.RoutedRequest;
     const status = problem ?? (isSilent ? 'sent' : NO_ANSWER);
     const known = this.asked.get(name);
     if (known !== undefined) {
-      // The message was sent again, or a link released it.
+      // This is a resent message, or one that a link has released after holding it.
       if (known.endMs === null) known.status = status;
       return;
     }
@@ -182,7 +182,7 @@ class SpanBuilder {
     this.asked.set(name, asked);
   }
 
-  /** Finds out what a message between nodes is for, and which span caused it. */
+  /** Determines the span type of a message between nodes, and the span that caused it. */
   private parentOf(
     { source, target, kind }: VerdictEvent,
     { traceId, requestId, hintFor, isHandoff }: TracedMessage,
@@ -196,7 +196,7 @@ class SpanBuilder {
     if (kind !== MessageKind.ReplicaPut) return { type: 'read', parent };
     if (requestId < 0) return { type: 'repair', parent };
     if (isHandoff) {
-      // A coordinator that is no owner has kept the hint itself.
+      // Without a `hint` span, the coordinator was not a replica node and stored the hint itself.
       const hint = own.find((draft) => draft.target === source && draft.hintFor === target);
       return { type: 'handoff', parent: hint ?? parent };
     }
@@ -218,7 +218,7 @@ class SpanBuilder {
     draft.endMs = timeMs + (verdict.type === 'delay' ? verdict.delayMs : 0);
     draft.status = status;
     draft.hasFailed = !goodAnswers.includes(status);
-    // A hint stays open until it was handed over.
+    // The span of a hint stays open until the hint is handed off.
     draft.isOpen = draft.type === 'hint' && status === 'stored';
     if (draft.type === 'handoff' && draft.parent !== null && status === 'stored') {
       draft.parent.isOpen = false;
@@ -232,7 +232,7 @@ class SpanBuilder {
   }
 }
 
-/** Names the fault that keeps a message from arriving; `null` if there is none. */
+/** Describes the fault that kept a message from arriving, or returns `null` if there was none. */
 function describeVerdict(verdict: Verdict): string | null {
   if (verdict.type === 'drop') return `dropped: ${verdict.reason}`;
   return verdict.type === 'hold' ? 'held' : null;

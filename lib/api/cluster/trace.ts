@@ -1,9 +1,9 @@
 /**
- * The result of `cluster.trace`: what nodes asked each other on behalf of a few requests, when, and
- * with what result.
+ * The result of `cluster.trace`: the messages that nodes exchanged for some requests, with their
+ * timing and outcome.
  *
- * A trace shows messages only. What a node does by itself, such as writing its own copy, shows in
- * the time that its answers take: an answer to a write leaves when the write is durable.
+ * A trace contains only messages. Local work, such as a node's write to its own store, appears in
+ * the response times, because a write is acknowledged only once it is durable.
  */
 import { inspect } from '../../core/base/console.ts';
 

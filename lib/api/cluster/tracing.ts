@@ -1,7 +1,7 @@
 /**
- * `cluster.trace`: records the messages of traced requests. While nothing is traced this costs
- * nothing: a client gives its requests a trace id only when it is asked to, and links report only
- * messages that have one.
+ * `cluster.trace`: records the messages of traced requests. Tracing costs nothing while it is off,
+ * because the client adds a trace ID only to traced requests, and links report only messages with
+ * one.
  */
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { checkFunction, checkNumber, checkSignal, readOptions } from '../../core/base/check.ts';
@@ -44,13 +44,13 @@ export interface TraceOptions {
 const optionNames = { waitMs: true, onProgress: true, signal: true } as const;
 
 /**
- * Tells to which trace the running code belongs, also after an `await`. An `AsyncLocalStorage` is
- * one.
+ * Tracks which trace the running code belongs to, across `await`. `AsyncLocalStorage` implements
+ * it.
  */
 export interface TraceScope {
   run<T>(recorder: TraceRecorder, work: () => T): T;
   getStore(): TraceRecorder | undefined;
-  /** Ends all use of the scope: no code belongs to a trace any more. */
+  /** Turns the scope off, so that no code belongs to a trace. */
   disable(): void;
 }
 
@@ -62,7 +62,7 @@ export interface TracingOptions {
   readonly nameOf: (node: ActorAddress) => string;
 }
 
-/** How long, and for whom, a trace waits for late spans. */
+/** The options for waiting for spans that finish after the traced function. */
 interface LateWait {
   readonly waitMs: number;
   readonly onProgress: TraceOptions['onProgress'];
@@ -71,9 +71,12 @@ interface LateWait {
 
 const WAIT_MS = 1000;
 const WAIT_MS_MAX = 3_600_000;
-/** Pause before looking again whether anything is under way. */
+/** The interval at which a trace checks whether any of its messages are still in flight. */
 const POLL_MS = 40;
-/** Limits the memory of a trace. A span takes two or three observations. */
+/**
+ * The maximum number of observations in a trace, which bounds its memory. A span takes two or
+ * three.
+ */
 const OBSERVATION_COUNT_MAX = 3000;
 
 /** Collects the observations of one trace. */
@@ -97,13 +100,15 @@ interface RecordedRequest {
   isSent: boolean;
 }
 
-/** Traces requests of one client. */
+/** Traces the requests of one client. */
 export class Tracing implements ClientTracer {
   private readonly options: TracingOptions;
   private readonly recorders = new Set<TraceRecorder>();
-  /** By their trace ids. */
+  /** The traced requests, by trace ID. */
   private readonly requests = new Map<number, RecordedRequest>();
-  /** Ends the observation of the links; `null` while nothing is traced. */
+  /**
+   * Resolves to a function that stops observing the links. It is `null` while no trace is active.
+   */
   private observation: Promise<() => Promise<void>> | null = null;
   private isClosed = false;
 
@@ -111,7 +116,7 @@ export class Tracing implements ClientTracer {
     this.options = options;
   }
 
-  /** See `cluster.trace`. */
+  /** Implements `cluster.trace`. */
   async trace<T>(work: () => T | Promise<T>, options: TraceOptions): Promise<Trace<T>> {
     const given = readOptions('trace option', options, optionNames);
     const { waitMs = WAIT_MS, onProgress } = given;
@@ -132,7 +137,7 @@ export class Tracing implements ClientTracer {
     }
   }
 
-  /** Ends all waits for late spans, which would keep the process running. */
+  /** Stops waiting for late spans at shutdown, since the timers would keep the process alive. */
   close(): void {
     this.isClosed = true;
   }
@@ -156,11 +161,14 @@ export class Tracing implements ClientTracer {
     this.observation = null;
     client.trace(null);
     scope.disable();
-    // If the cluster was closed meanwhile, there is nothing to end.
+    // Errors are ignored, because a cluster that has been closed has no observer to remove.
     await observation?.then((end) => end()).catch(() => {});
   }
 
-  /** Waits until no span is open and nothing was observed for a moment, but at most `waitMs`. */
+  /**
+   * Waits until no span is open and a polling interval passes without new observations, but for at
+   * most `waitMs`.
+   */
   private async waitForLateSpans(
     recorder: TraceRecorder,
     { waitMs, onProgress, signal }: LateWait,

@@ -1,9 +1,9 @@
 /**
- * `cluster.verify`: checks that all owners of every key hold the same bytes. It reads what the
- * stores hold, row by row, and not the hash trees by which nodes compare themselves (Dynamo §4.7):
- * a mistake in those would hide itself.
+ * `cluster.verify`: checks that all replicas of every key have the same bytes. It reads the stored
+ * rows rather than the Merkle trees of anti-entropy (Dynamo §4.7), because a bug in those trees
+ * would hide itself.
  *
- * Invariant: memory holds keys and digests of one partition at a time.
+ * Invariant: only the keys and digests of one partition are in memory at a time.
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -63,7 +63,7 @@ export interface VerifyScope {
   readonly preferenceLists: PreferenceLists;
 }
 
-/** The copies of a partition's keys on one node. */
+/** One node's replicas of the keys in a partition. */
 interface NodeCopies {
   readonly node: ActorAddress;
   readonly copies: readonly StoredCopy[];
@@ -75,7 +75,7 @@ interface PartitionCopies {
   readonly next: PartitionId | null;
 }
 
-/** The copies of one key, by node; `null` if damaged. */
+/** The replicas of one key, by node. A corrupt replica is `null`. */
 type CopiesByNode = Map<ActorAddress, CopyContent | null>;
 
 type Counts = { -readonly [Name in keyof VerifyReport]: VerifyReport[Name] };
@@ -167,7 +167,7 @@ class Verification {
     return this.reached.size === this.scope.nodes.length;
   }
 
-  /** Visits, in order, the partitions of which any node holds something. */
+  /** Visits, in order, each partition in which any node has a record. */
   private async scan(
     space: ListedSpace,
     visit: (partition: PartitionId, holdings: readonly NodeCopies[]) => void,
@@ -193,7 +193,8 @@ class Verification {
   }
 
   /**
-   * Lists all that a node holds of a partition. If the node goes down, its copies no longer count.
+   * Lists a node's records in a partition. If the node goes down, it is excluded from the
+   * comparison.
    */
   private async list(
     node: ActorAddress,
@@ -226,7 +227,7 @@ class Verification {
     }
   }
 
-  /** @returns as {@link findDifferences} */
+  /** Compares the replicas of each key in a partition, and describes the keys that differ. */
   private compare(partition: PartitionId, holdings: readonly NodeCopies[]): Map<RecordKey, string> {
     const copiesByKey = new Map<RecordKey, CopiesByNode>();
     for (const { node, copies } of holdings) {
@@ -243,7 +244,10 @@ class Verification {
     return differences;
   }
 
-  /** @returns `true` if the key is identical on its replica nodes, and stored nowhere else */
+  /**
+   * Updates the counts for one key. Returns `true` if the key is identical on its replica nodes and
+   * stored nowhere else.
+   */
   private judge(partition: PartitionId, copies: CopiesByNode): boolean {
     const { counts } = this;
     const contents = [...copies.values()];
@@ -252,7 +256,7 @@ class Verification {
     counts.damagedCount += contents.length - sound.length;
     const [first] = sound;
     if (first === undefined) {
-      // A damaged record does not tell which other nodes should have it.
+      // All replicas are corrupt, so the key's replication factor and replica nodes are unknown.
       counts.divergedCount++;
       return false;
     }
@@ -274,7 +278,7 @@ function describe(copies: CopiesByNode): string {
   return JSON.stringify([...copies].sort(([one], [other]) => one - other));
 }
 
-/** True if every copy is there, sound and the same, and for an empty list. */
+/** Returns true if all replicas exist, are intact and are identical, or if the list is empty. */
 function areEqual(copies: readonly (CopyContent | null | undefined)[]): boolean {
   const [first] = copies;
   return copies.every(

@@ -1,6 +1,6 @@
 /**
- * `plan.commit()`: starts the nodes that join, stops those that are removed, and then asks a member
- * for the changes. A {@link RingTransition} follows what comes of them.
+ * `plan.commit()`: starts the joining nodes, stops the removed ones, and then proposes the changes
+ * to a member. A {@link RingTransition} tracks their progress.
  */
 import type { ActorAddress } from '../../../core/base/address.ts';
 import type { NodeConfig } from '../../../core/config/node-options.ts';
@@ -9,12 +9,12 @@ import type { ChangeRequest } from '../../../core/ring/ring-change.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
 import type { RingTransition } from './ring-transition.ts';
 
-/** How often members are asked to let nodes join before the commit fails. */
+/** The maximum number of attempts to propose joins before the commit fails. */
 const ASK_COUNT_MAX = 3;
 
 /**
- * Commits the plans of a cluster one after the other, because each must know what the one before
- * has changed.
+ * Serializes the commits of a cluster's plans, because each depends on the result of the previous
+ * one.
  */
 export class CommitQueue {
   private last: Promise<unknown> = Promise.resolve();
@@ -26,22 +26,22 @@ export class CommitQueue {
   }
 }
 
-/** The part of a host that plans use. */
+/** The host operations that plans use. */
 export interface PlanHost extends RingHost {
   isUp(address: ActorAddress): boolean;
   killNode(address: ActorAddress): Promise<void>;
   restartNode(address: ActorAddress): Promise<void>;
 }
 
-/** A change that a plan can ask for. */
+/** A membership change that a plan can request. */
 export type PlannedChange = Exclude<ChangeRequest, { type: 'exchange' }>;
 
 /**
- * Starts the nodes that join, and stops those that are removed. If a node that is to be removed
- * kept running, it could be the only member that hears of it.
+ * Starts the joining nodes, and stops the nodes to be removed. If such a node kept running, it
+ * could be the only member to learn of its own removal.
  *
- * @param joining The options of the nodes that join.
- * @returns a function that undoes it
+ * @param joining The options of the joining nodes.
+ * @returns a function that rolls these steps back
  */
 export async function prepareNodes(
   host: PlanHost,
@@ -75,11 +75,11 @@ export async function prepareNodes(
 }
 
 /**
- * Asks a member for the changes. If nobody answers, joins are asked for again: a node that was let
- * in already simply stays a member. Other changes are asked for once, since a late second request
- * could undo a newer change of the same member.
+ * Proposes the changes to a member. Joins are retried after a timeout, since a repeated join is
+ * harmless. Other changes are proposed only once, because a delayed duplicate could undo a newer
+ * change to the same member.
  *
- * Each attempt has new change ids, because the member that takes a change gives it its own time.
+ * Each attempt uses new change IDs, because the member that accepts a change timestamps it.
  */
 export async function askMembers(
   host: PlanHost,
@@ -94,7 +94,7 @@ export async function askMembers(
       return;
     } catch (error) {
       if (!isRingletError(error)) throw error;
-      // A refusal does not tell whether an earlier attempt was accepted.
+      // A definite error in this attempt says nothing about an earlier attempt that timed out.
       if (!error.definite) unanswered ??= error;
       if (unanswered === null) throw error;
       if (count === countMax || host.isClosed) throw unanswered;

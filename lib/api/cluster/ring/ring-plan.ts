@@ -1,12 +1,12 @@
 /**
- * `cluster.plan()`: collects changes of the ring, such as nodes that join or leave (Dynamo §4.9: an
- * administrator's explicit request).
+ * `cluster.plan()`: collects membership changes, such as nodes joining or leaving. As in Dynamo
+ * (§4.9), the ring changes only at an administrator's explicit request.
  *
- * `plan.preview()` shows what they would do (`ring-preview.ts`), `plan.commit()` asks for them
- * (`ring-commit.ts`), and what that returns follows them (`ring-transition.ts`,
- * `ring-progress.ts`). `cluster.ring()` shows the ring as it is (`ring-status.ts`).
+ * `ring-preview.ts` implements `plan.preview()`, and `ring-commit.ts` implements `plan.commit()`.
+ * `ring-transition.ts` and `ring-progress.ts` track a committed change, and `ring-status.ts`
+ * implements `cluster.ring()`.
  *
- * Invariant: all changes of a plan are asked for in one message, and come into force together.
+ * Invariant: all changes of a plan are proposed in one message, and take effect together.
  */
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
@@ -45,12 +45,12 @@ import { RingTransition } from './ring-transition.ts';
 
 /** The cluster components that a {@link RingPlan} needs. For internal use. */
 export interface RingPlanScope {
-  /** Shared by all plans of the cluster. */
+  /** The commit queue that all plans of the cluster share. */
   readonly queue: CommitQueue;
   readonly host: PlanHost;
   readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs'>;
   readonly client: Pick<Client, 'changeRing'>;
-  /** Statistics of all threads. */
+  /** Returns the statistics of all threads. */
   readonly stats: () => Promise<readonly { readonly nodes: readonly unknown[] }[]>;
 }
 
@@ -58,11 +58,11 @@ export interface RingPlanScope {
 export type JoinOptions = Omit<NodeOptions, 'id'>;
 
 /**
- * Makes a request from the members that there will be after the steps before it, or returns why
- * that is impossible.
+ * One step of a plan. Given the members that result from the earlier steps, it returns a change
+ * request, or a message that explains why the step is impossible.
  *
- * @param free Addresses for nodes that join.
- * @param disks See `RingHost.disksWith`.
+ * @param free The unused addresses for joining nodes.
+ * @param disks The disk of each node, as returned by `RingHost.disksWith`.
  */
 type Step = (
   members: readonly RingMember[],
@@ -70,7 +70,7 @@ type Step = (
   disks: ReadonlyMap<string, string> | null,
 ) => PlannedChange | string;
 
-/** The requests of a plan, and the ring with and without them. */
+/** The change requests of a plan, and the ring before and after them. */
 interface ResolvedPlan {
   readonly requests: readonly PlannedChange[];
   readonly problems: readonly string[];
@@ -139,10 +139,7 @@ export class RingPlan {
     });
   }
 
-  /**
-   * True for a node that runs but is no member, if no member is known to have been asked to let it
-   * in.
-   */
+  /** Returns true for a running node that is not a member and has no known join request. */
   private isUnknownToMembers(id: string): boolean {
     const { nodes, membership } = this.scope.host;
     const address = nodes.find((node) => node.id === id)?.address;
@@ -295,7 +292,9 @@ export class RingPlan {
     });
   }
 
-  /** Applies the steps one after the other, to the ring that the changes under way lead to. */
+  /**
+   * Applies the plan's steps in order to the ring that will result from the changes in progress.
+   */
   private resolve(): ResolvedPlan {
     const { host } = this.scope;
     const { ring, changes } = host.membership;
@@ -384,8 +383,9 @@ export class RingPlan {
 }
 
 /**
- * When a cluster gets a second folder, the nodes of the first one get its disk as their rack. In a backup
- * they still have the disks of the original.
+ * Returns the steps that set each member's rack to its actual disk. They are needed when a cluster
+ * gets its second data directory, and in a restored backup, whose racks still name the original
+ * disks.
  */
 function movesToDisks(
   members: readonly RingMember[],
@@ -402,7 +402,10 @@ function refused(problem: string, advice: string): RingletError {
   return new RingletError('RINGLET_RING_CHANGE', `commit(): ${problem}`, { advice });
 }
 
-/** The records that a node holds, by its statistics; an empty list if these are of another kind. */
+/**
+ * Extracts a node's record count and size from its statistics. Returns an empty array if the
+ * statistics do not have them.
+ */
 function sizeOf(node: unknown): [ActorAddress, { count: number; bytes: number }][] {
   const { address, counters } = node as {
     address?: ActorAddress;

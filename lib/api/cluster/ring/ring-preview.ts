@@ -1,7 +1,6 @@
 /**
- * `plan.preview()`: what a change of the ring would do. Tells which copies move, how evenly
- * partitions are spread afterwards, and why a plan is impossible. These are pure functions of two
- * rings and of what the nodes hold.
+ * `plan.preview()`: computes which replicas a ring change would move, how balanced the result would
+ * be, and why a plan is invalid. These are pure functions of two rings and the nodes' sizes.
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import type { Replication } from '../../../core/config/replication.ts';
@@ -73,19 +72,19 @@ interface PreviewScope {
   readonly after: Ring;
   readonly replication: Replication;
   readonly nameOf: (address: ActorAddress) => string;
-  /** Nodes that the plan removes. */
+  /** The nodes that the plan removes. */
   readonly removed: readonly ActorAddress[];
   /**
-   * The ring in force. Its owners hold every acknowledged write, while those of {@link before} may
-   * still be getting theirs.
+   * The ring that is currently in effect. Its replica nodes have every acknowledged write, whereas
+   * those of {@link before} may still be receiving their data.
    */
   readonly settled: Ring;
-  /** Nodes that were removed earlier and are still owners by the ring in force. */
+  /** Previously removed nodes that are still replica nodes in the current ring. */
   readonly gone: readonly ActorAddress[];
   readonly waitsFor: readonly string[];
-  /** Records and bytes that each node holds. */
+  /** The number and total size of the records on each node. */
   readonly sizes: ReadonlyMap<ActorAddress, { readonly count: number; readonly bytes: number }>;
-  /** Problems that were found when the changes were applied one after the other. */
+  /** The problems that were found while the plan's steps were applied. */
   readonly problems: readonly string[];
 }
 
@@ -120,7 +119,7 @@ export function previewOf(scope: PreviewScope): RingPreview {
   };
 }
 
-/** The copies that move between two rings. */
+/** Returns the partition replicas that move from one ring to the other. */
 export function movesBetween(
   before: Ring,
   after: Ring,
@@ -190,8 +189,8 @@ function shortages({ before, after, replication: { n, r, w } }: PreviewScope): s
 }
 
 /**
- * Refuses to remove the last copies of a partition. A removed node cannot give its copies to
- * others, and a node that is yet to become an owner may not have them.
+ * Reports a problem if the plan would remove the last replicas of a partition. A removed node
+ * cannot hand over its data, and a future replica node may not have it yet.
  */
 function losses({ settled, gone, removed, nameOf, replication }: PreviewScope): string[] {
   if (removed.length === 0) return [];

@@ -1,6 +1,6 @@
 /**
- * `transition.progress()` and `transition.transfers()`: how far a change of the ring and each copy
- * that moves have got, by what the nodes report.
+ * `transition.progress()` and `transition.transfers()`: derive the progress of a ring change, and
+ * of each replica that moves, from the nodes' reports.
  */
 import type { ActorAddress } from '../../../core/base/address.ts';
 import type { NodeRingReport } from '../../../core/runtime/host.ts';
@@ -77,7 +77,7 @@ export interface RingTransfer extends RingMove {
   cancel(): Promise<boolean>;
 }
 
-/** The stage of a change that is not done. */
+/** Returns the stage of an unfinished ring change. */
 export function stageOf(
   reports: readonly NodeRingReport[],
   isInForce: boolean,
@@ -87,12 +87,12 @@ export function stageOf(
   return reports.some(({ lacking }) => lacking !== null) ? 'copying' : 'agreeing';
 }
 
-/** Members that any node waits for, in the order of their addresses. */
+/** Returns the members that any node is waiting for, sorted by address. */
 export function awaitedMembers(reports: readonly NodeRingReport[]): ActorAddress[] {
   return [...new Set(reports.flatMap(({ awaited }) => awaited))].sort((a, b) => a - b);
 }
 
-/** See {@link RingProgress.lacking}. */
+/** Computes {@link RingProgress.lacking}: how many partitions each new replica node is missing. */
 export function lackingCounts(
   reports: readonly NodeRingReport[],
   nameOf: (address: ActorAddress) => string,
@@ -104,12 +104,16 @@ export function lackingCounts(
   );
 }
 
-/** Records that nodes have sent or received since they started. */
+/** Returns the number of records that the nodes have sent or received since they started. */
 export function countMoved(reports: readonly NodeRingReport[]): number {
   return reports.reduce((sum, { movedCount }) => sum + movedCount, 0);
 }
 
-/** @param reports The reports of the nodes, by their ids. */
+/**
+ * Describes the state of one replica's transfer.
+ *
+ * @param reports The report of each node, by node ID.
+ */
 export function describeTransfer(
   move: RingMove,
   isInForce: boolean,

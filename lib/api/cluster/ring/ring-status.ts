@@ -1,4 +1,4 @@
-/** `cluster.ring()`: the ring as its members know it now, with pending and past changes. */
+/** `cluster.ring()`: describes the current ring, with its pending and past changes. */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
 import { preferenceList } from '../../../core/ring/preference-lists.ts';
@@ -69,7 +69,10 @@ export interface ClusterRing {
   readonly history: readonly ClusterRingChange[];
 }
 
-/** Returns a function from addresses to ids. It also knows nodes that only the history mentions. */
+/**
+ * Returns a function that maps addresses to node IDs, including nodes that appear only in the
+ * history.
+ */
 export function nodeNames({
   founders,
   nodes,
@@ -115,7 +118,10 @@ export function describeRing(
 
 type Owners = ClusterRing['owners'];
 
-/** Kept, because programs ask again and again, and a ring may have thousands of partitions. */
+/**
+ * Caches each ring's replica node lists, because applications poll `cluster.ring()` and a ring can
+ * have thousands of partitions.
+ */
 const knownOwners = new WeakMap<Ring, Owners>();
 
 function ownersIn(ring: Ring): Owners {

@@ -1,8 +1,8 @@
 /**
- * `cluster.transition()`, and what `plan.commit()` returns: follows a change of the ring that is
- * under way, holds it up or takes it back.
+ * The handle that `plan.commit()` and `cluster.transition()` return, which monitors, pauses or
+ * cancels a ring change in progress.
  *
- * The change does not depend on this object: the members carry it out by themselves, also after a
+ * The change does not depend on this object. The members complete it themselves, even after a
  * restart.
  */
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
@@ -155,8 +155,8 @@ export class RingTransition {
   }
 
   /**
-   * True if the last request for this node lets it go, or if it left although a later request asked
-   * it to stay.
+   * Returns true if the latest request for this node is a leave or a removal, or if the node left
+   * before a later request to stay took effect.
    */
   private isLeaving({ address }: { readonly address: ActorAddress }): boolean {
     const types = this.changes.flatMap(({ request }) =>
@@ -166,13 +166,15 @@ export class RingTransition {
     return last === 'leave' || last === 'remove' || (last !== undefined && this.hasLeft(address));
   }
 
-  /** True if the node is no member once all known changes are in force. */
+  /** Returns true if the node will not be a member once all known changes have taken effect. */
   private hasLeft(address: ActorAddress): boolean {
     const { ring, changes } = this.scope.host.membership;
     return !membersAfter(ring.members, changes).some((member) => member.address === address);
   }
 
-  /** After {@link cancel}, a node that was to stay may already have asked to leave. */
+  /**
+   * Returns an error if {@link cancel} came too late to keep a node from leaving, or else `null`.
+   */
   private lateProblem(): RingletError | null {
     if (!this.isCancelled) return null;
     const adjusted = new Set(
@@ -284,7 +286,7 @@ export class RingTransition {
       this.isCancelled = false;
       throw error;
     }
-    // A change that is held up would never be taken back.
+    // Resume transfers, because a paused change could never be rolled back.
     if (!host.isClosed) await this.resume();
     const problem = this.lateProblem();
     if (problem !== null) throw problem;
@@ -325,8 +327,8 @@ function refused(problem: string, advice: string): RingletError {
 }
 
 /**
- * Changes that are not in force, whoever asked for them, and those of nodes that are leaving and
- * have not gone.
+ * Returns the changes that have not taken effect, whoever requested them, and the leave requests of
+ * nodes that are still members.
  */
 function changesUnderWay({ ring, changes, history }: MembershipState): ProposedChange[] {
   const leaving = ring.members.flatMap(({ address, weight }) => {
