@@ -10,42 +10,35 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/node-options.ts';
-import { isRingletError, quote, RingletError } from '../../lib/core/errors.ts';
+import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
-import { createPrivateFile } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { type BackupDirectory, createBackupDirectory } from './backup-directory.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
 import {
   asCopy,
-  type ClusterFile,
   type ClusterMembers,
   type ClusterShape,
   newCluster,
   newProgressEntry,
   type ProgressEntry,
   progressEntryOf,
-  writeCluster,
 } from './cluster-file.ts';
 import type { ShapeOptions } from './cluster-search.ts';
 import { attempt } from './directory-error.ts';
 import {
-  CLUSTER_FILE,
   checkNodeLinks,
   createMarksDirectory,
-  MARKS_DIRECTORY,
-  prepareDirectory,
   storeFiles,
   storeFilesIn,
   storePathIn,
   syncDirectoryEntries,
-  UNFINISHED_FILE,
 } from './directory-names.ts';
 import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
-import { listWithoutSystemEntries } from './system-entries.ts';
 
 /** The number of recent incarnations that `cluster.json` records for each node. */
 const INCARNATION_COUNT_MAX = 8;
@@ -95,24 +88,6 @@ export interface DataDirectory {
    * closed.
    */
   close(): void;
-}
-
-/**
- * A directory that is receiving a backup. It cannot be opened as a cluster until the backup is
- * finished, because it has stores but no `cluster.json`.
- */
-export interface BackupDirectory {
-  /** The real path of the backup directory. */
-  readonly path: string;
-  filesOf(nodeId: string): StoreFiles;
-  /**
-   * Completes the backup by writing `cluster.json`. All files of the nodes must already be durable.
-   *
-   * @throws {RingletError} RINGLET_DATADIR
-   */
-  finish(members: ClusterMembers): void;
-  /** Deletes the incomplete backup: the files of these nodes and the cluster's metadata. */
-  discard(nodeIds: readonly string[]): void;
 }
 
 /**
@@ -196,41 +171,6 @@ function checkFiles(directory: string, id: string): void {
     // All other problems with the file are handled when the store is opened.
     if (isRingletError(error, 'RINGLET_FORMAT_NEWER')) throw error;
   }
-}
-
-function createBackupDirectory(name: string, cluster: () => ClusterFile): BackupDirectory {
-  const directory = prepareDirectory(name);
-  const unfinished = path.join(directory, UNFINISHED_FILE);
-  if (listWithoutSystemEntries(directory).length > 0) {
-    throw new RingletError('RINGLET_DATADIR', `The backup target ${quote(name)} is not empty`, {
-      advice: 'Choose a directory that is empty or does not exist yet.',
-    });
-  }
-  attempt(name, () => {
-    createPrivateFile(unfinished);
-    createMarksDirectory(directory);
-  });
-  try {
-    fs.writeFileSync(unfinished, JSON.stringify({ clusterId: cluster().clusterId }));
-  } catch {
-    // Retention needs the cluster ID in this file only to delete a backup whose process was killed.
-  }
-  return {
-    path: directory,
-    filesOf: (nodeId) => storeFilesIn(directory, nodeId),
-    finish(members) {
-      // The directory entries must be durable before `cluster.json` marks the backup as complete.
-      attempt(name, () => syncDirectoryEntries(directory));
-      writeCluster(directory, { ...cluster(), ...members });
-      fs.rmSync(unfinished);
-    },
-    discard(nodeIds) {
-      const files = [CLUSTER_FILE, `${CLUSTER_FILE}.new`, ...nodeIds.flatMap(storeFiles)];
-      for (const file of files) fs.rmSync(path.join(directory, file), { force: true });
-      fs.rmSync(path.join(directory, MARKS_DIRECTORY), { recursive: true, force: true });
-      fs.rmSync(unfinished, { force: true });
-    },
-  };
 }
 
 /**
