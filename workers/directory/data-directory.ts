@@ -11,22 +11,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { checkNodeId } from '../../lib/core/config/node-options.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type BackupDirectory, createBackupDirectory } from './backup-directory.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
-import {
-  asCopy,
-  type ClusterMembers,
-  type ClusterShape,
-  newCluster,
-  newProgressEntry,
-  type ProgressEntry,
-  progressEntryOf,
-} from './cluster-file.ts';
+import { asCopy, type ClusterMembers, type ClusterShape, newCluster } from './cluster-file.ts';
 import type { ShapeOptions } from './cluster-search.ts';
 import { attempt } from './directory-error.ts';
 import {
@@ -39,9 +30,7 @@ import {
 } from './directory-names.ts';
 import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
-
-/** The number of recent incarnations that `cluster.json` records for each node. */
-const INCARNATION_COUNT_MAX = 8;
+import { ProgressRegistry } from './progress-registry.ts';
 
 /** A data directory that this process has opened and locked. */
 export interface DataDirectory {
@@ -228,68 +217,4 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
     removeFiles: () => {},
     setAside: () => {},
   };
-}
-
-/** A node that has started, with the latest commit of its store. */
-interface NodeProgress {
-  readonly id: string;
-  /**
-   * The store's latest commit, or `null` if its incarnation may not be saved yet, as on a full
-   * disk.
-   */
-  readonly progress: HighWaterMark | null;
-}
-
-/**
- * Records in `cluster.json` which nodes have started. With several directories it also records each
- * node's latest commit, so that the other directories reveal when one was rolled back as a whole.
- */
-class ProgressRegistry {
-  private readonly directories: ClusterDirectories;
-  private readonly isTemporary: boolean;
-
-  /** @param isTemporary True if the entries are kept only in memory. */
-  constructor(directories: ClusterDirectories, isTemporary: boolean) {
-    this.directories = directories;
-    this.isTemporary = isTemporary;
-  }
-
-  /** Returns the entry of a node, or `null` if the node has never started. */
-  of(nodeId: string): ProgressEntry | null {
-    return progressEntryOf(this.directories.cluster, nodeId);
-  }
-
-  /**
-   * Saves the progress of these nodes if it has changed. On a full disk, the next change of
-   * `cluster.json` saves it.
-   */
-  note(nodes: readonly NodeProgress[]): void {
-    const { started } = this.directories.cluster;
-    const notes = new Map(started.map((note) => [note.id, note]));
-    for (const node of nodes) notes.set(node.id, this.nextEntry(node));
-    if ([...notes.values()].some((note, at) => note !== started[at]))
-      this.save([...notes.values()]);
-  }
-
-  private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
-    const note = this.of(id) ?? newProgressEntry(id);
-    // Progress is useless with a single directory, because `cluster.json` would be rolled back with
-    // the stores.
-    if (progress === null || !this.directories.areSeveral) return note;
-    const { incarnation, commitNumber } = progress;
-    if (note.incarnations[0] === incarnation && note.commitNumber >= commitNumber) return note;
-    const incarnations = [...new Set([incarnation, ...note.incarnations])];
-    return { id, commitNumber, incarnations: incarnations.slice(0, INCARNATION_COUNT_MAX) };
-  }
-
-  forget(nodeId: string): void {
-    if (this.of(nodeId) === null) return;
-    this.save(this.directories.cluster.started.filter(({ id }) => id !== nodeId));
-  }
-
-  private save(started: readonly ProgressEntry[]): void {
-    const { directories } = this;
-    if (this.isTemporary) directories.cluster = { ...directories.cluster, started };
-    else directories.changeIfPossible({ started });
-  }
 }
