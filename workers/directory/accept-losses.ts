@@ -13,7 +13,7 @@ import { copyStore } from '../store/store-copy.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
 import { type ClusterFile, findCluster, findSpare, writeCluster } from './cluster-file.ts';
-import { examineDirectory, isSameDirectory, OF_OTHER_CLUSTER } from './cluster-search.ts';
+import { examineDirectory, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -31,6 +31,7 @@ import {
 import { holdDirectory } from './held-directory.ts';
 import { awaitOwnerExits } from './hold-cluster.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
+import { isSameDirectory } from './real-paths.ts';
 
 interface Acceptance {
   /** The content of `cluster.json` from before the user was asked to confirm. */

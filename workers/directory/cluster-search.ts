@@ -23,6 +23,7 @@ import {
 import { directoryError, noClusterError, troubleError } from './directory-error.ts';
 import { CLUSTER_FILE, storePathIn } from './directory-names.ts';
 import { HANGING, hangsOnReads, probeReads, untilReadable } from './disk-probes.ts';
+import { isSameDirectory } from './real-paths.ts';
 
 /**
  * A data directory at the path where it was found. If it is unavailable, the path is the last known
@@ -278,25 +279,6 @@ export const MISSING: FolderTrouble = {
   status: 'missing',
   detail: 'the directory is missing or empty (its disk may not be mounted)',
 };
-
-/** True if two paths refer to the same directory, which need not exist yet. */
-export function isSameDirectory(one: string, other: string): boolean {
-  return realPathOf(one) === realPathOf(other);
-}
-
-/** Returns the real path that a directory has, or would have if it were created. */
-export function realPathOf(name: string): string {
-  const directory = path.resolve(name);
-  if (hangsOnReads(directory)) return directory;
-  try {
-    return fs.realpathSync(directory);
-  } catch {
-    const parent = path.dirname(directory);
-    return parent === directory
-      ? directory
-      : path.join(realPathOf(parent), path.basename(directory));
-  }
-}
 
 /** The requirements that the user's options place on the cluster that is being opened. */
 export interface ShapeOptions {

@@ -10,11 +10,12 @@ import { quote } from '../../lib/core/errors.ts';
 import { DISK_PREFIX } from '../../lib/core/ring/disks.ts';
 import { randomBytes } from '../system/random.ts';
 import type { DirectoryInfo } from './cluster-file.ts';
-import { type FoundDirectory, isSameDirectory, realPathOf } from './cluster-search.ts';
+import type { FoundDirectory } from './cluster-search.ts';
 import { deviceNumberOf, devicesOf, isUnmounted, mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, unmountedError } from './directory-error.ts';
 import { checkName } from './directory-names.ts';
 import { hangsOnReads } from './disk-probes.ts';
+import { isSameDirectory, realPathOf } from './real-paths.ts';
 
 /** The name of the disk of a cluster's first directory. */
 export const FIRST_DISK = `${DISK_PREFIX}1`;

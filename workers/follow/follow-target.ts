@@ -14,11 +14,11 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, quote } from '../../lib/core/errors.ts';
-import { realPathOf } from '../directory/cluster-search.ts';
 import { findOwner, type HeldDirectory } from '../directory/directory-lock.ts';
 import { CLUSTER_FILE, checkName } from '../directory/directory-names.ts';
 import { holdDirectory } from '../directory/held-directory.ts';
 import { awaitOwnerExit } from '../directory/owner-exit.ts';
+import { realPathOf } from '../directory/real-paths.ts';
 import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { readClusterId } from '../host/backup-retention.ts';
 import { createPrivateDirectory, openPrivateFile, syncDirectory } from '../system/sync-files.ts';

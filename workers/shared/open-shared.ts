@@ -47,11 +47,11 @@ import {
   findMatchingCluster,
   givenDirectories,
   probeCluster,
-  realPathOf,
 } from '../directory/cluster-search.ts';
 import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import { searchQuietly } from '../directory/hold-cluster.ts';
+import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
