@@ -18,7 +18,6 @@ import type { StoreFiles } from '../transport/thread-messages.ts';
 import { type BackupDirectory, createBackupDirectory } from './backup-directory.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
 import { asCopy, type ClusterMembers, type ClusterShape, newCluster } from './cluster-file.ts';
-import type { ShapeOptions } from './cluster-search.ts';
 import { attempt } from './directory-error.ts';
 import {
   checkNodeLinks,
@@ -30,6 +29,7 @@ import {
 } from './directory-names.ts';
 import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
+import type { ShapeOptions } from './matching-cluster.ts';
 import { ProgressRegistry } from './progress-registry.ts';
 
 /** A data directory that this process has opened and locked. */

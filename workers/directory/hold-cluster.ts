@@ -15,10 +15,7 @@ import {
   directoryOfNode,
   type FoundCluster,
   type FoundDirectory,
-  findMatchingCluster,
-  givenDirectories,
   probeCluster,
-  type ShapeOptions,
   searchCluster,
 } from './cluster-search.ts';
 import { isUnmounted, mountPointOf } from './devices.ts';
@@ -28,6 +25,7 @@ import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { checkName } from './directory-names.ts';
 import { HANGING, hangsOnReads, isHanging, untilResponsive } from './disk-probes.ts';
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
+import { findMatchingCluster, givenDirectories, type ShapeOptions } from './matching-cluster.ts';
 import { troubleBy } from './node-directory.ts';
 import type { Owner } from './owner.ts';
 import { awaitOwnerExit } from './owner-exit.ts';

@@ -21,7 +21,6 @@ import { foundMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
-import type { ShapeOptions } from '../directory/cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -29,6 +28,7 @@ import {
 } from '../directory/data-directory.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { awaitOwnerExits } from '../directory/hold-cluster.ts';
+import type { ShapeOptions } from '../directory/matching-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';

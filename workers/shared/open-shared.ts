@@ -43,14 +43,11 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
-import {
-  findMatchingCluster,
-  givenDirectories,
-  probeCluster,
-} from '../directory/cluster-search.ts';
+import { probeCluster } from '../directory/cluster-search.ts';
 import { findOwner, findSharing, lockedError } from '../directory/directory-lock.ts';
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import { searchQuietly } from '../directory/hold-cluster.ts';
+import { findMatchingCluster, givenDirectories } from '../directory/matching-cluster.ts';
 import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';

@@ -9,7 +9,6 @@ import test, { type ExecutionContext } from 'ava';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster } from '../../../lib/index.ts';
 import type { ClusterShape } from '../../../workers/directory/cluster-file.ts';
-import type { ShapeOptions } from '../../../workers/directory/cluster-search.ts';
 import {
   type DataDirectory,
   openDataDirectory,
@@ -20,6 +19,7 @@ import {
   removeAbandonedDirectories,
   touchFiles,
 } from '../../../workers/directory/held-directory.ts';
+import type { ShapeOptions } from '../../../workers/directory/matching-cluster.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
