@@ -14,7 +14,6 @@ import {
   MAP_START,
 } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
-import { isNumber, isWhole } from '../../lib/core/base/check.ts';
 import { resolveCommand } from '../../lib/core/network/resolve-command.ts';
 import { FrameReader } from '../../lib/core/protocol/frame.ts';
 import {
@@ -28,6 +27,20 @@ import type { ThreadHost } from '../host/thread-host.ts';
 import type { CallMessage } from '../transport/call-port.ts';
 import type { ClientMethods, ItemMethods, WatchMethods } from '../transport/item-messages.ts';
 import { BATCH_COUNT_MAX } from '../transport/read-batches.ts';
+import {
+  both,
+  bytes,
+  either,
+  flag,
+  integer,
+  listOf,
+  nonNegative,
+  oneOf,
+  type Schema,
+  struct,
+  text,
+  tuple,
+} from './schemas.ts';
 
 /**
  * The maximum number of calls in flight from one process. A correct client waits for at most half
@@ -41,55 +54,6 @@ const REPLICA_COUNT_MAX = 16;
 const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 
 const SKEW_MS_MAX = 2 ** 53;
-
-/** A predicate that is true for values that match the schema. */
-type Schema = (value: unknown) => boolean;
-
-const text: Schema = (value) => typeof value === 'string';
-const flag: Schema = (value) => typeof value === 'boolean';
-const bytes: Schema = (value) => value instanceof Uint8Array;
-
-/** Matches a number that is 0 or greater, including infinity. */
-export const nonNegative: Schema = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
-
-function integer(min = 0, max = Number.MAX_SAFE_INTEGER): Schema {
-  return (value) => isWhole(value, min, max);
-}
-
-function oneOf(...values: readonly unknown[]): Schema {
-  return (value) => values.includes(value);
-}
-
-function either(...schemas: readonly Schema[]): Schema {
-  return (value) => schemas.some((schema) => schema(value));
-}
-
-function listOf(schema: Schema, countMin = 0): Schema {
-  return (value) => {
-    if (!Array.isArray(value) || value.length < countMin) return false;
-    // An indexed loop is needed because array methods such as `every` skip the holes of a sparse
-    // array.
-    for (let index = 0; index < value.length; index++) if (!schema(value[index])) return false;
-    return true;
-  };
-}
-
-/** Matches an array with exactly these elements. */
-function tuple(...schemas: readonly Schema[]): Schema {
-  return (value) =>
-    Array.isArray(value) &&
-    value.length === schemas.length &&
-    schemas.every((schema, index) => schema(value[index]));
-}
-
-/** Matches an object with these properties. Additional properties are allowed. */
-function struct(members: Readonly<Record<string, Schema>>): Schema {
-  const schemas = Object.entries(members);
-  return (value) =>
-    typeof value === 'object' &&
-    value !== null &&
-    schemas.every(([name, schema]) => schema((value as Readonly<Record<string, unknown>>)[name]));
-}
 
 const replicaCount = integer(0, REPLICA_COUNT_MAX);
 
@@ -235,10 +199,6 @@ function requestSchemas(partitionCount: number): CallValidator['requests'] {
     takeChanges: integer(),
     endWatch: integer(),
   };
-}
-
-function both(...schemas: readonly Schema[]): Schema {
-  return (value) => schemas.every((schema) => schema(value));
 }
 
 /**

@@ -25,12 +25,7 @@ import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { type ClientNotice, withPorts } from '../transport/thread-messages.ts';
-import {
-  CallValidator,
-  checkClientFrame,
-  checkForwardedCall,
-  nonNegative,
-} from './call-validator.ts';
+import { CallValidator, checkClientFrame, checkForwardedCall } from './call-validator.ts';
 import {
   FIRST_LINK_CHANNEL,
   HOST_CHANNEL,
@@ -40,6 +35,7 @@ import {
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
+import { nonNegative } from './schemas.ts';
 import { Successors } from './successors.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
