@@ -3,30 +3,22 @@
  * second, and prints the resulting events.
  */
 
-import { execFile } from 'node:child_process';
-import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import {
   checkName,
-  type DirectoryReport,
-  deleteOldBackups,
   FatalBackupError,
   Follower,
   type FollowerEvent,
   listWithoutSystemEntries,
-  newTimedName,
-  timedNames,
-  timeOfName,
   UNFINISHED_FILE,
 } from '../../workers/internal.ts';
-import { renameFile } from '../../workers/system/rename-file.ts';
-import { createPrivateFile, syncDirectory } from '../../workers/system/sync-files.ts';
-import { asSentence, codeOf, isRingletError, messageOf, problemOf, quote } from '../core/errors.ts';
+import { asSentence, codeOf, isRingletError, problemOf, quote } from '../core/errors.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { surveyFolder } from './folder-survey.ts';
+import { type RestorePointEvent, RestorePoints } from './restore-points.ts';
 
 /**
  * The interval between the starts of two passes. Each pass with new commits fsyncs one file for
@@ -257,141 +249,4 @@ function lineOf(event: CommandEvent): string | null {
     case 'ended':
       return `Stopped. ${quote(event.path)} is a snapshot from ${event.moment}.`;
   }
-}
-
-/** The delay before a failed restore point is retried, unless the regular interval is shorter. */
-const RETRY_MS = 600_000;
-
-type RestorePointEvent =
-  | { readonly type: 'saved'; readonly path: string; readonly removed: readonly string[] }
-  | { readonly type: 'unsaved'; readonly reason: string }
-  /** A restore point was saved, but an old one could not be deleted. */
-  | { readonly type: 'undeleted'; readonly reason: string };
-
-interface RestorePointOptions {
-  readonly keep: number;
-  readonly everyMs: number;
-}
-
-/**
- * Saves a restore point when one is due, and deletes the oldest ones. At most one save is in
- * flight.
- */
-export class RestorePoints {
-  private readonly follower: Follower;
-  private readonly options: RestorePointOptions;
-  private readonly emit: (event: RestorePointEvent) => void;
-  /** The temporary directory of the restore point that is being saved. */
-  private readonly unfinished: string;
-  /**
-   * The file that records the name and content of the last restore point, so that a restarted
-   * follower does not save a duplicate.
-   */
-  private readonly lastFile: string;
-  private readonly ending = new AbortController();
-  private work: Promise<void> | null = null;
-  private retryMs = 0;
-
-  constructor(
-    follower: Follower,
-    options: RestorePointOptions,
-    emit: (event: RestorePointEvent) => void,
-  ) {
-    this.follower = follower;
-    this.options = options;
-    this.emit = emit;
-    this.unfinished = path.join(follower.paths.copiesPath, 'new-state');
-    this.lastFile = path.join(follower.paths.copiesPath, 'last-state');
-  }
-
-  /**
-   * Starts saving a restore point in the background if one is due. Call this after each successful
-   * pass.
-   */
-  saveIfDue(): void {
-    if (this.work !== null || this.ending.signal.aborted || performance.now() < this.retryMs)
-      return;
-    this.work = this.save()
-      .catch((error: unknown) => this.onFailed(error))
-      .finally(() => {
-        this.work = null;
-      });
-  }
-
-  private async save(): Promise<void> {
-    const { follower, unfinished } = this;
-    const { content, absentIds, paths } = follower;
-    const nowMs = Date.now();
-    if (!this.isDue(nowMs)) return;
-    const name = newTimedName(paths.path, nowMs);
-    fs.rmSync(unfinished, { recursive: true, force: true });
-    if (!(await follower.saveSnapshot(unfinished, this.ending.signal))) return;
-    const { problems } = await inspect(unfinished, this.ending.signal);
-    const damage = problems.filter((line) => !absentIds.some((id) => line.startsWith(`${id}: `)));
-    if (damage.length > 0) {
-      follower.markCopiesSuspect();
-      throw new Error(`the backup is corrupt and will be copied again (${damage.join('; ')})`);
-    }
-    const backupPath = path.join(paths.path, name);
-    renameFile(unfinished, backupPath);
-    syncDirectory(paths.path);
-    const { removed, error } = await deleteOldBackups(backupPath, this.options.keep);
-    try {
-      fs.rmSync(this.lastFile, { force: true });
-      createPrivateFile(this.lastFile, `${name} ${content}`);
-    } catch {
-      // Without this file, the only cost is one more restore point with the same content.
-    }
-    this.emit({ type: 'saved', path: backupPath, removed });
-    if (error !== null) this.emit({ type: 'undeleted', reason: error.message });
-  }
-
-  private isDue(nowMs: number): boolean {
-    // Restore points with future timestamps are ignored, because the clock may have been set back.
-    const last = timedNames(this.follower.paths.path).findLast((name) => timeOfName(name) <= nowMs);
-    if (last === undefined) return true;
-    if (timeOfName(last) > nowMs - this.options.everyMs) return false;
-    try {
-      return fs.readFileSync(this.lastFile, 'utf8') !== `${last} ${this.follower.content}`;
-    } catch {
-      // A missing or unreadable file must not prevent all further restore points.
-      return true;
-    }
-  }
-
-  private async onFailed(error: unknown): Promise<void> {
-    this.retryMs = performance.now() + Math.min(RETRY_MS, this.options.everyMs);
-    // A partial restore point would keep a full disk full. If it cannot be removed, the next
-    // attempt reports that.
-    await fs.promises.rm(this.unfinished, { recursive: true, force: true }).catch(() => {});
-    if (this.ending.signal.aborted) return;
-    this.emit({
-      type: 'unsaved',
-      reason: `${quote(this.follower.paths.path)}: ${messageOf(error)}`,
-    });
-  }
-
-  /** Aborts the restore point that is being saved, if any. */
-  async close(): Promise<void> {
-    this.ending.abort();
-    await this.work;
-  }
-}
-
-/**
- * Runs `ringlet inspect` in a child process. Inspection reads every page of each store
- * synchronously, so it would block the passes in this process.
- */
-function inspect(folder: string, signal: AbortSignal): Promise<Pick<DirectoryReport, 'problems'>> {
-  const words = [process.argv[1]!, 'inspect', folder, '--json'];
-  const options = { signal, maxBuffer: Number.POSITIVE_INFINITY };
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, words, options, (error, stdout, stderr) => {
-      try {
-        resolve(JSON.parse(stdout) as DirectoryReport);
-      } catch {
-        reject(new Error(`verification did not finish: ${stderr.trim() || messageOf(error)}`));
-      }
-    });
-  });
 }
