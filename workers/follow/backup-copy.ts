@@ -21,6 +21,7 @@ import {
 import { copyChangingFile } from '../system/copy-file.ts';
 import { hostTime } from '../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory, syncFile } from '../system/sync-files.ts';
+import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
 import { CopiedStore, LogAppender } from './copied-store.ts';
 import {
   type CopiedNode,
@@ -43,12 +44,6 @@ const CHECKPOINT_BYTES = 64 * 1024 * 1024;
  * copy.
  */
 const SWITCH_MS = 200;
-
-/**
- * The timeout of the search for a round without new commits. A round takes microseconds for each
- * node.
- */
-const SEARCH_MS_MAX = 2000;
 
 export class BackupCopy {
   readonly path: string;
@@ -255,50 +250,6 @@ export async function lockBackupCopy(directory: string): Promise<Lock | null> {
   await hostTime.sleep(SWITCH_MS);
   // A copy on a read-only disk cannot be locked, but it cannot have a follower either.
   return tryLock(directory, null) ?? { close: () => {} };
-}
-
-interface FollowedLog {
-  readonly id: string;
-  readonly tail: LogTail;
-  readonly appender: LogAppender;
-}
-
-type CutOutcome =
-  | { readonly status: 'found'; readonly wallMs: number }
-  /**
-   * The search timed out. The rows that were read are valid, but the logs end at different times.
-   */
-  | { readonly status: 'busy' }
-  /**
-   * No cut was found, because the logs of these nodes no longer continue from the copy's position.
-   */
-  | { readonly status: 'broken'; readonly ids: readonly string[] };
-
-/**
- * Reads the write-ahead logs of all nodes up to a consistent cut, and appends their new rows to the
- * copy.
- */
-export function readToConsistentCut(logs: readonly FollowedLog[]): CutOutcome {
-  const endMs = hostTime.nowMs + SEARCH_MS_MAX;
-  for (const log of logs) while (appendNewCommits(log) && hostTime.nowMs < endMs);
-  do {
-    const { wallMs } = hostTime;
-    if (logs.filter(appendNewCommits).length > 0) continue;
-    const states = logs.map(({ tail }) => tail.check());
-    const ids = logs.filter((_, index) => states[index] === 'broken').map(({ id }) => id);
-    if (ids.length > 0) return { status: 'broken', ids };
-    if (!states.includes('moved')) return { status: 'found', wallMs };
-  } while (hostTime.nowMs < endMs);
-  return { status: 'busy' };
-}
-
-/**
- * Appends the next rows of a source log to the copy. Returns `false` if the log has no new rows.
- */
-function appendNewCommits({ tail, appender }: FollowedLog): boolean {
-  const rows = tail.read();
-  if (rows !== null) appender.add(rows);
-  return rows !== null;
 }
 
 /**

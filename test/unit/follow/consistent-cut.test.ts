@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readToConsistentCut } from '../../../workers/follow/backup-copy.ts';
+import { readToConsistentCut } from '../../../workers/follow/consistent-cut.ts';
 import { CopiedStore, LogAppender } from '../../../workers/follow/copied-store.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
