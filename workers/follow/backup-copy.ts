@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { asCopy, type ClusterFile, findCluster, writeCluster } from '../directory/cluster-file.ts';
+import { asCopy, type ClusterFile, writeCluster } from '../directory/cluster-file.ts';
 import { type Lock, lockDirectory, tryLock } from '../directory/directory-lock.ts';
 import {
   CLUSTER_FILE,
@@ -18,9 +18,8 @@ import {
   LOCK_FILE,
   MARKS_DIRECTORY,
 } from '../directory/directory-names.ts';
-import { copyChangingFile } from '../system/copy-file.ts';
 import { hostTime } from '../system/host-time.ts';
-import { createPrivateDirectory, syncDirectory, syncFile } from '../system/sync-files.ts';
+import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
 import { CopiedStore, LogAppender } from './copied-store.ts';
 import {
@@ -250,52 +249,4 @@ export async function lockBackupCopy(directory: string): Promise<Lock | null> {
   await hostTime.sleep(SWITCH_MS);
   // A copy on a read-only disk cannot be locked, but it cannot have a follower either.
   return tryLock(directory, null) ?? { close: () => {} };
-}
-
-/**
- * Saves the snapshot in a copy as a separate backup while the follower keeps running. This is safe
- * as long as the copy's store files stay unchanged and its logs only grow.
- *
- * @param directory The path of a new directory whose parent exists.
- * @returns `false` if the copy was changed in any other way during the save
- */
-export async function copySnapshot(
-  copy: BackupCopy,
-  directory: string,
-  signal?: AbortSignal,
-): Promise<boolean> {
-  const { changeCount } = copy;
-  const { clusterId, nodes, absentIds } = copy.manifest!;
-  const cluster = findCluster(copy.path)!;
-  createPrivateDirectory(directory);
-  createMarksDirectory(directory);
-  const isSame = () => copy.changeCount === changeCount && copy.verify() === 'sound';
-  try {
-    for (const node of nodes) {
-      const [from, to] = [copy.storeOf(node.id), new CopiedStore(directory, clusterId, node.id)];
-      signal?.throwIfAborted();
-      await copyFile(from.files.storePath, to.files.storePath);
-      if (from.blockBytes > 0) await copyFile(from.blocksPath, to.blocksPath);
-      if (node.logBytes > 0) await copyFile(from.logPath, to.logPath, node.logBytes);
-      to.writeMark(node, absentIds.includes(node.id));
-      syncFile(to.files.markPath);
-    }
-  } catch (error) {
-    if (isSame()) throw error;
-  }
-  if (!isSame()) return false;
-  syncDirectory(path.join(directory, MARKS_DIRECTORY));
-  writeCluster(directory, asCopy(cluster));
-  return true;
-}
-
-/**
- * Copies and fsyncs a file asynchronously, as a copy-on-write clone if the file system supports
- * that.
- */
-async function copyFile(source: string, target: string, size?: number): Promise<void> {
-  await copyChangingFile(source, target);
-  await using file = await fs.promises.open(target, 'r+');
-  if (size !== undefined) await file.truncate(size);
-  await file.sync();
 }

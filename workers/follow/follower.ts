@@ -38,8 +38,9 @@ import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/ho
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
-import { type BackupCopy, copySnapshot } from './backup-copy.ts';
+import type { BackupCopy } from './backup-copy.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
+import { copySnapshot } from './copy-snapshot.ts';
 import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
