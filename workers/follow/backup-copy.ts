@@ -21,7 +21,7 @@ import {
 import { hostTime } from '../system/host-time.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
 import { type CutOutcome, type FollowedLog, readToConsistentCut } from './consistent-cut.ts';
-import { CopiedStore, LogAppender } from './copied-store.ts';
+import { CopiedStore } from './copied-store.ts';
 import {
   type CopiedNode,
   type CopyManifest,
@@ -30,6 +30,7 @@ import {
   writeManifest,
 } from './copy-manifest.ts';
 import { describeMembers, type FollowedSource } from './followed-source.ts';
+import { LogAppender } from './log-appender.ts';
 import { LogTail } from './log-tail.ts';
 
 /**

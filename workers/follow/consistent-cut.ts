@@ -8,7 +8,7 @@
  * any crash.
  */
 import { hostTime } from '../system/host-time.ts';
-import type { LogAppender } from './copied-store.ts';
+import type { LogAppender } from './log-appender.ts';
 import type { LogTail } from './log-tail.ts';
 
 /**
