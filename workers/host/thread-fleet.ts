@@ -12,7 +12,6 @@
  *    worker may hold files open.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import {
@@ -25,10 +24,10 @@ import {
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { processorMs } from '../system/processes.ts';
 import { explainMissingFile } from '../thread/assert-unbundled.ts';
-import type { NodeThread, ThreadApi } from '../thread/node-thread.ts';
+import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
-import { createNearLink, type MessageLink } from '../transport/message-link.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
+import { InlineThread } from './inline-thread.ts';
 import { type ThreadRunner, ThreadWorker } from './thread-worker.ts';
 
 /** A running thread. A restart creates a new object. */
@@ -269,56 +268,4 @@ function adviceAfterExit(error: unknown): string | undefined {
 /** True if a call failed because its thread had exited, or was terminated after a timeout. */
 export function isThreadGone(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_NODE_STOPPED') || isRingletError(error, 'RINGLET_TIMEOUT');
-}
-
-/**
- * Runs nodes on the thread that opened the cluster (`threads: 0`) instead of on a worker. The code
- * and the messages are the same, but a message does not have to wake another thread.
- */
-class InlineThread implements ThreadRunner {
-  private readonly outcome = Promise.withResolvers<void>();
-  readonly ended = this.outcome.promise;
-  private running: Promise<NodeThread | null> = Promise.resolve(null);
-  private threadOf: readonly number[] = [];
-  private hasEnded = false;
-
-  constructor() {
-    // This prevents an unhandled rejection if the thread fails before anything awaits `ended`.
-    this.ended.catch(() => {});
-  }
-
-  begin(task: ThreadTask): void {
-    this.threadOf = task.threadOf;
-    task.controlPort.once('close', () => {
-      this.hasEnded = true;
-      this.outcome.resolve();
-    });
-    this.running = this.run(task);
-  }
-
-  private async run(task: ThreadTask): Promise<NodeThread | null> {
-    try {
-      // The module is loaded on demand, because most clusters run it only in their workers.
-      const { NodeThread } = await import('../thread/node-thread.ts');
-      return new NodeThread(task);
-    } catch (error) {
-      this.outcome.reject(error);
-      return null;
-    }
-  }
-
-  linkClient(client: ActorAddress): MessageLink {
-    const [near, far] = createNearLink();
-    void this.running.then((thread) => thread?.attachClient(client, far));
-    return near;
-  }
-
-  /** Stops the nodes immediately, as a crash would. */
-  async end(reason: Error): Promise<void> {
-    this.outcome.reject(reason);
-    const thread = await this.running;
-    if (thread === null || this.hasEnded) return;
-    for (const node of this.threadOf.keys()) thread.killNode(nodeAddress(node));
-    thread.stop();
-  }
 }
