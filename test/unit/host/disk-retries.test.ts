@@ -1,7 +1,7 @@
 /** The pauses between attempts to start a node whose disk gives trouble. */
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
-import { DiskRetries } from '../../../workers/host/node-supervisor.ts';
+import { DiskRetries } from '../../../workers/host/disk-retries.ts';
 
 test('a node with a bad disk starts at once a few times, and then after growing pauses', (t) => {
   const retries = new DiskRetries();
