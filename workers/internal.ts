@@ -15,6 +15,7 @@ export {
   storePathIn,
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
+export { directoryOfNode } from './directory/node-location.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';

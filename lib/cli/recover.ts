@@ -9,6 +9,7 @@ import {
   acceptLosses,
   checkMounted,
   type DirectorySurvey,
+  directoryOfNode,
   FOREIGN_DETAIL_PREFIX,
   findLosses,
   isWritable,
@@ -138,7 +139,7 @@ function hasMoved(
   members: readonly { readonly id: string; readonly rack: string | null }[],
   folders: readonly Pick<FolderReport, 'nodes' | 'disk'>[],
 ): boolean {
-  const diskOf = (id: string) => folders.find(({ nodes }) => nodes.includes(id))?.disk;
+  const diskOf = (id: string) => directoryOfNode(folders, id)?.disk;
   return folders.length > 1 && members.some(({ id, rack }) => rack !== diskOf(id));
 }
 

@@ -21,12 +21,7 @@ import {
   writeCluster,
   writeSpare,
 } from './cluster-file.ts';
-import {
-  directoryOfNode,
-  type FoundDirectory,
-  MISSING,
-  OF_OTHER_CLUSTER,
-} from './cluster-search.ts';
+import { type FoundDirectory, MISSING, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import { mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, troubleError } from './directory-error.ts';
 import {
@@ -41,6 +36,7 @@ import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { createMarksDirectory, prepareDirectory } from './directory-names.ts';
 import { holdDirectory } from './held-directory.ts';
 import { type DirectoryContext, NodeDirectory } from './node-directory.ts';
+import { directoryOfNode, locateNode } from './node-location.ts';
 
 /** A cluster whose data directories have been found and locked. */
 export interface HeldCluster {
@@ -124,7 +120,7 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   pathOf(nodeId: string): string {
-    return directoryOfNode(this.folders, nodeId)?.path ?? this.home.path;
+    return locateNode({ folders: this.folders, home: this.home.path }, nodeId).path;
   }
 
   /** True if the node's directory is present and writable. A full disk counts as usable. */

@@ -134,26 +134,6 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   return { cluster: mergeSoleReplicaDisks(latest.file, apart), folders, home, diverged };
 }
 
-/** Returns the directory in the list that has a node's files. */
-export function directoryOfNode<Folder extends Pick<DirectoryInfo, 'nodes'>>(
-  folders: readonly Folder[],
-  nodeId: string,
-): Folder | undefined {
-  return folders.find(({ nodes }) => nodes.includes(nodeId));
-}
-
-/**
- * Returns the path of a node's directory, and the reason if it is unavailable. An abandoned
- * directory must not be read, because its files are outdated.
- */
-export function locateNode(
-  { folders, home }: Pick<FoundCluster, 'folders' | 'home'>,
-  nodeId: string,
-) {
-  const { path = home, trouble = null } = directoryOfNode(folders, nodeId) ?? {};
-  return { path, problem: trouble && `${quote(path)}: ${trouble.detail}` };
-}
-
 export function examineDirectory(directory: string): ExaminedDirectory {
   if (hangsOnReads(directory))
     return { path: directory, file: null, error: troubleError(directory, HANGING) };

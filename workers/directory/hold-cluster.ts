@@ -12,7 +12,6 @@ import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
 import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
 import {
-  directoryOfNode,
   type FoundCluster,
   type FoundDirectory,
   probeCluster,
@@ -27,6 +26,7 @@ import { HANGING, hangsOnReads, isHanging, untilResponsive } from './disk-probes
 import { holdDirectory, openTemporaryDirectory } from './held-directory.ts';
 import { findMatchingCluster, givenDirectories, type ShapeOptions } from './matching-cluster.ts';
 import { troubleBy } from './node-directory.ts';
+import { directoryOfNode } from './node-location.ts';
 import type { Owner } from './owner.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
@@ -162,7 +162,7 @@ function createSeveral(name: string, options: ShapeOptions, locks: Locks): HeldC
   const shape: ClusterShape = { ...options.shape, nodes };
   const cluster = { ...newCluster(shape), folders: entries };
   for (const { id, path } of entries) writeCluster(path, { ...cluster, folderId: id });
-  const home = folders[layout.findIndex((directory) => directory.nodes.includes(''))]!;
+  const home = folders[layout.indexOf(directoryOfNode(layout, '')!)]!;
   return { cluster, home, folders, isNew: true };
 }
 

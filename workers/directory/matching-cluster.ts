@@ -7,9 +7,10 @@ import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { ClusterShape } from './cluster-file.ts';
-import { type FoundCluster, locateNode, searchCluster } from './cluster-search.ts';
+import { type FoundCluster, searchCluster } from './cluster-search.ts';
 import { directoryError, noClusterError } from './directory-error.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
+import { locateNode } from './node-location.ts';
 import { isSameDirectory } from './real-paths.ts';
 
 /** The requirements that the user's options place on the cluster that is being opened. */

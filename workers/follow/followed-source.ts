@@ -11,9 +11,10 @@ import path from 'node:path';
 import { messageOf } from '../../lib/core/errors.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { ClusterFile } from '../directory/cluster-file.ts';
-import { type FoundCluster, locateNode, searchCluster } from '../directory/cluster-search.ts';
+import { type FoundCluster, searchCluster } from '../directory/cluster-search.ts';
 import { noClusterError } from '../directory/directory-error.ts';
-import { isWritable, storeFilesIn } from '../directory/directory-names.ts';
+import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../directory/directory-names.ts';
+import { locateNode } from '../directory/node-location.ts';
 import { hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
@@ -113,8 +114,10 @@ export class FollowedSource {
 
   get slotPaths(): string[] {
     const present = this.cluster.members.filter(({ id }) => this.problemOf(id) === null);
-    const directories = present.map(({ id }) => path.dirname(this.filesOf(id).markPath));
-    return [...new Set(directories)].map((directory) => path.join(directory, this.slotName));
+    const directories = present.map(({ id }) => locateNode(this.found, id).path);
+    return [...new Set(directories)].map((directory) =>
+      path.join(directory, MARKS_DIRECTORY, this.slotName),
+    );
   }
 
   /**

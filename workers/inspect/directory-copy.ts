@@ -12,7 +12,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { quote, RingletError } from '../../lib/core/errors.ts';
 import { asCopy, writeCluster } from '../directory/cluster-file.ts';
-import { locateNode, searchCluster } from '../directory/cluster-search.ts';
+import { searchCluster } from '../directory/cluster-search.ts';
 import { directoryError, explainError, noClusterError } from '../directory/directory-error.ts';
 import type { HeldDirectory } from '../directory/directory-lock.ts';
 import {
@@ -21,6 +21,7 @@ import {
   storeFilesIn,
 } from '../directory/directory-names.ts';
 import { openTemporaryDirectory, removeAbandonedDirectories } from '../directory/held-directory.ts';
+import { locateNode } from '../directory/node-location.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { isDiskFull } from '../store/store-errors.ts';
 

@@ -33,7 +33,6 @@ import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directo
 import {
   type FoundCluster,
   type FoundDirectory,
-  locateNode,
   searchCluster,
 } from '../directory/cluster-search.ts';
 import { findOwner } from '../directory/directory-lock.ts';
@@ -44,6 +43,7 @@ import {
   storeFilesIn,
 } from '../directory/directory-names.ts';
 import { openTemporaryDirectory } from '../directory/held-directory.ts';
+import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
 import { DamagedFileError, isDamage } from '../store/store-errors.ts';
