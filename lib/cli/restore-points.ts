@@ -145,8 +145,11 @@ export class RestorePoints {
  * Runs `ringlet inspect` in a child process. Inspection reads every page of each store
  * synchronously, so it would block the passes in this process.
  */
-function inspect(folder: string, signal: AbortSignal): Promise<Pick<DirectoryReport, 'problems'>> {
-  const words = [process.argv[1]!, 'inspect', folder, '--json'];
+function inspect(
+  directory: string,
+  signal: AbortSignal,
+): Promise<Pick<DirectoryReport, 'problems'>> {
+  const words = [process.argv[1]!, 'inspect', directory, '--json'];
   const options = { signal, maxBuffer: Number.POSITIVE_INFINITY };
   return new Promise((resolve, reject) => {
     execFile(process.execPath, words, options, (error, stdout, stderr) => {

@@ -66,7 +66,7 @@ export class ClusterDirectories implements DirectoryContext {
   readonly diverged: Set<string>;
   private readonly home: HeldDirectory;
   /** The cluster's directories. The array is empty while {@link home} is the only one. */
-  private folders: readonly NodeDirectory[];
+  private directories: readonly NodeDirectory[];
   /**
    * The revision of `cluster.json` that is saved in {@link home}, while that is the only directory.
    */
@@ -81,24 +81,24 @@ export class ClusterDirectories implements DirectoryContext {
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
-    this.folders = folders.map(
+    this.directories = folders.map(
       (found, at) => new NodeDirectory(cluster.folders[at]!.id, this, found),
     );
     void home.lost.then(resolve);
   }
 
   get areSeveral(): boolean {
-    return this.folders.length > 0;
+    return this.directories.length > 0;
   }
 
   /** The real paths of the directories that are currently usable. */
   get paths(): string[] {
     if (!this.areSeveral) return [this.home.path];
-    return this.folders.filter(({ isUsable }) => isUsable).map(({ path }) => path);
+    return this.directories.filter(({ isUsable }) => isUsable).map(({ path }) => path);
   }
 
   get reports(): FolderReport[] {
-    if (this.areSeveral) return this.folders.map(reportOf);
+    if (this.areSeveral) return this.directories.map(reportOf);
     const nodes = this.cluster.members.map(({ id }) => id);
     return [{ path: this.home.path, disk: FIRST_DISK, nodes, status: 'ok', detail: '' }];
   }
@@ -108,7 +108,7 @@ export class ClusterDirectories implements DirectoryContext {
    * it is on the same device. Disks that the user has named are ignored.
    */
   get onSameDevice(): Map<string, string> {
-    const used = this.folders.filter(({ nodes }) => nodes.length > 0);
+    const used = this.directories.filter(({ nodes }) => nodes.length > 0);
     const numbered = used.filter(({ entry }) => isNumberedDisk(entry.disk));
     const pairs = numbered.flatMap(({ entry, devices }, index): [string, string][] => {
       const first = numbered
@@ -120,25 +120,25 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   pathOf(nodeId: string): string {
-    return locateNode({ folders: this.folders, home: this.home.path }, nodeId).path;
+    return locateNode({ folders: this.directories, home: this.home.path }, nodeId).path;
   }
 
   /** True if the node's directory is present and writable. A full disk counts as usable. */
   isUsable(nodeId: string): boolean {
-    return directoryOfNode(this.folders, nodeId)?.isUsable ?? true;
+    return directoryOfNode(this.directories, nodeId)?.isUsable ?? true;
   }
 
   /** True if the node's files can be read, even if its directory is read-only. */
   isReadable(nodeId: string): boolean {
     return (
       this.isUsable(nodeId) ||
-      directoryOfNode(this.folders, nodeId)!.trouble?.status === 'read-only'
+      directoryOfNode(this.directories, nodeId)!.trouble?.status === 'read-only'
     );
   }
 
   /** True if the node's directory has no problem at all, not even a full disk. */
   isHealthy(nodeId: string): boolean {
-    return (directoryOfNode(this.folders, nodeId)?.trouble ?? null) === null;
+    return (directoryOfNode(this.directories, nodeId)?.trouble ?? null) === null;
   }
 
   /**
@@ -146,12 +146,12 @@ export class ClusterDirectories implements DirectoryContext {
    * other was unavailable. The call clears the flag, so that each divergence is reported once.
    */
   takeDiverged(nodeId: string): boolean {
-    return this.diverged.delete(directoryOfNode(this.folders, nodeId)?.id ?? '');
+    return this.diverged.delete(directoryOfNode(this.directories, nodeId)?.id ?? '');
   }
 
   /** Returns the error for a node that cannot start because its directory is unusable. */
   errorOf(nodeId: string): Error {
-    const { entry, trouble } = directoryOfNode(this.folders, nodeId)!;
+    const { entry, trouble } = directoryOfNode(this.directories, nodeId)!;
     return troubleError(entry.path, trouble ?? MISSING);
   }
 
@@ -209,13 +209,15 @@ export class ClusterDirectories implements DirectoryContext {
    * @param without The name of a disk to skip.
    */
   async saved(without: string | null = null): Promise<void> {
-    const awaited = this.folders.filter(({ entry }) => entry.disk !== without);
+    const awaited = this.directories.filter(({ entry }) => entry.disk !== without);
     await Promise.all(awaited.map((directory) => directory.update()));
   }
 
   /** True if the node's directory has saved this revision of `cluster.json`, or a later one. */
   hasRevision(nodeId: string, revision: number): boolean {
-    return (directoryOfNode(this.folders, nodeId)?.savedRevision ?? this.savedRevision) >= revision;
+    return (
+      (directoryOfNode(this.directories, nodeId)?.savedRevision ?? this.savedRevision) >= revision
+    );
   }
 
   /**
@@ -223,12 +225,12 @@ export class ClusterDirectories implements DirectoryContext {
    * even without nodes, because applications may open the cluster through it.
    */
   private dropAbandoned(): void {
-    const gone = this.folders.filter(
+    const gone = this.directories.filter(
       ({ nodes, trouble }) => nodes.length === 0 && trouble !== null,
     );
     for (const directory of gone) directory.close();
-    this.folders = this.folders.filter((directory) => !gone.includes(directory));
-    const folders = this.folders.map(({ entry }) => entry);
+    this.directories = this.directories.filter((directory) => !gone.includes(directory));
+    const folders = this.directories.map(({ entry }) => entry);
     this.cluster = { ...this.cluster, folders };
   }
 
@@ -245,7 +247,7 @@ export class ClusterDirectories implements DirectoryContext {
       ids.filter((id) => nodes.every((node) => node.id !== id));
     const members = this.cluster.members.map(({ id }) => id);
     const known = this.areSeveral
-      ? this.folders.map(({ entry, trouble }) => ({
+      ? this.directories.map(({ entry, trouble }) => ({
           ...entry,
           nodes: others(entry.nodes),
           trouble,
@@ -267,7 +269,8 @@ export class ClusterDirectories implements DirectoryContext {
     if (layout === null) return;
     const { trouble, ...entry } = directoryOfNode(layout, node.id)!;
     if (trouble !== null) throw troubleError(entry.path, trouble);
-    const directory = this.folders.find(({ id }) => id === entry.id) ?? this.addDirectory(entry);
+    const directory =
+      this.directories.find(({ id }) => id === entry.id) ?? this.addDirectory(entry);
     await this.saved();
     if (directory.trouble === null) await prepare?.(directory.path);
     if (directory.trouble !== null) throw troubleError(entry.path, directory.trouble);
@@ -293,10 +296,10 @@ export class ClusterDirectories implements DirectoryContext {
         held.close();
         throw error;
       }
-      this.folders = [new NodeDirectory(first.id, this, this.home)];
+      this.directories = [new NodeDirectory(first.id, this, this.home)];
     }
     const directory = new NodeDirectory(entry.id, this, held);
-    this.folders = [...this.folders, directory];
+    this.directories = [...this.directories, directory];
     this.change({ folders: [...this.cluster.folders, { ...entry, nodes: [] }] });
     return directory;
   }
@@ -318,27 +321,27 @@ export class ClusterDirectories implements DirectoryContext {
    * problem
    */
   async recreateDirectoryOf(nodeId: string, mayChangeDisk = false): Promise<void> {
-    await directoryOfNode(this.folders, nodeId)?.update();
-    const old = directoryOfNode(this.folders, nodeId);
+    await directoryOfNode(this.directories, nodeId)?.update();
+    const old = directoryOfNode(this.directories, nodeId);
     if (old === undefined || old.isUsable) return;
     if (old.trouble?.status !== 'missing') throw this.errorOf(nodeId);
     if (!mayChangeDisk) checkMounted(old.entry);
-    const at = this.folders.indexOf(old);
+    const at = this.directories.indexOf(old);
     const entry = { ...old.entry, id: newDirectoryId(), mountPoint: mountPointOf(old.entry.path) };
     old.close();
     try {
-      this.folders = this.folders.with(
+      this.directories = this.directories.with(
         at,
         new NodeDirectory(entry.id, this, this.holdEmpty(entry.path)),
       );
     } catch (error) {
-      this.folders = this.folders.with(at, new NodeDirectory(old.id, this, old.trouble));
+      this.directories = this.directories.with(at, new NodeDirectory(old.id, this, old.trouble));
       throw error;
     }
     const { folders, generation } = this.cluster;
     this.change({ folders: folders.with(at, entry), generation: generation + 1 });
     await this.saved();
-    await this.onTrouble(this.folders[at]!);
+    await this.onTrouble(this.directories[at]!);
   }
 
   private holdEmpty(name: string): HeldDirectory {
@@ -363,12 +366,12 @@ export class ClusterDirectories implements DirectoryContext {
   stopSharing(): void {
     this.lockOptions = { sharing: 'impossible' };
     if (!this.areSeveral) this.home.stopSharing();
-    for (const directory of this.folders) directory.stopSharing();
+    for (const directory of this.directories) directory.stopSharing();
   }
 
   close(): void {
     if (!this.areSeveral) this.home.close();
-    for (const directory of this.folders) directory.close();
+    for (const directory of this.directories) directory.close();
   }
 }
 

@@ -250,9 +250,9 @@ function hasMarks(directory: string): boolean {
   return namesIn(path.join(directory, MARKS_DIRECTORY)).some((name) => name.endsWith('.mark'));
 }
 
-function namesIn(folder: string): string[] {
-  const isDirectory = fs.statSync(folder, { throwIfNoEntry: false })?.isDirectory() === true;
-  return isDirectory ? listWithoutSystemEntries(folder) : [];
+function namesIn(directory: string): string[] {
+  const isDirectory = fs.statSync(directory, { throwIfNoEntry: false })?.isDirectory() === true;
+  return isDirectory ? listWithoutSystemEntries(directory) : [];
 }
 
 function writeFileAtomically(file: string, text: string): void {
@@ -358,7 +358,10 @@ function isHistory(history: Partial<ClusterHistory>): boolean {
   return (
     [generation, revision, savedMs].every(isCount) &&
     (folderId === null || isText(folderId)) &&
-    areAll(started, (note) => isCount(note.commitNumber) && areAll(note.incarnations, isCount)) &&
+    areAll(
+      started,
+      (entry) => isCount(entry.commitNumber) && areAll(entry.incarnations, isCount),
+    ) &&
     areAll(
       folders,
       (one) =>

@@ -61,9 +61,9 @@ export function withNodes(
   // directory simulates a disk.
   const devices = names.flatMap((name) => (hangsOnReads(name) ? [] : [devicesOf(name)]));
   const hasDevices = devices.some((one) => devices.some((other) => !shareDevice(one, other)));
-  let folders = [...known];
+  let directories = [...known];
   for (const node of nodes) {
-    const chosen = chooseDirectory(folders, node, hasDevices);
+    const chosen = chooseDirectory(directories, node, hasDevices);
     const disk = diskNamedBy(node);
     if (node.folder !== undefined && disk !== null && disk !== chosen.disk) {
       const problem = `nodes that share this directory must be in the same rack, but one is in rack ${chosen.disk} and node ${node.id} is in rack ${disk}`;
@@ -71,29 +71,29 @@ export function withNodes(
       throw directoryError('RINGLET_DATADIR', chosen.path, problem, advice);
     }
     const joined = { ...chosen, nodes: [...chosen.nodes, node.id] };
-    folders = folders.includes(chosen)
-      ? folders.with(folders.indexOf(chosen), joined)
-      : [...folders, joined];
+    directories = directories.includes(chosen)
+      ? directories.with(directories.indexOf(chosen), joined)
+      : [...directories, joined];
   }
-  return folders;
+  return directories;
 }
 
 function chooseDirectory(
-  folders: readonly FoundDirectory[],
+  directories: readonly FoundDirectory[],
   node: NodeConfig,
   hasDevices: boolean,
 ): FoundDirectory {
   const { folder: name } = node;
   const disk = diskNamedBy(node);
-  const present = folders.filter(({ trouble }) => trouble === null);
+  const present = directories.filter(({ trouble }) => trouble === null);
   if (name === undefined) {
     const used = present.filter(({ nodes }) => nodes.length > 0);
     const byCount = used.toSorted((one, other) => one.nodes.length - other.nodes.length);
-    return byCount.find((directory) => directory.disk === disk) ?? byCount[0] ?? folders[0]!;
+    return byCount.find((directory) => directory.disk === disk) ?? byCount[0] ?? directories[0]!;
   }
-  const same = folders.find((directory) => isSameDirectory(directory.path, name));
+  const same = directories.find((directory) => isSameDirectory(directory.path, name));
   if (same !== undefined) return same;
-  const outer = folders.find(
+  const outer = directories.find(
     (directory) => isWithin(name, directory.path) || isWithin(directory.path, name),
   );
   if (outer !== undefined && deviceNumberOf(outer.path) === deviceNumberOf(name)) {
@@ -105,7 +105,7 @@ function chooseDirectory(
   const near = present.find(
     (directory) => hasDevices && shareDevice(devicesOf(directory.path), devices),
   );
-  return newDirectoryInfo(name, disk ?? near?.disk ?? freeDisk(folders));
+  return newDirectoryInfo(name, disk ?? near?.disk ?? freeDisk(directories));
 }
 
 /**
@@ -123,10 +123,10 @@ export function isNumberedDisk(disk: string): boolean {
   return /^\d+$/.test(disk.slice(DISK_PREFIX.length));
 }
 
-function freeDisk(folders: readonly DirectoryInfo[]): string {
+function freeDisk(directories: readonly DirectoryInfo[]): string {
   for (let number = 1; ; number++) {
     const name = DISK_PREFIX + number;
-    if (folders.every(({ disk }) => disk !== name)) return name;
+    if (directories.every(({ disk }) => disk !== name)) return name;
   }
 }
 

@@ -146,9 +146,9 @@ class RenewedLock implements HeldDirectory {
     try {
       // A directory that was moved keeps its lock. A different directory now at this path, possibly
       // on another disk, must not be locked.
-      const folder = fs.statSync(this.path, { bigint: true, throwIfNoEntry: false });
+      const stats = fs.statSync(this.path, { bigint: true, throwIfNoEntry: false });
       const { ino, dev } = this.directoryId;
-      if (folder?.ino === ino && folder.dev === dev) this.checkFile();
+      if (stats?.ino === ino && stats.dev === dev) this.checkFile();
     } catch (error) {
       // Any other error may be a transient disk problem, so the next check retries.
       if (isRingletError(error, 'RINGLET_DATADIR_LOCKED')) this.isLost = true;

@@ -190,15 +190,15 @@ function markFile(nodeId: string): string {
  * @throws {RingletError} RINGLET_DATADIR_LINK
  */
 export function createMarksDirectory(directory: string): void {
-  const folder = path.join(directory, MARKS_DIRECTORY);
-  const status = fs.lstatSync(folder, { throwIfNoEntry: false });
+  const marks = path.join(directory, MARKS_DIRECTORY);
+  const status = fs.lstatSync(marks, { throwIfNoEntry: false });
   if (status === undefined) {
-    createPrivateDirectory(folder);
+    createPrivateDirectory(marks);
     syncDirectory(directory);
   } else if (!status.isDirectory()) {
     throw directoryError(
       'RINGLET_DATADIR_LINK',
-      folder,
+      marks,
       'it is a symbolic link or not a directory',
       'Replace it with a real directory.',
     );
@@ -214,9 +214,9 @@ export function syncDirectoryEntries(directory: string): void {
   syncDirectory(directory);
 }
 
-export function isWritable(folder: string): boolean {
+export function isWritable(directory: string): boolean {
   try {
-    fs.accessSync(folder, fs.constants.W_OK);
+    fs.accessSync(directory, fs.constants.W_OK);
     return true;
   } catch {
     return false;

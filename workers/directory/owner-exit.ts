@@ -43,9 +43,9 @@ export async function awaitOwnerExit(directory: string, isIdle = false): Promise
     const files = describeFiles(directory);
     first ??= files;
     if (files !== first) return null;
-    const answer = await probeSocket(directory);
-    if (answer === 'accepted') return null;
-    if (answer === 'refused' || hostTime.nowMs >= endMs) return owner;
+    const probe = await probeSocket(directory);
+    if (probe === 'accepted') return null;
+    if (probe === 'refused' || hostTime.nowMs >= endMs) return owner;
   }
 }
 
@@ -110,8 +110,8 @@ function findOwnerInOtherContainer(directory: string): Owner | null {
  * write.
  */
 function describeFiles(directory: string): string {
-  const names = [directory, path.join(directory, MARKS_DIRECTORY)].flatMap((folder) =>
-    fs.existsSync(folder) ? fs.readdirSync(folder).map((name) => path.join(folder, name)) : [],
+  const names = [directory, path.join(directory, MARKS_DIRECTORY)].flatMap((parent) =>
+    fs.existsSync(parent) ? fs.readdirSync(parent).map((name) => path.join(parent, name)) : [],
   );
   const files = names.filter((name) => /\.(db.*|mark)$/.test(name));
   return files

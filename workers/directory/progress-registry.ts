@@ -46,22 +46,22 @@ export class ProgressRegistry {
    * Saves the progress of these nodes if it has changed. On a full disk, the next change of
    * `cluster.json` saves it.
    */
-  note(nodes: readonly NodeProgress[]): void {
+  update(nodes: readonly NodeProgress[]): void {
     const { started } = this.directories.cluster;
-    const notes = new Map(started.map((note) => [note.id, note]));
-    for (const node of nodes) notes.set(node.id, this.nextEntry(node));
-    if ([...notes.values()].some((note, at) => note !== started[at]))
-      this.save([...notes.values()]);
+    const entries = new Map(started.map((entry) => [entry.id, entry]));
+    for (const node of nodes) entries.set(node.id, this.nextEntry(node));
+    if ([...entries.values()].some((entry, at) => entry !== started[at]))
+      this.save([...entries.values()]);
   }
 
   private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
-    const note = this.of(id) ?? newProgressEntry(id);
+    const entry = this.of(id) ?? newProgressEntry(id);
     // Progress is useless with a single directory, because `cluster.json` would be rolled back with
     // the stores.
-    if (progress === null || !this.directories.areSeveral) return note;
+    if (progress === null || !this.directories.areSeveral) return entry;
     const { incarnation, commitNumber } = progress;
-    if (note.incarnations[0] === incarnation && note.commitNumber >= commitNumber) return note;
-    const incarnations = [...new Set([incarnation, ...note.incarnations])];
+    if (entry.incarnations[0] === incarnation && entry.commitNumber >= commitNumber) return entry;
+    const incarnations = [...new Set([incarnation, ...entry.incarnations])];
     return { id, commitNumber, incarnations: incarnations.slice(0, INCARNATION_COUNT_MAX) };
   }
 

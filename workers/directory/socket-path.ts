@@ -160,10 +160,10 @@ export async function probeSocket(directory: string): Promise<SocketProbeResult>
     pipe?.destroy();
     return pipe === null ? 'none' : 'accepted';
   }
-  const answer = await probeSocketName(directory, SOCKET_FILE);
-  if (answer === 'accepted') return answer;
+  const primary = await probeSocketName(directory, SOCKET_FILE);
+  if (primary === 'accepted') return primary;
   const spare = await probeSocketName(directory, SPARE_FILE);
-  return spare === 'none' ? answer : spare;
+  return spare === 'none' ? primary : spare;
 }
 
 /** Like {@link probeSocket}, but tests only one of the socket's two names. */
@@ -205,13 +205,13 @@ async function withShortPath<T>(
       fs.closeSync(descriptor);
     }
   }
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'rl-'));
-  const link = path.join(folder, 'd');
+  const parent = fs.mkdtempSync(path.join(os.tmpdir(), 'rl-'));
+  const link = path.join(parent, 'd');
   try {
     fs.symlinkSync(directory, link);
     return await use(path.join(link, name));
   } finally {
-    fs.rmSync(folder, { recursive: true, force: true });
+    fs.rmSync(parent, { recursive: true, force: true });
   }
 }
 

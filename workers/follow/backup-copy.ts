@@ -70,10 +70,10 @@ export class BackupCopy {
   }
 
   /** Verifies the files of all nodes (see `CopiedStore.verify`), and returns the worst result. */
-  verify(): 'sound' | 'opened' | 'damaged' {
+  verify(): 'intact' | 'opened' | 'corrupt' {
     const found = this.nodes.map((node) => this.storeOf(node.id).verify(node));
     if (found.includes('opened')) return 'opened';
-    return found.includes('damaged') ? 'damaged' : 'sound';
+    return found.includes('corrupt') ? 'corrupt' : 'intact';
   }
 
   /**
@@ -104,7 +104,7 @@ export class BackupCopy {
     for (const node of this.nodes) {
       const store = this.storeOf(node.id);
       const isMember = members.some(({ id }) => id === node.id);
-      if (isMember && store.verify(node) === 'sound') store.truncateLog(node);
+      if (isMember && store.verify(node) === 'intact') store.truncateLog(node);
       else this.forget(node.id);
     }
     const kept = this.nodes.flatMap(({ id }) => Object.values(this.storeOf(id).files));

@@ -151,12 +151,12 @@ export class CopiedStore {
    * Checks the copied files against the manifest. Returns `opened` if a cluster has used the store,
    * and `corrupt` if a file is missing or truncated.
    */
-  verify({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'sound' | 'opened' | 'damaged' {
+  verify({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'intact' | 'opened' | 'corrupt' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
     const hasFullLength = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;
     const isWhole = mark !== null && hasFullLength && fs.existsSync(this.files.storePath);
-    return isWhole ? 'sound' : 'damaged';
+    return isWhole ? 'intact' : 'corrupt';
   }
 }
 

@@ -28,7 +28,7 @@ export async function copySnapshot(
   const cluster = findCluster(copy.path)!;
   createPrivateDirectory(directory);
   createMarksDirectory(directory);
-  const isSame = () => copy.changeCount === changeCount && copy.verify() === 'sound';
+  const isSame = () => copy.changeCount === changeCount && copy.verify() === 'intact';
   try {
     for (const node of nodes) {
       const [from, to] = [copy.storeOf(node.id), new CopiedStore(directory, clusterId, node.id)];

@@ -169,7 +169,7 @@ export class FollowTarget {
   check(): void {
     this.checkPresence();
     const { current, staging } = this;
-    const found = current?.verify() ?? 'sound';
+    const found = current?.verify() ?? 'intact';
     if (found === 'opened') throw openedError(current!);
     if (staging.verify() === 'opened') {
       // An application resolved the link just before it was switched. The link is switched back, so
@@ -178,7 +178,7 @@ export class FollowTarget {
       throw openedError(staging);
     }
     if (current === null) return;
-    if (found === 'damaged') {
+    if (found === 'corrupt') {
       throw new FatalBackupError(
         current.path,
         'some files of the backup are missing or truncated',
@@ -232,7 +232,7 @@ export class FollowTarget {
 function findMostRecent(copies: readonly BackupCopy[]): BackupCopy | null {
   const commitCountOf = ({ nodes }: BackupCopy) =>
     nodes.reduce((sum, { position }) => sum + position.commitNumber, 0);
-  const complete = copies.filter((copy) => copy.manifest?.members && copy.verify() === 'sound');
+  const complete = copies.filter((copy) => copy.manifest?.members && copy.verify() === 'intact');
   return complete.sort((one, other) => commitCountOf(other) - commitCountOf(one))[0] ?? null;
 }
 

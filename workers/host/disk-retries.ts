@@ -10,13 +10,13 @@ import { performance } from '../system/host-time.ts';
  * node may fail several times before so little space is left that it starts read-only. Its records
  * cannot be read until then, so these attempts must be quick.
  */
-const QUICK_COUNT = 5;
+const IMMEDIATE_COUNT = 5;
 
 /** The backoff between restarts of a node whose disk keeps failing. */
 const RESTART_BACKOFF: Backoff = { firstMs: 100, maxMs: 30_000 };
 
 /** A node's backoff is reset after this long without a disk error. */
-const PEACE_MS = 3 * RESTART_BACKOFF.maxMs;
+const RESET_MS = 3 * RESTART_BACKOFF.maxMs;
 
 /**
  * The retry policy for restarting a node after disk errors: a few immediate attempts, then
@@ -24,16 +24,16 @@ const PEACE_MS = 3 * RESTART_BACKOFF.maxMs;
  * its disk was full or missing for an hour.
  */
 export class DiskRetries {
-  private readonly troubles = new Map<ActorAddress, { count: number; lastMs: number }>();
+  private readonly failures = new Map<ActorAddress, { count: number; lastMs: number }>();
 
   /**
    * Records a disk error of a node, and returns the backoff before its restart, in milliseconds.
    */
-  pauseAfterTrouble(address: ActorAddress): number {
+  nextBackoffMs(address: ActorAddress): number {
     const lastMs = performance.now();
-    const before = this.troubles.get(address);
-    const count = before === undefined || lastMs > before.lastMs + PEACE_MS ? 1 : before.count + 1;
-    this.troubles.set(address, { count, lastMs });
-    return count <= QUICK_COUNT ? 0 : backoffMs(RESTART_BACKOFF, count - QUICK_COUNT - 1);
+    const before = this.failures.get(address);
+    const count = before === undefined || lastMs > before.lastMs + RESET_MS ? 1 : before.count + 1;
+    this.failures.set(address, { count, lastMs });
+    return count <= IMMEDIATE_COUNT ? 0 : backoffMs(RESTART_BACKOFF, count - IMMEDIATE_COUNT - 1);
   }
 }

@@ -123,17 +123,18 @@ export function beginsEmpty({ status }: { readonly status: string }): boolean {
  */
 function startupErrorOf(errors: readonly unknown[]): unknown {
   const losses = errors.filter(isStoreLoss);
-  const away = errors.find(isDirectoryError);
-  const first = away ?? losses[0];
-  if (first === undefined || (away === undefined && losses.length === 1)) return first ?? errors[0];
+  const unavailable = errors.find(isDirectoryError);
+  const first = unavailable ?? losses[0];
+  if (first === undefined || (unavailable === undefined && losses.length === 1))
+    return first ?? errors[0];
   const lack =
-    away === undefined
+    unavailable === undefined
       ? `in total, ${losses.length} nodes have lost data`
       : 'the remaining data directories may not have every write';
   const advice =
-    away === undefined
+    unavailable === undefined
       ? "Restore these nodes' files, including their logs, or accept the loss with `ringlet recover`."
-      : `${adviceOf(away) ?? ''} If it is lost permanently, run \`ringlet recover\` to continue with the remaining data.`.trimStart();
+      : `${adviceOf(unavailable) ?? ''} If it is lost permanently, run \`ringlet recover\` to continue with the remaining data.`.trimStart();
   return new RingletError(first.code, `${problemOf(first)}; ${lack}`, { cause: first, advice });
 }
 
@@ -141,12 +142,16 @@ function startupErrorOf(errors: readonly unknown[]): unknown {
  * Adds another node's disk error to a startup error. That node has lost no data, so fixing its disk
  * may avoid a recovery.
  */
-function withDiskError(refusal: unknown, errors: readonly unknown[]): unknown {
+function withDiskError(startupError: unknown, errors: readonly unknown[]): unknown {
   const other = errors.find(isDiskError);
-  if (other === undefined || other === refusal || !isRingletError(refusal)) return refusal;
-  const problem = `${asSentence(problemOf(refusal))} Another node cannot start either: ${problemOf(other)}`;
+  if (other === undefined || other === startupError || !isRingletError(startupError))
+    return startupError;
+  const problem = `${asSentence(problemOf(startupError))} Another node cannot start either: ${problemOf(other)}`;
   const advice = `${adviceOf(other) ?? ''} If the cluster still does not open, the next error says how to recover it.`;
-  return new RingletError(refusal.code, problem, { cause: refusal, advice: advice.trimStart() });
+  return new RingletError(startupError.code, problem, {
+    cause: startupError,
+    advice: advice.trimStart(),
+  });
 }
 
 /**

@@ -69,7 +69,7 @@ export class HostDisks {
 
   constructor(options: HostDisksOptions) {
     this.options = options;
-    options.directory.directories.listener = (folder) => this.onDirectoryStatus(folder);
+    options.directory.directories.listener = (report) => this.onDirectoryStatus(report);
   }
 
   /**
@@ -91,9 +91,9 @@ export class HostDisks {
   async begin(): Promise<void> {
     if (!this.hasDisks || this.timer !== null) return;
     const { directories } = this.options.directory;
-    for (const folder of directories.reports)
-      if (folder.status !== 'ok') this.emitDirectoryEvent(folder);
-    for (const folder of directories.reports) this.warnOfDivergence(folder);
+    for (const report of directories.reports)
+      if (report.status !== 'ok') this.emitDirectoryEvent(report);
+    for (const report of directories.reports) this.warnOfDivergence(report);
     this.warnOfSharing(this.options.directory.isNew);
     this.timer = setTimeout(this.onTimer, CHECK_INTERVAL_MS).unref();
     await this.checkRedundancy();
@@ -166,9 +166,9 @@ export class HostDisks {
       for (const state of await thread.control.call('nodeStates')) {
         const node = this.options.nodes.find(state.address);
         if (node?.life !== state.life) continue;
-        const isNews = state.hasForgotten && node.lastState?.hasForgotten !== true;
+        const isNew = state.hasForgotten && node.lastState?.hasForgotten !== true;
         node.lastState = state;
-        if (isNews) this.emitRollback(state.address, node);
+        if (isNew) this.emitRollback(state.address, node);
       }
     } catch (error) {
       if (!isThreadGone(error)) throw error;
@@ -265,16 +265,16 @@ export class HostDisks {
    */
   checkMayBackUp(): void {
     const { config, directory, nodes, ring, redundancy } = this.options;
-    const { there = [], away = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
-      directory.directories.isReadable(id) ? 'there' : 'away',
+    const { readable = [], unreadable = [] } = Object.groupBy(nodes.entries, ([, { id }]) =>
+      directory.directories.isReadable(id) ? 'readable' : 'unreadable',
     );
-    const addresses = there.map(([address]) => address);
+    const addresses = readable.map(([address]) => address);
     if (
-      away.length === 0 ||
+      unreadable.length === 0 ||
       canHaveAllWrites(ring(), config.replication, addresses, redundancy.state)
     )
       return;
-    throw directory.directories.errorOf(away[0]![1].id);
+    throw directory.directories.errorOf(unreadable[0]![1].id);
   }
 
   report(): DiskReport {
@@ -326,37 +326,37 @@ export class HostDisks {
 
   // --------------------------------------------------------------------------------- directories
 
-  private async onDirectoryStatus(folder: FolderReport): Promise<void> {
+  private async onDirectoryStatus(report: FolderReport): Promise<void> {
     if (this.timer === null) return;
     const { config, directory, nodes, supervisor } = this.options;
-    this.emitDirectoryEvent(folder);
-    this.warnOfDivergence(folder);
-    const own = nodes.entries.filter(([, { id }]) => folder.nodes.includes(id));
-    if (directory.directories.isUsable(folder.nodes[0]!)) {
+    this.emitDirectoryEvent(report);
+    this.warnOfDivergence(report);
+    const own = nodes.entries.filter(([, { id }]) => report.nodes.includes(id));
+    if (directory.directories.isUsable(report.nodes[0]!)) {
       const stopped = own.filter(([, { state }]) => state === 'down' && config.restartNodes);
       for (const [address] of stopped) supervisor.startInBackground(address);
       return;
     }
-    const reason = `${quote(folder.path)}: ${folder.detail}`;
+    const reason = `${quote(report.path)}: ${report.detail}`;
     const running = own.filter(([, { state }]) => state !== 'killed');
     await Promise.all(running.map(([address]) => supervisor.stopForDisk(address, reason)));
   }
 
   private emitDirectoryEvent(
-    folder: FolderReport,
-    { status, detail }: DirectoryStatus = folder,
+    report: FolderReport,
+    { status, detail }: DirectoryStatus = report,
   ): void {
     const [member] =
-      this.options.nodes.entries.find(([, { id }]) => folder.nodes.includes(id)) ?? [];
+      this.options.nodes.entries.find(([, { id }]) => report.nodes.includes(id)) ?? [];
     if (member === undefined) return;
-    this.options.onEvent({ type: 'folder', member, folder: folder.path, status, detail });
+    this.options.onEvent({ type: 'folder', member, folder: report.path, status, detail });
   }
 
-  private warnOfDivergence(folder: FolderReport): void {
-    if (!this.options.directory.directories.takeDiverged(folder.nodes[0] ?? '')) return;
+  private warnOfDivergence(report: FolderReport): void {
+    if (!this.options.directory.directories.takeDiverged(report.nodes[0] ?? '')) return;
     const detail =
       'this disk and another one each accepted writes while the other was unavailable; an item that was changed on both keeps only one of the two values';
-    this.emitDirectoryEvent(folder, { status: 'diverged', detail });
+    this.emitDirectoryEvent(report, { status: 'diverged', detail });
   }
 
   /**
@@ -366,15 +366,15 @@ export class HostDisks {
   private warnOfSharing(isNew: boolean): void {
     const { directories } = this.options.directory;
     const { onSameDevice } = directories;
-    for (const folder of directories.reports) {
+    for (const report of directories.reports) {
       const warn = (detail: string) =>
-        this.emitDirectoryEvent(folder, { status: 'shared', detail });
-      const near = onSameDevice.get(folder.path);
+        this.emitDirectoryEvent(report, { status: 'shared', detail });
+      const near = onSameDevice.get(report.path);
       if (near !== undefined)
         warn(`the directory is on the same disk as ${quote(near)}, so both would be lost together`);
-      if (isNew && folder.nodes.length > 1)
+      if (isNew && report.nodes.length > 1)
         warn(
-          `nodes ${folder.nodes.join(', ')} share this directory, so they would be lost together`,
+          `nodes ${report.nodes.join(', ')} share this directory, so they would be lost together`,
         );
     }
   }

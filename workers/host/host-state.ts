@@ -133,8 +133,8 @@ export class HostedNodes {
    * Returns the thread with the fewest nodes for a new node. A hanging disk blocks the threads of
    * its nodes, so each disk gets its own threads if there are enough.
    */
-  chooseThread(threadCount: number, folders: readonly FolderReport[], id: string): number {
-    const used = folders.filter(({ nodes }) => nodes.length > 0);
+  chooseThread(threadCount: number, directories: readonly FolderReport[], id: string): number {
+    const used = directories.filter(({ nodes }) => nodes.length > 0);
     const disks = [...new Set(used.map(({ disk }) => disk))];
     const own = Math.max(0, disks.indexOf(directoryOfNode(used, id)?.disk ?? ''));
     const step = Math.max(1, Math.min(disks.length, threadCount));

@@ -160,7 +160,7 @@ export class NodeSupervisor {
   saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
     const { config, directory } = this.options;
     if (config.durability === 'memory') return;
-    directory.progressRegistry.note(
+    directory.progressRegistry.update(
       nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
     );
   }
@@ -361,8 +361,8 @@ export class NodeSupervisor {
   /** Restarts a node after a backoff that grows while its disk keeps failing. */
   retryAfterDiskError(address: ActorAddress): void {
     const { phase, nodes } = this.options;
-    const pauseMs = this.diskRetries.pauseAfterTrouble(address);
-    if (pauseMs === 0) {
+    const backoffMs = this.diskRetries.nextBackoffMs(address);
+    if (backoffMs === 0) {
       this.startInBackground(address);
       return;
     }
@@ -371,7 +371,7 @@ export class NodeSupervisor {
       // A different `life` means that the node was started, killed or removed during the backoff.
       const isWaiting = nodes.find(address)?.life === life;
       if (phase.current !== 'closed' && isWaiting) this.startInBackground(address);
-    }, pauseMs);
+    }, backoffMs);
     timer.unref();
   }
 }

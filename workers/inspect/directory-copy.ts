@@ -51,8 +51,8 @@ export async function copyDirectory(
     writeCluster(target, asCopy(found.cluster));
     createMarksDirectory(target);
     for (const { id } of found.cluster.members) {
-      const { path: folder, problem } = locateNode(found, id);
-      if (problem === null) await copyNode(folder, target, id, signal);
+      const { path: directory, problem } = locateNode(found, id);
+      if (problem === null) await copyNode(directory, target, id, signal);
     }
     return { ...temporary, path: target };
   } catch (error) {

@@ -155,7 +155,7 @@ export function surveyDirectory(name: string, takesSpare = false): DirectorySurv
   const { found, problems } = readClusterFile(directory);
   const cluster = found?.cluster ?? (takesSpare ? findSpare(directory) : null);
   const folders = found?.folders ?? [];
-  const present = folders.filter(({ trouble }) => trouble === null).map((folder) => folder.path);
+  const present = folders.filter(({ trouble }) => trouble === null).map((one) => one.path);
   const owner = [directory, ...present].map(findOwner).find((one) => one !== null) ?? null;
   const nodes = cluster?.members ?? ownStores(directory);
   if (cluster === null && nodes.length === 0) return null;
@@ -214,11 +214,11 @@ export async function inspectNode(
   node: SurveyedNode,
   signal: AbortSignal,
 ): Promise<NodeReport> {
-  const { path: folder, problem } = locateNode({ ...survey, home: survey.path }, node.id);
+  const { path: directory, problem } = locateNode({ ...survey, home: survey.path }, node.id);
   if (problem !== null) return reportUnavailable(node, problem);
   const temporary = openTemporaryDirectory();
   try {
-    const source = storeFilesIn(folder, node.id);
+    const source = storeFilesIn(directory, node.id);
     const file = path.join(temporary.path, 'store.db');
     const copy = await copyStore(source, { storePath: file, markPath: `${file}.mark` }, signal);
     const store = await inspectStore(source.storePath, { ...copy, file }, survey, node, signal);
@@ -231,7 +231,7 @@ export async function inspectNode(
       logBytes,
       isWhole,
       ...store,
-      setAside: findSetAside(folder, node.id),
+      setAside: findSetAside(directory, node.id),
       problems: copy.isWhole ? problemsOf(store) : [],
     };
   } finally {
@@ -416,8 +416,8 @@ function markUnrecoverable(
 ): readonly NodeReport[] {
   const lossy = nodes.filter((node) => hasLoss(node, cluster));
   if (lossy.length === 0) return nodes;
-  const sound = nodes.filter((node) => !lossy.includes(node) && !beginsEmpty(node.opening));
-  const ids = sound.map(({ id }) => id);
+  const intact = nodes.filter((node) => !lossy.includes(node) && !beginsEmpty(node.opening));
+  const ids = intact.map(({ id }) => id);
   if (canOpenWith(cluster, ids)) return nodes;
   return nodes.map((node) =>
     lossy.includes(node) ? { ...node, opening: { ...node.opening, status: 'refused' } } : node,
@@ -463,10 +463,10 @@ export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): 
   const lost = nodes.filter(isLost).map(({ id, opening }) => ({ id, problem: opening.detail }));
   const left = nodes.filter((node) => !isLost(node) && node.content !== null).map(({ id }) => id);
   const ring = ringOf(cluster);
-  const { sound = [], others = [] } = Object.groupBy(ring.members, ({ id }) =>
-    left.includes(id) ? 'sound' : 'others',
+  const { intact = [], others = [] } = Object.groupBy(ring.members, ({ id }) =>
+    left.includes(id) ? 'intact' : 'others',
   );
-  const addresses = sound.map(({ address }) => address);
+  const addresses = intact.map(({ address }) => address);
   const n = cluster.replicationFactor;
   const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
   // If the only problem is that a lost disk held sole replicas, then only the writes since it lost

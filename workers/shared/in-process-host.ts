@@ -102,9 +102,9 @@ export class InProcessHost {
       : await awaitOwnerExits(directory, wanted);
     let opening = openings.get(directory);
     if (opening === undefined) {
-      const folder = openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
+      const opened = openDataDirectory(directory, wanted, { exitedOwners, sharing: 'yes' });
       const users = { count: 0 };
-      opening = { own: InProcessHost.start(directory, folder, options, users), users };
+      opening = { own: InProcessHost.start(directory, opened, options, users), users };
       openings.set(directory, opening);
     }
     // The user is counted before the host is ready, because the first user may leave before this
@@ -115,7 +115,7 @@ export class InProcessHost {
 
   private static async start(
     directory: string,
-    folder: DataDirectory,
+    opened: DataDirectory,
     options: ClusterOptions,
     users: Opening['users'],
   ): Promise<InProcessHost> {
@@ -125,24 +125,24 @@ export class InProcessHost {
     let host: ThreadHost | null = null;
     let isClosed = false;
     const shared: DataDirectory = {
-      ...folder,
+      ...opened,
       close() {
         // A second close would remove the socket of the next host process.
         if (isClosed) return;
         isClosed = true;
         openings.delete(directory);
         server?.hide();
-        folder.close();
+        opened.close();
         // Clients are disconnected after the lock is released, so that they find the directory
         // free.
         server?.close();
       },
     };
     try {
-      server = await ProcessServer.listen(() => folder.directories.paths).catch(
+      server = await ProcessServer.listen(() => opened.directories.paths).catch(
         (error: unknown) => {
           // Some file systems do not support sockets. The cluster then works in this process only.
-          folder.directories.stopSharing();
+          opened.directories.stopSharing();
           const text = `Other processes cannot share the data directory ${quote(directory)} while this process has it open, because its socket could not be created: ${messageOf(error)}. To share it, move it to a local file system that supports Unix domain sockets.`;
           process.emitWarning(text, { code: 'RINGLET_NOT_SHARED' });
           return null;
@@ -152,7 +152,7 @@ export class InProcessHost {
       ({ host } = started);
       const endpoint = await started.host.openClient();
       endpoint.isInBackground = true;
-      const own = new InProcessHost(directory, folder, users, started, server, endpoint.client);
+      const own = new InProcessHost(directory, opened, users, started, server, endpoint.client);
       started.listeners.add((event) => server?.onEvent(event, started.host));
       server?.start(started.host);
       return own;
@@ -169,7 +169,7 @@ export class InProcessHost {
 
   private constructor(
     directory: string,
-    folder: DataDirectory,
+    opened: DataDirectory,
     users: Opening['users'],
     started: StartedHost,
     server: ProcessServer | null,
@@ -177,7 +177,7 @@ export class InProcessHost {
   ) {
     const { config, ring, host } = started;
     this.directory = directory;
-    this.lost = folder.directories.lost;
+    this.lost = opened.directories.lost;
     this.users = users;
     this.started = started;
     this.server = server;

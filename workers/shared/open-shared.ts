@@ -97,10 +97,10 @@ interface Outage {
 const DRAIN_POLL_MS = 2;
 
 /** The interval between attempts to find or become the host. */
-const PAUSE_MS = 10;
+const POLL_MS = 10;
 
 /** The backoff of a failover while the nodes cannot start, for example on a full disk. */
-const FAILOVER_BACKOFF: Backoff = { firstMs: PAUSE_MS, maxMs: 1000 };
+const FAILOVER_BACKOFF: Backoff = { firstMs: POLL_MS, maxMs: 1000 };
 
 /**
  * How long to wait for the lock holder to start listening. A process that does not share the
@@ -164,19 +164,19 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   if (options.create === false) findMatchingCluster(dataDir, shapeOptionsOf(options));
   const home = findHome(names) ?? dataDir;
   if (options.host === false) await awaitDirectory(home, options);
-  const folder = new SharedDirectory(prepareDirectory(home), options);
-  const { config, endpoint, openEvents } = await folder.open();
+  const shared = new SharedDirectory(prepareDirectory(home), options);
+  const { config, endpoint, openEvents } = await shared.open();
   const { requestTimeoutMs = config.requestTimeoutMs } = options;
   const own = { ...config, requestTimeoutMs, dataDir };
   return {
     config: own,
-    host: new SharedHost(folder),
+    host: new SharedHost(shared),
     latencies: endpoint.latencies,
-    dataDir: folder.directory,
+    dataDir: shared.directory,
     environment: { ...environmentOf(own, endpoint.client.ring, endpoint.client), traceScope },
-    items: folder.sharedItems,
+    items: shared.sharedItems,
     openEvents,
-    listeners: folder.listeners,
+    listeners: shared.listeners,
   };
 }
 
@@ -223,7 +223,7 @@ async function awaitDirectory(name: string, options: ClusterOptions): Promise<vo
         'Check the path, and start a process that opens it with `shared: true` and without `host: false`.';
       throw new RingletError('RINGLET_UNAVAILABLE', problem, { definite: true, advice });
     }
-    await hostTime.sleep(PAUSE_MS);
+    await hostTime.sleep(POLL_MS);
   }
 }
 
@@ -379,7 +379,7 @@ class SharedDirectory implements ItemSource {
         return this.remoteBackend(client, former);
       }
       if (!InProcessHost.isIn(directory) && !this.mayHostNow(endMs)) {
-        await hostTime.sleep(PAUSE_MS);
+        await hostTime.sleep(POLL_MS);
         continue;
       }
       const found = await InProcessHost.open(directory, options, this.clusterId).catch(
@@ -388,7 +388,7 @@ class SharedDirectory implements ItemSource {
       if (found instanceof InProcessHost) return this.localBackend(found, former);
       if (!isRingletError(found, 'RINGLET_DATADIR_LOCKED')) throw found;
       this.checkMayWait(found, endMs);
-      await hostTime.sleep(PAUSE_MS);
+      await hostTime.sleep(POLL_MS);
     }
   }
 
@@ -504,7 +504,7 @@ class SharedDirectory implements ItemSource {
         .then(() => own.closing)
         .catch(() => {});
       // This wait does not keep the process alive, so a process without other work exits here.
-      if (!this.isClosed) await this.wait(PAUSE_MS, { isIdle: true });
+      if (!this.isClosed) await this.wait(POLL_MS, { isIdle: true });
       ended.resolve();
     };
     own.isTakenOver ||= former !== null;
@@ -560,9 +560,9 @@ class SharedDirectory implements ItemSource {
     // The connection must not keep an idle client process alive, because the nodes run elsewhere.
     client.unref();
     void client.closed.then(() => items.close());
-    client.onNotification = (news) => {
-      if (news.type === 'event') this.onEvent(news.event);
-      if (news.type === 'leaving') void this.leave(client, endpoint, items);
+    client.onNotification = (notification) => {
+      if (notification.type === 'event') this.onEvent(notification.event);
+      if (notification.type === 'leaving') void this.leave(client, endpoint, items);
     };
     return {
       config,

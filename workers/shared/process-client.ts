@@ -75,7 +75,7 @@ export class ProcessClient implements CurrentHost {
   successorRank = 0;
   /** How long all successors wait for the host's replacement process before they take over. */
   replacementMs = 0;
-  onNotification: (news: HostNotification) => void = () => {};
+  onNotification: (notification: HostNotification) => void = () => {};
   /**
    * The progress callback of the running backup. One suffices, because a cluster runs one backup at
    * a time.
@@ -132,15 +132,15 @@ export class ProcessClient implements CurrentHost {
       else if (this.takeNotice === null) this.waiting.push(notice);
       else this.takeNotice(notice);
     });
-    wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (news: HostNotification) => {
-      if (news.type === 'view') Object.assign(this, news.view);
-      if (news.type === 'heirs') this.successorRank = news.count;
-      if (news.type === 'leaving') this.replacementMs = news.replacementMs ?? 0;
-      if (news.type === 'backup') this.onBackupProgress(news.progress);
-      if (news.type === 'view' || news.type === 'heirs') {
+    wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (notification: HostNotification) => {
+      if (notification.type === 'view') Object.assign(this, notification.view);
+      if (notification.type === 'heirs') this.successorRank = notification.count;
+      if (notification.type === 'leaving') this.replacementMs = notification.replacementMs ?? 0;
+      if (notification.type === 'backup') this.onBackupProgress(notification.progress);
+      if (notification.type === 'view' || notification.type === 'heirs') {
         for (const listener of [...this.ringListeners]) listener();
       }
-      this.onNotification(news);
+      this.onNotification(notification);
     });
     void wire.closed.then(() => this.calls.close());
   }

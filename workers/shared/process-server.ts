@@ -59,11 +59,11 @@ export class ProcessServer {
   private timer: HostTimer | null = null;
   private readonly wires = new Set<Wire>();
   /** The notification channel of each client that has joined. */
-  private readonly news = new Map<Wire, MessageLink>();
+  private readonly notificationLinks = new Map<Wire, MessageLink>();
   private readonly successors = new Successors<Wire>();
   private isLeaving = false;
   private started = Promise.withResolvers<ThreadHost>();
-  private endNews = () => {};
+  private unsubscribe = () => {};
 
   /**
    * Starts a server that listens in every usable directory of the cluster, so that clients can
@@ -108,7 +108,7 @@ export class ProcessServer {
 
   /** Completes the pending handshakes and accepts future ones. Call this when the nodes are up. */
   start(host: ThreadHost): void {
-    this.endNews = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
+    this.unsubscribe = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
     this.started.resolve(host);
   }
 
@@ -117,13 +117,13 @@ export class ProcessServer {
     this.broadcast({ type: 'event', event });
   }
 
-  private broadcast(news: HostNotification): void {
-    for (const link of this.news.values()) link.postMessage(news);
+  private broadcast(notification: HostNotification): void {
+    for (const link of this.notificationLinks.values()) link.postMessage(notification);
   }
 
   /** The number of client processes that have joined. */
   get clientCount(): number {
-    return this.news.size;
+    return this.notificationLinks.size;
   }
 
   private rankSuccessors(): void {
@@ -131,7 +131,9 @@ export class ProcessServer {
     // others disconnect.
     if (this.isLeaving) return;
     for (const [count, successor] of this.successors.ranked().entries()) {
-      this.news.get(successor)!.postMessage({ type: 'heirs', count } satisfies HostNotification);
+      this.notificationLinks
+        .get(successor)!
+        .postMessage({ type: 'heirs', count } satisfies HostNotification);
     }
   }
 
@@ -141,7 +143,7 @@ export class ProcessServer {
     this.wires.add(wire);
     wire.unref();
     const items = wire.open(ITEMS_CHANNEL, 'plain');
-    const news = wire.open(NOTIFICATION_CHANNEL, 'values');
+    const notifications = wire.open(NOTIFICATION_CHANNEL, 'values');
     const port = wire.open(HOST_CHANNEL, 'values');
     let joined: ThreadHost | null = null;
     const host = (): ThreadHost => {
@@ -164,10 +166,13 @@ export class ProcessServer {
         joined = started;
         wire.frameBytesMax = FRAME_BYTES_MAX;
         wire.mayPack = readsPacked === true;
-        this.news.set(wire, news);
+        this.notificationLinks.set(wire, notifications);
         if (mayHost) this.successors.add(wire, openedMs);
         this.rankSuccessors();
-        news.postMessage({ type: 'view', view: viewOf(started) } satisfies HostNotification);
+        notifications.postMessage({
+          type: 'view',
+          view: viewOf(started),
+        } satisfies HostNotification);
         started.serveClient(new Relay(wire, items));
         return { takesBatches: true, readsPacked: true };
       },
@@ -185,14 +190,14 @@ export class ProcessServer {
         host().backUp(name, {
           signal,
           onProgress: (progress) =>
-            news.postMessage({ type: 'backup', progress } satisfies HostNotification),
+            notifications.postMessage({ type: 'backup', progress } satisfies HostNotification),
         }),
     });
     port.on('message', (message: CallMessage) => calls.receive(message));
     void wire.closed.then(() => {
       calls.close();
       this.wires.delete(wire);
-      this.news.delete(wire);
+      this.notificationLinks.delete(wire);
       if (this.successors.delete(wire)) this.rankSuccessors();
     });
   }
@@ -215,7 +220,8 @@ export class ProcessServer {
       replacementMs: isWorker ? this.successors.replacementMs(own) : 0,
     });
     const endMs = nowMs + DRAIN_MS_MAX;
-    while (this.news.size > 0 && hostTime.nowMs < endMs) await hostTime.sleep(DRAIN_POLL_MS);
+    while (this.notificationLinks.size > 0 && hostTime.nowMs < endMs)
+      await hostTime.sleep(DRAIN_POLL_MS);
   }
 
   /**
@@ -230,7 +236,7 @@ export class ProcessServer {
 
   /** Disconnects all clients, so that another process can take over. */
   close(): void {
-    this.endNews();
+    this.unsubscribe();
     this.started.reject(hostClosedError());
     for (const listener of this.listeners.values()) listener.close();
     for (const wire of this.wires) wire.close();

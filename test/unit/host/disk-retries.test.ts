@@ -6,8 +6,8 @@ import { DiskRetries } from '../../../workers/host/disk-retries.ts';
 test('a node with a bad disk starts at once a few times, and then after growing pauses', (t) => {
   const retries = new DiskRetries();
   const [first, second] = [nodeAddress(0), nodeAddress(1)];
-  const pauses = Array.from({ length: 16 }, () => retries.pauseAfterTrouble(first));
+  const pauses = Array.from({ length: 16 }, () => retries.nextBackoffMs(first));
   t.deepEqual(pauses.slice(0, 8), [0, 0, 0, 0, 0, 100, 200, 400]);
   t.deepEqual(pauses.slice(-3), [25_600, 30_000, 30_000], 'no pause is longer');
-  t.is(retries.pauseAfterTrouble(second), 0, 'each node has its own');
+  t.is(retries.nextBackoffMs(second), 0, 'each node has its own');
 });
