@@ -6,9 +6,7 @@
  * Applications use `lib/simulator.ts` instead.
  */
 
-// These protocol and ring internals are used to describe messages and records.
 export { decodeHint } from '../../actors/replica/hint-table.ts';
-// The paper's experiments use these components to measure them in isolation.
 export type { ClientWrite, RequestSettings } from '../api/client/client.ts';
 export {
   decodeVersionSet,
@@ -44,9 +42,7 @@ export { stewardOf } from '../core/ring/steward.ts';
 export { COORDINATOR_WORK, LoadEstimates, OwnLoad, REPLICA_WORK } from '../core/runtime/load.ts';
 export { CORRUPT, type StoredRecord } from '../core/store/contract.ts';
 export type { Write, WriteOutcome } from './checkers/oracle.ts';
-// These types and functions give access to a simulated world and its events.
 export type { CommittedPut } from './disk/disk-file.ts';
-// These functions turn seeds into plans and run them.
 export {
   type PlanChanges,
   parseChanges,

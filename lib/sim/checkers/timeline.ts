@@ -26,7 +26,7 @@ interface Line {
 }
 
 /**
- * The capacity of the ring buffer of timeline entries. All keys share one buffer, which stays in
+ * The capacity of the circular buffer of entries. All keys share one buffer, which stays in
  * the CPU cache and is therefore faster than one buffer per key.
  */
 const ENTRY_COUNT_MAX = 2 ** 14;

@@ -84,7 +84,7 @@ const READ_ALL_RATE = 0.1;
 /** The bucket workload of a run, which owns all of its sessions. */
 export class Workload {
   readonly options: WorkloadOptions;
-  /** A ring buffer of recent contexts that any session may use. */
+  /** A circular buffer of recent contexts that any session may use. */
   readonly shared: KnownContext[] = [];
   isRunning = false;
   /** The virtual time after which sessions start no more requests. */
