@@ -116,15 +116,15 @@ export interface AntiEntropyCounters extends SentCounters {
 const REPAIR_COUNT_MAX = 16;
 /** Records that one slice of a sweep by hand reads. */
 const READ_COUNT_MAX = 512;
-const OWED_COUNT_MAX = 1024;
+const PENDING_COUNT_MAX = 1024;
 /**
  * Pause after all owed partitions were tried. Without it a partition that cannot be settled would
  * be compared all the time.
  */
-const OWED_MS = 1000;
+const PENDING_RETRY_MS = 1000;
 /** Time between two ticks, with a comparison under way, and while owed partitions must wait. */
 const STEP_MS = 20;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** Time between two slices that a sweep by hand reads. */
 const READ_MS = 5;
 
@@ -132,18 +132,18 @@ export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly keys: RangeKeys;
   private readonly parts: ComparisonParts;
-  private readonly byHand: Sweep[] = [];
-  private owed: Sweep | null = null;
-  private periodic: Sweep | null = null;
+  private readonly manualSweeps: Sweep[] = [];
+  private pendingSweep: Sweep | null = null;
+  private periodicSweep: Sweep | null = null;
   /** The comparison under way, and its sweep. */
   private comparison: RangeComparison | null = null;
   private sweep: Sweep | null = null;
   /** `null` before the first tick. */
   private nextPeriodicMs: number | null = null;
   private lastPeer = -1;
-  private nextOwedMs = 0;
+  private nextPendingMs = 0;
   /** Where the last owed sweep ended. */
-  private lastOwed: PartitionId | null = null;
+  private lastPending: PartitionId | null = null;
   /**
    * Owed partitions that are in sync with all owners except those that were down. They wait until
    * these are up.
@@ -172,8 +172,9 @@ export class AntiEntropy {
 
   /** No sweep is under way, and no owed partition can be compared now. */
   get isIdle(): boolean {
-    const hasSweep = this.byHand.length > 0 || this.owed !== null || this.periodic !== null;
-    return !hasSweep && this.openOwed(null) === null;
+    const hasSweep =
+      this.manualSweeps.length > 0 || this.pendingSweep !== null || this.periodicSweep !== null;
+    return !hasSweep && this.nextPending(null) === null;
   }
 
   /** Begins and continues sweeps. @returns milliseconds until the next call */
@@ -186,9 +187,9 @@ export class AntiEntropy {
     this.expireRepairs(context);
     this.advance(context);
     if (this.comparison !== null) return STEP_MS;
-    if (this.byHand.length > 0) return READ_MS;
+    if (this.manualSweeps.length > 0) return READ_MS;
     const periodicMs = Math.max(1, this.nextPeriodicMs - nowMs);
-    return this.isIdle ? periodicMs : Math.min(LOOK_MS, periodicMs);
+    return this.isIdle ? periodicMs : Math.min(POLL_MS, periodicMs);
   }
 
   private watchPeer(context: Context): void {
@@ -220,14 +221,14 @@ export class AntiEntropy {
     if (!replica.hearEpoch(context, range.partition, range.epoch)) return 'building';
     const root = trees.rootOf(range);
     if (root === null) return 'building';
-    if (isEqualDigest(root, range) && this.hasDamage(range)) return 'damaged';
+    if (isEqualDigest(root, range) && this.hasCorruption(range)) return 'damaged';
     return isEqualDigest(root, range) ? 'equal' : 'different';
   }
 
   /**
    * A damaged record is in no tree, and its N cannot be read. It is taken for one of the usual N.
    */
-  private hasDamage({ partition, replicationFactor }: RangeRoot): boolean {
+  private hasCorruption({ partition, replicationFactor }: RangeRoot): boolean {
     const { trees, replicationFactor: usual } = this.options;
     return replicationFactor === usual && trees.damagedCount(partition) > 0;
   }
@@ -236,8 +237,8 @@ export class AntiEntropy {
   onRingChanged(): void {
     this.comparison?.fail();
     this.endComparison();
-    this.owed = null;
-    this.periodic = null;
+    this.pendingSweep = null;
+    this.periodicSweep = null;
     this.blocked.clear();
   }
 
@@ -253,7 +254,7 @@ export class AntiEntropy {
     const { requestId, partition, epoch } = message;
     // Without an answer the peer asks again later.
     if (!trees.isOwner(message) || !replica.hearEpoch(context, partition, epoch)) return;
-    const { through, wanted, sentCount } = this.keys.answer(context, source, message);
+    const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
     context.send(source, syncKeysReply({ requestId, through, wanted, sentCount, epoch: known }));
   }
@@ -280,7 +281,7 @@ export class AntiEntropy {
     for (;;) {
       if (this.comparison === null && !this.beginComparison(context)) return;
       this.comparison!.advance(context);
-      if (!this.comparison!.hasEnded) return;
+      if (!this.comparison!.isFinished) return;
       this.endComparison();
     }
   }
@@ -288,7 +289,8 @@ export class AntiEntropy {
   /** @returns `false` if there is nothing to compare */
   private beginComparison(context: Context): boolean {
     for (;;) {
-      const sweep = this.byHand[0] ?? this.beginOwed(context) ?? this.beginPeriodic(context);
+      const sweep =
+        this.manualSweeps[0] ?? this.beginPending(context) ?? this.beginPeriodic(context);
       if (sweep === null) return false;
       const { peer } = sweep;
       if (peer === undefined) {
@@ -343,15 +345,15 @@ export class AntiEntropy {
   private endSweep(context: Context, sweep: Sweep): boolean {
     switch (sweep.plan.type) {
       case 'periodic':
-        this.periodic = null;
+        this.periodicSweep = null;
         return true;
       case 'owed':
-        this.owed = null;
-        this.settleOwed(context, sweep);
+        this.pendingSweep = null;
+        this.resolvePending(context, sweep);
         return true;
       case 'by-hand':
         if (sweep.needsSecondRound) sweep.beginSecondRound();
-        else if (this.readOwn(context, sweep)) this.answerRepair(context, sweep);
+        else if (this.scanForCorruption(context, sweep)) this.replyToRepair(context, sweep);
         else return false;
         return true;
     }
@@ -359,15 +361,15 @@ export class AntiEntropy {
 
   /** The periodic sweep under way, or a new one with the next peer if it is time. */
   private beginPeriodic(context: Context): Sweep | null {
-    if (this.periodic !== null) return this.periodic;
+    if (this.periodicSweep !== null) return this.periodicSweep;
     if (this.nextPeriodicMs === null || context.nowMs < this.nextPeriodicMs) return null;
     this.nextPeriodicMs = context.nowMs + this.options.background.antiEntropyMs;
     const partitions = this.options.trees.heldPartitions();
     const peer = this.nextPeer(partitions);
     if (peer === null) return null;
     this.lastPeer = peer;
-    this.periodic = this.createSweep('periodic', partitions, [peer]);
-    return this.periodic;
+    this.periodicSweep = this.createSweep('periodic', partitions, [peer]);
+    return this.periodicSweep;
   }
 
   /** The next peer, by address, that is up and owns something that this node holds. */
@@ -387,25 +389,26 @@ export class AntiEntropy {
   // ---------------------------------------------------------------------------------------------- owed
 
   /** The owed sweep under way, or a new one of the next owed partitions if it is time. */
-  private beginOwed(context: Context): Sweep | null {
-    if (this.owed !== null) return this.owed;
-    if (context.nowMs < this.nextOwedMs) return null;
+  private beginPending(context: Context): Sweep | null {
+    if (this.pendingSweep !== null) return this.pendingSweep;
+    if (context.nowMs < this.nextPendingMs) return null;
     const partitions: PartitionId[] = [];
     let isBuilding = false;
-    let next = this.openOwed(this.lastOwed);
-    for (; next !== null && partitions.length < OWED_COUNT_MAX; next = this.openOwed(next)) {
+    let next = this.nextPending(this.lastPending);
+    for (; next !== null && partitions.length < PENDING_COUNT_MAX; next = this.nextPending(next)) {
       if (this.options.trees.isComplete(next)) partitions.push(next);
       else isBuilding = true;
     }
-    this.lastOwed = next === null ? null : partitions.at(-1)!;
-    if (next === null) this.nextOwedMs = context.nowMs + (isBuilding ? LOOK_MS : OWED_MS);
+    this.lastPending = next === null ? null : partitions.at(-1)!;
+    if (next === null)
+      this.nextPendingMs = context.nowMs + (isBuilding ? POLL_MS : PENDING_RETRY_MS);
     if (partitions.length === 0) return null;
-    this.owed = this.createSweep('owed', partitions, null);
-    return this.owed;
+    this.pendingSweep = this.createSweep('owed', partitions, null);
+    return this.pendingSweep;
   }
 
   /** The first owed partition after `after` that can be compared now; `null` if there is none. */
-  private openOwed(after: PartitionId | null): PartitionId | null {
+  private nextPending(after: PartitionId | null): PartitionId | null {
     const { notes, peers, transfers } = this.options;
     let next = notes.nextToSync(after);
     for (; next !== null; next = notes.nextToSync(next)) {
@@ -417,7 +420,7 @@ export class AntiEntropy {
     return null;
   }
 
-  private settleOwed(context: Context, sweep: Sweep): void {
+  private resolvePending(context: Context, sweep: Sweep): void {
     const { peers, waiting, unsynced } = sweep;
     const { partitions, syncRequestCount } = sweep.plan;
     for (const partition of partitions) {
@@ -439,7 +442,7 @@ export class AntiEntropy {
   /** A client asks for a sweep by hand. */
   repair(context: Context, client: ActorAddress, message: RepairRange): void {
     const { requestId, partition, prefix, isThorough } = message;
-    if (this.byHand.length >= REPAIR_COUNT_MAX) {
+    if (this.manualSweeps.length >= REPAIR_COUNT_MAX) {
       context.send(
         client,
         repairRangeReply({
@@ -456,7 +459,7 @@ export class AntiEntropy {
     const deadlineMs = context.nowMs + message.timeoutMs;
     const request = { client, requestId, deadlineMs, isThorough };
     const interval = intervalOf(prefix);
-    this.byHand.push(this.createSweep('by-hand', [partition], null, interval, request));
+    this.manualSweeps.push(this.createSweep('by-hand', [partition], null, interval, request));
     this.advance(context);
   }
 
@@ -464,7 +467,7 @@ export class AntiEntropy {
    * Reads a slice of this node's own records for damage, if it is admitted. @returns `true` if
    * nothing is left
    */
-  private readOwn(context: Context, sweep: Sweep): boolean {
+  private scanForCorruption(context: Context, sweep: Sweep): boolean {
     const { unread } = sweep;
     if (unread === null) return true;
     const { admission, trees } = this.options;
@@ -472,14 +475,14 @@ export class AntiEntropy {
     const count = trees.isComplete(partition) ? trees.countOf(partition) : READ_COUNT_MAX;
     const cost = Math.max(1, Math.min(count, READ_COUNT_MAX));
     if (!admission.admit('anti-entropy', cost, context.nowMs)) return false;
-    const onDamage = (key: RecordKey) => sweep.addDamage(key);
-    const last = this.keys.findDamage(context, partition, unread, READ_COUNT_MAX, onDamage);
+    const onDamage = (key: RecordKey) => sweep.addCorruptKey(key);
+    const last = this.keys.findCorruption(context, partition, unread, READ_COUNT_MAX, onDamage);
     sweep.unread = last === null ? null : { after: last, through: unread.through };
     return last === null;
   }
 
   private expireRepairs(context: Context): void {
-    for (const sweep of [...this.byHand]) {
+    for (const sweep of [...this.manualSweeps]) {
       if (context.nowMs < sweep.plan.request!.deadlineMs) continue;
       context.probe.sometimes('anti-entropy: a sweep by hand has no more time', true);
       if (this.sweep === sweep) {
@@ -487,15 +490,15 @@ export class AntiEntropy {
         this.endComparison();
       }
       for (const partition of sweep.plan.partitions) sweep.unsynced.add(partition);
-      this.answerRepair(context, sweep);
+      this.replyToRepair(context, sweep);
     }
   }
 
-  private answerRepair(context: Context, sweep: Sweep): void {
-    this.byHand.splice(this.byHand.indexOf(sweep), 1);
+  private replyToRepair(context: Context, sweep: Sweep): void {
+    this.manualSweeps.splice(this.manualSweeps.indexOf(sweep), 1);
     const { client, requestId } = sweep.plan.request!;
     const { keyCount: comparedCount, sentCount, receivedCount } = sweep;
-    const damagedKeys = this.leftDamaged(sweep);
+    const damagedKeys = this.remainingCorruptKeys(sweep);
     const status = this.repairStatus(sweep, damagedKeys.length > 0);
     context.send(
       client,
@@ -504,7 +507,7 @@ export class AntiEntropy {
   }
 
   /** The damaged keys, without those that were repaired or written since. */
-  private leftDamaged({ plan, damagedKeys }: Sweep): RecordKey[] {
+  private remainingCorruptKeys({ plan, damagedKeys }: Sweep): RecordKey[] {
     const { replica } = this.options;
     return [...damagedKeys]
       .filter((key) => !(replica.read(plan.partitions[0]!, key) instanceof Uint8Array))
@@ -513,12 +516,12 @@ export class AntiEntropy {
 
   private repairStatus(
     { plan, unsynced, waiting }: Sweep,
-    hasDamage: boolean,
+    hasCorruption: boolean,
   ): RepairRangeReply['status'] {
     const { trees, replicationFactor } = this.options;
     const factorMax = Math.max(trees.factorMax, replicationFactor);
     const isOwner = plan.partitions.every((partition) => trees.firstFactor(partition) <= factorMax);
     if (!isOwner || unsynced.size > 0 || waiting.size > 0) return 'partial';
-    return hasDamage ? 'damaged' : 'done';
+    return hasCorruption ? 'damaged' : 'done';
   }
 }

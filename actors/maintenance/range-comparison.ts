@@ -87,7 +87,7 @@ type Step =
       readonly lostCount: number;
     };
 
-interface Question {
+interface PendingRequest {
   readonly message: Message & { readonly requestId: RequestId };
   readonly step: Step;
   /** The last key of the list that was sent; `null` if the question was not about keys. */
@@ -105,7 +105,7 @@ const ROUND_COUNT_MAX = 8;
 /** Nearly all writes that are under way between two owners arrive within this time. */
 const ARRIVAL_MS = 100;
 /** An unanswered question is sent again after this time. */
-const REPEAT_MS = 500;
+const RESEND_MS = 500;
 /** The peer is given up if a question has no answer after this time. */
 const TIMEOUT_MS = 2000;
 
@@ -114,7 +114,7 @@ export class RangeComparison {
   private readonly parts: ComparisonParts;
   /** `null` while a question is under way, and at the end. */
   private step: Step | null;
-  private question: Question | null = null;
+  private request: PendingRequest | null = null;
   /** Ranges that differ and whose keys are still to be compared. */
   private different: RangeName[] = [];
   /** Ranges whose leaves are to be compared again, the first due one first. */
@@ -153,8 +153,8 @@ export class RangeComparison {
     this.step = { type: 'roots', ranges: plan.ranges };
   }
 
-  get hasEnded(): boolean {
-    return this.step === null && this.question === null;
+  get isFinished(): boolean {
+    return this.step === null && this.request === null;
   }
 
   /** Asks the next question, if none is under way and it is admitted. */
@@ -166,45 +166,45 @@ export class RangeComparison {
         context.probe.sometimes('anti-entropy: waits for requests', true);
         return;
       }
-      this.ask(context, this.step);
+      this.sendStep(context, this.step);
     }
   }
 
   /** Asks a question again that was not answered, or gives the peer up. */
   onTime(context: Context): void {
-    const { question } = this;
-    if (question === null || context.nowMs - question.sentMs < REPEAT_MS) return;
-    if (context.nowMs - question.firstSentMs >= TIMEOUT_MS) {
+    const { request } = this;
+    if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
+    if (context.nowMs - request.firstSentMs >= TIMEOUT_MS) {
       context.probe.sometimes('anti-entropy: a peer does not answer', true);
       this.fail();
       return;
     }
-    question.sentMs = context.nowMs;
-    context.send(this.plan.peer, question.message);
+    request.sentMs = context.nowMs;
+    context.send(this.plan.peer, request.message);
   }
 
   /** The peer cannot be compared now: all ranges that are left are not in sync. */
   fail(): void {
-    const asked = this.question?.step ?? this.step;
+    const asked = this.request?.step ?? this.step;
     if (asked?.type === 'roots') this.unsynced.push(...asked.ranges);
     else if (asked !== null) this.unsynced.push(asked.range);
     const suspected = this.suspected.map(({ range }) => range);
     this.unsynced.push(...this.different, ...suspected, ...this.repeated);
-    this.question = null;
+    this.request = null;
     this.step = null;
     this.hasFailed = true;
   }
 
   // ----------------------------------------------------------------------------------------- questions
 
-  private ask(context: Context, step: Step): void {
+  private sendStep(context: Context, step: Step): void {
     switch (step.type) {
       case 'roots':
-        return this.askRoots(context, step);
+        return this.sendRoots(context, step);
       case 'leaves':
-        return this.askLeaves(context, step);
+        return this.sendLeaves(context, step);
       case 'keys':
-        return this.askKeys(context, step);
+        return this.sendKeys(context, step);
       default:
         return unreachable(step);
     }
@@ -213,21 +213,21 @@ export class RangeComparison {
   private send(
     context: Context,
     step: Step,
-    message: Question['message'],
+    message: PendingRequest['message'],
     through: RecordKey | null,
   ) {
     const { nowMs } = context;
-    this.question = { message, step, through, firstSentMs: nowMs, sentMs: nowMs };
+    this.request = { message, step, through, firstSentMs: nowMs, sentMs: nowMs };
     this.step = null;
     context.send(this.plan.peer, message);
   }
 
-  private askRoots(context: Context, step: Step & { type: 'roots' }): void {
+  private sendRoots(context: Context, step: Step & { type: 'roots' }): void {
     const ranges: RangeName[] = [];
     const roots: RangeRoot[] = [];
     for (const range of step.ranges) {
       const root = this.parts.trees.rootOf(range);
-      if (root === null) this.settleUnknown(range);
+      if (root === null) this.handleMissingTree(range);
       else {
         const { partition, replicationFactor } = range;
         ranges.push(range);
@@ -235,18 +235,18 @@ export class RangeComparison {
         roots.push({ partition, replicationFactor, high: root.high, low: root.low, epoch });
       }
     }
-    if (roots.length === 0) this.goOn(context);
+    if (roots.length === 0) this.selectNextStep(context);
     else {
       const message = syncRoots({ requestId: this.parts.ids.take(), ranges: roots });
       this.send(context, { type: 'roots', ranges }, message, null);
     }
   }
 
-  private askLeaves(context: Context, step: Step & { type: 'leaves' }): void {
+  private sendLeaves(context: Context, step: Step & { type: 'leaves' }): void {
     const tree = this.parts.trees.treeOf(step.range);
     if (tree === null) {
-      this.settleUnknown(step.range);
-      this.goOn(context);
+      this.handleMissingTree(step.range);
+      this.selectNextStep(context);
       return;
     }
     const message = syncLeaves({
@@ -257,7 +257,7 @@ export class RangeComparison {
     this.send(context, step, message, null);
   }
 
-  private askKeys(context: Context, step: Step & { type: 'keys' }): void {
+  private sendKeys(context: Context, step: Step & { type: 'keys' }): void {
     const { range, leaves, after } = step;
     const interval = { after, through: this.plan.interval.through };
     const list = this.parts.keys.list(context, range, leaves, interval);
@@ -276,7 +276,7 @@ export class RangeComparison {
    * One side has no complete tree of the range. A thorough comparison compares its keys all the
    * same.
    */
-  private settleUnknown(range: RangeName): void {
+  private handleMissingTree(range: RangeName): void {
     if (this.plan.isThorough) this.different.push(range);
     else this.unsynced.push(range);
   }
@@ -284,22 +284,22 @@ export class RangeComparison {
   // ------------------------------------------------------------------------------------------- answers
 
   onRootsReply(context: Context, { requestId, states }: SyncRootsReply): void {
-    const question = this.takeQuestion(requestId, 'roots');
-    if (question === null) return;
+    const request = this.takeRequest(requestId, 'roots');
+    if (request === null) return;
     const { replica } = this.parts;
-    for (const [index, range] of question.step.ranges.entries()) {
+    for (const [index, range] of request.step.ranges.entries()) {
       const { state, epoch } = states[index] ?? UNKNOWN;
       context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
       const isLater = epoch > replica.epochOf(range.partition);
-      const isHeard = replica.hearEpoch(context, range.partition, epoch);
-      if (state === 'building' || !isHeard) this.settleUnknown(range);
+      const isEpochSaved = replica.hearEpoch(context, range.partition, epoch);
+      if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
       // On hearing of a later epoch this node may have given up the records that were equal.
       else if (state === 'different' || isLater) this.different.push(range);
       else if (this.plan.isThorough && (state === 'damaged' || !this.isEmpty(range)))
         this.different.push(range);
       if (state === 'different' && this.roundCount === 1) this.differentCount++;
     }
-    this.goOn(context);
+    this.selectNextStep(context);
   }
 
   private isEmpty(range: RangeName): boolean {
@@ -307,12 +307,12 @@ export class RangeComparison {
   }
 
   onLeavesReply(context: Context, { requestId, differing }: SyncLeavesReply): void {
-    const question = this.takeQuestion(requestId, 'leaves');
-    if (question === null) return;
-    const { range, suspects } = question.step;
+    const request = this.takeRequest(requestId, 'leaves');
+    if (request === null) return;
+    const { range, suspects } = request.step;
     if (differing === null) {
-      this.settleUnknown(range);
-      this.goOn(context);
+      this.handleMissingTree(range);
+      this.selectNextStep(context);
       return;
     }
     const left = differing.map((byte, index) => byte & (suspects?.[index] ?? 0xff));
@@ -324,24 +324,24 @@ export class RangeComparison {
     context.probe.sometimes('anti-entropy: leaves differed for a moment', isClear);
     const dueMs = context.nowMs + ARRIVAL_MS;
     if (!isClear) this.suspected.push({ type: 'leaves', range, suspects: left, dueMs });
-    this.goOn(context);
+    this.selectNextStep(context);
   }
 
   onKeysReply(context: Context, message: SyncKeysReply): void {
-    const question = this.takeQuestion(message.requestId, 'keys');
-    if (question === null) return;
-    const { range } = question.step;
+    const request = this.takeRequest(message.requestId, 'keys');
+    if (request === null) return;
+    const { range } = request.step;
     const { wanted } = message;
-    let { lostCount } = question.step;
-    if (wanted.length > 0) lostCount += this.noteDamage(wanted, question.message);
+    let { lostCount } = request.step;
+    if (wanted.length > 0) lostCount += this.addPeerCorruption(wanted, request.message);
     if (this.parts.replica.hearEpoch(context, range.partition, message.epoch)) {
       this.sentCount += this.parts.keys.send(context, this.plan.peer, range.partition, wanted);
     }
     this.receivedCount += message.sentCount;
-    const foundCount = question.step.foundCount + wanted.length + message.sentCount;
-    if (message.through !== null || question.through !== this.plan.interval.through) {
-      const after = message.through ?? question.through;
-      this.step = { ...question.step, after, foundCount, lostCount };
+    const foundCount = request.step.foundCount + wanted.length + message.sentCount;
+    if (message.through !== null || request.through !== this.plan.interval.through) {
+      const after = message.through ?? request.through;
+      this.step = { ...request.step, after, foundCount, lostCount };
       return;
     }
     this.hasReadAll = true;
@@ -351,7 +351,7 @@ export class RangeComparison {
     if (foundCount > 0) this.repeated.push(range);
     if (foundCount === lostCount) this.lossy.add(range);
     else this.lossy.delete(range);
-    this.goOn(context);
+    this.selectNextStep(context);
   }
 
   /**
@@ -359,7 +359,7 @@ export class RangeComparison {
    *
    * @returns how many there are
    */
-  private noteDamage(wanted: readonly RecordKey[], asked: Message): number {
+  private addPeerCorruption(wanted: readonly RecordKey[], asked: Message): number {
     const named = new Set(asked.kind === MessageKind.SyncKeys ? asked.keys : []);
     const damaged = wanted.filter((key) => !named.has(key));
     for (const key of damaged) this.damagedKeys.add(key);
@@ -367,15 +367,15 @@ export class RangeComparison {
   }
 
   /** `null` for an answer that is repeated, or that comes after its question was given up. */
-  private takeQuestion<T extends Step['type']>(
+  private takeRequest<T extends Step['type']>(
     requestId: RequestId,
     type: T,
-  ): (Question & { readonly step: Step & { readonly type: T } }) | null {
-    const { question } = this;
-    if (question === null || question.message.requestId !== requestId) return null;
-    assert(question.step.type === type, 'an answer to the question');
-    this.question = null;
-    return question as Question & { readonly step: Step & { readonly type: T } };
+  ): (PendingRequest & { readonly step: Step & { readonly type: T } }) | null {
+    const { request } = this;
+    if (request === null || request.message.requestId !== requestId) return null;
+    assert(request.step.type === type, 'an answer to the question');
+    this.request = null;
+    return request as PendingRequest & { readonly step: Step & { readonly type: T } };
   }
 
   // ---------------------------------------------------------------------------------------- next steps
@@ -386,7 +386,7 @@ export class RangeComparison {
   }
 
   /** The next range that differs, or the next round, or the end. */
-  private goOn(context: Context): void {
+  private selectNextStep(context: Context): void {
     this.step = this.nextRange() ?? this.nextRound(context);
   }
 

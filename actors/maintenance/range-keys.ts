@@ -61,7 +61,7 @@ interface KeyList {
 }
 
 /** The differences between an owner's keys and the list of another owner. */
-interface KeyAnswer {
+interface KeyDiff {
   /** Keys up to this one were compared; `null`: the whole interval. */
   readonly through: RecordKey | null;
   readonly wanted: readonly RecordKey[];
@@ -94,7 +94,7 @@ export class RangeKeys {
     const last = this.walk.walk(partition, interval, READS_PER_KEY * countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
-        this.noteDamage(context, partition, key);
+        this.markCorrupt(context, partition, key);
         damagedKeys.push(key);
         return true;
       }
@@ -116,7 +116,7 @@ export class RangeKeys {
    * Compares this node's keys with those that another owner named, and sends that owner what it
    * lacks.
    */
-  answer(context: Context, asker: ActorAddress, message: SyncKeys): KeyAnswer {
+  compare(context: Context, requester: ActorAddress, message: SyncKeys): KeyDiff {
     const { partition, leaves, keys, digests } = message;
     const isTiny = context.probe.buggify('anti-entropy: compare one key at a time');
     const countMax = isTiny ? 1 : READS_PER_KEY * this.options.limits.syncCountMax;
@@ -124,22 +124,22 @@ export class RangeKeys {
     let [index, sentCount, sentBytes] = [0, 0, 0];
     const through = this.walk.walk(partition, message, countMax, ({ key, record }) => {
       while (index < keys.length && keys[index]! < key) wanted.push(keys[index++]!);
-      const isNamed = keys[index] === key;
+      const isListed = keys[index] === key;
       const offset = index * DIGEST_BYTES;
-      if (isNamed) index++;
+      if (isListed) index++;
       if (record === CORRUPT) {
-        this.noteDamage(context, partition, key);
+        this.markCorrupt(context, partition, key);
         wanted.push(key);
         return true;
       }
-      if (isNamed) {
+      if (isListed) {
         if (isDigestOf(digests, offset, key, record)) return true;
         context.probe.sometimes('anti-entropy: two owners have a key differently', true);
         wanted.push(key);
       } else if (!isOfRange(message, leaves, key, record)) {
         return true;
       }
-      this.sendRecord(context, asker, partition, key, record);
+      this.sendRecord(context, requester, partition, key, record);
       sentCount++;
       sentBytes += record.length;
       return sentBytes < STEP_BYTES_MAX;
@@ -150,7 +150,7 @@ export class RangeKeys {
   }
 
   /** Reads records and reports damaged ones. @returns as {@link RecordWalk.walk} */
-  findDamage(
+  findCorruption(
     context: Context,
     partition: PartitionId,
     interval: KeyInterval,
@@ -159,7 +159,7 @@ export class RangeKeys {
   ): RecordKey | null {
     return this.walk.walk(partition, interval, countMax, ({ key, record }) => {
       if (record === CORRUPT) {
-        this.noteDamage(context, partition, key);
+        this.markCorrupt(context, partition, key);
         onDamage(key);
       }
       return true;
@@ -176,7 +176,7 @@ export class RangeKeys {
     let sentCount = 0;
     for (const key of keys) {
       const record = this.options.replica.read(partition, key);
-      if (record === CORRUPT) this.noteDamage(context, partition, key);
+      if (record === CORRUPT) this.markCorrupt(context, partition, key);
       if (!(record instanceof Uint8Array)) continue;
       this.sendRecord(context, target, partition, key, record);
       sentCount++;
@@ -206,7 +206,7 @@ export class RangeKeys {
     this.counters.syncSentBytes += record.length;
   }
 
-  private noteDamage(context: Context, partition: PartitionId, key: RecordKey): void {
+  private markCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     // The scrub then reads the partition again and has it repaired.
     const isNews = this.options.trees.noteDamage(partition, key);
     context.probe.sometimes('anti-entropy: found a damaged record', isNews);

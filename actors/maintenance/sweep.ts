@@ -50,7 +50,7 @@ export interface SweepPlan {
 }
 
 /** Damaged keys that a sweep remembers, and its reply names. */
-const DAMAGED_COUNT_MAX = 1000;
+const CORRUPT_COUNT_MAX = 1000;
 
 export class Sweep {
   readonly plan: SweepPlan;
@@ -76,7 +76,7 @@ export class Sweep {
   private peerIndex = 0;
   private partitionIndex = 0;
   /** A record arrived that peers which were compared before may lack. */
-  private hasNews = false;
+  private hasNewRecords = false;
   private isSecondRound = false;
 
   constructor(options: SweepOptions, plan: SweepPlan) {
@@ -121,7 +121,7 @@ export class Sweep {
    * may lack the records, so they are compared once more.
    */
   get needsSecondRound(): boolean {
-    return this.hasNews && !this.isSecondRound;
+    return this.hasNewRecords && !this.isSecondRound;
   }
 
   beginSecondRound(): void {
@@ -174,15 +174,15 @@ export class Sweep {
     this.keyCount += comparison.keyCount;
     this.sentCount += comparison.sentCount;
     this.receivedCount += receivedCount;
-    this.hasNews ||= receivedCount > 0 && this.peerIndex > 0;
+    this.hasNewRecords ||= receivedCount > 0 && this.peerIndex > 0;
     for (const { partition } of comparison.unsynced) this.unsynced.add(partition);
-    for (const key of comparison.damagedKeys) this.addDamage(key);
+    for (const key of comparison.damagedKeys) this.addCorruptKey(key);
     if (comparison.hasReadAll) this.unread = null;
     if (comparison.hasFailed) this.skipPeer();
   }
 
-  addDamage(key: RecordKey): void {
-    if (this.damagedKeys.size < DAMAGED_COUNT_MAX) this.damagedKeys.add(key);
+  addCorruptKey(key: RecordKey): void {
+    if (this.damagedKeys.size < CORRUPT_COUNT_MAX) this.damagedKeys.add(key);
   }
 }
 

@@ -231,8 +231,8 @@ export const storeMutants: readonly Mutant[] = [
       },
       {
         file: rangeComparison,
-        replace: 'const isHeard = replica.hearEpoch(context, range.partition, epoch);',
-        by: 'const isHeard = true;',
+        replace: 'const isEpochSaved = replica.hearEpoch(context, range.partition, epoch);',
+        by: 'const isEpochSaved = true;',
       },
     ],
     scenario: 'deletes/restore-before-collection',
