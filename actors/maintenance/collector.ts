@@ -55,7 +55,7 @@
  * expired. The leader asks only after a while, so that members agree. Where a clock is wrong a
  * value goes early or late, but what it replaced does not come back.
  *
- * `actors/replica/tombstone-search.ts` finds the keys, `collection-member.ts` has what every member does, and this
+ * `actors/replica/tombstone-search.ts` finds the keys, `gc-participant.ts` has what every member does, and this
  * file leads collections.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
@@ -78,13 +78,9 @@ import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import type { FoundKeys, TombstoneSearch } from '../replica/tombstone-search.ts';
-import {
-  CollectionMember,
-  type CollectionMemberOptions,
-  type Tombstones,
-} from './collection-member.ts';
+import { GcParticipant, type GcParticipantOptions, type Tombstones } from './gc-participant.ts';
 
-interface CollectorOptions extends CollectionMemberOptions {
+interface CollectorOptions extends GcParticipantOptions {
   readonly self: ActorAddress;
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
@@ -133,7 +129,7 @@ export interface CollectorCounters {
 }
 
 /** A collection that this node leads. */
-interface Collection extends Tombstones {
+interface GcRound extends Tombstones {
   readonly requestId: RequestId;
   readonly partition: PartitionId;
   readonly epoch: CollectionEpoch;
@@ -146,24 +142,24 @@ interface Collection extends Tombstones {
   readonly waiting: Set<ActorAddress>;
   readonly deadlineMs: number;
   /** When the members were last asked. */
-  askedMs: number;
+  sentMs: number;
   /** Bit i is set while every member that has answered confirms key i. */
   readonly confirmed: Uint8Array;
 }
 
 /** A collection is given up if a member has not answered after this time. */
-const ANSWER_MS_MAX = 5000;
+const REPLY_TIMEOUT_MS = 5000;
 /** Members that have not answered are asked again after this time. */
-const REPEAT_MS = 500;
+const RESEND_MS = 500;
 /** Between two slices while there is something to do. */
 const WORK_MS = 20;
 
 export class Collector {
   private readonly options: CollectorOptions;
   private readonly search: TombstoneSearch;
-  private readonly member: CollectionMember;
+  private readonly participant: GcParticipant;
   private others: readonly ActorAddress[] = [];
-  private collection: Collection | null = null;
+  private round: GcRound | null = null;
   private readonly counts = {
     collectionCount: 0,
     collectUnconfirmedCount: 0,
@@ -175,24 +171,24 @@ export class Collector {
   constructor(options: CollectorOptions) {
     this.options = options;
     this.search = options.search;
-    this.member = new CollectionMember(options);
+    this.participant = new GcParticipant(options);
     this.others = this.otherMembers();
   }
 
   get counters(): CollectorCounters {
-    const { collectedCount, shortenedCount } = this.member;
+    const { collectedCount, shortenedCount } = this.participant;
     return { ...this.counts, collectedCount, shortenedCount };
   }
 
   onRingChanged(): void {
     this.others = this.otherMembers();
-    this.collection = null;
+    this.round = null;
     this.search.onRingChanged();
   }
 
   private otherMembers(): ActorAddress[] {
     const { self, ring } = this.options;
-    return ring.members.map(({ address }) => address).filter((member) => member !== self);
+    return ring.members.map(({ address }) => address).filter((participant) => participant !== self);
   }
 
   /** Partitions that may have something to collect. */
@@ -205,42 +201,42 @@ export class Collector {
    * expires.
    */
   get isIdle(): boolean {
-    return this.collection === null && (this.candidateCount === 0 || !this.canCollect);
+    return this.round === null && (this.candidateCount === 0 || !this.canCollect);
   }
 
   /** All members are up, and act by the same ring. */
   private get canCollect(): boolean {
     const { peers, membership } = this.options;
-    return membership.isSettled && this.others.every((member) => !peers.isDown(member));
+    return membership.isSettled && this.others.every((participant) => !peers.isDown(participant));
   }
 
   /** Does a slice. @returns milliseconds until the next tick */
   tick(context: Context): number {
     const { collectMs } = this.options.background;
     this.search.tickedMs = context.nowMs;
-    this.watchCollection(context);
-    if (this.collection !== null) return Math.min(WORK_MS, collectMs);
+    this.checkRound(context);
+    if (this.round !== null) return Math.min(WORK_MS, collectMs);
     if (!this.canCollect || !this.search.advance(context)) return collectMs;
     const found = this.search.takeKeys();
-    if (found !== null) this.askWhetherClear(context, found);
+    if (found !== null) this.sendPrecheck(context, found);
     return Math.min(WORK_MS, collectMs);
   }
 
   // ------------------------------------------------------------------------------- the leader's part
 
-  private askWhetherClear(context: Context, found: FoundKeys): void {
+  private sendPrecheck(context: Context, found: FoundKeys): void {
     const { partition, keys } = found;
     // A member may cease to be clear between the two questions.
     if (context.probe.buggify('collector: do not ask whether members are clear')) {
-      this.beginCollection(context, found);
+      this.beginRound(context, found);
       return;
     }
-    if (!this.member.isClear(partition)) {
+    if (!this.participant.isClear(partition)) {
       this.counts.collectNotClearCount++;
       this.fail(context);
       return;
     }
-    this.collection = {
+    this.round = {
       requestId: this.options.ids.take(),
       partition,
       epoch: 0,
@@ -248,31 +244,31 @@ export class Collector {
       digests: NO_BYTES,
       phase: 'clearing',
       waiting: new Set(this.others),
-      deadlineMs: context.nowMs + ANSWER_MS_MAX,
-      askedMs: 0,
+      deadlineMs: context.nowMs + REPLY_TIMEOUT_MS,
+      sentMs: 0,
       confirmed: NO_BYTES,
     };
-    this.ask(context, this.collection);
-    if (this.others.length === 0) this.beginCollection(context, this.collection);
+    this.broadcast(context, this.round);
+    if (this.others.length === 0) this.beginRound(context, this.round);
   }
 
-  private beginCollection(context: Context, found: FoundKeys): void {
+  private beginRound(context: Context, found: FoundKeys): void {
     const { notes, ids } = this.options;
     const { partition } = found;
-    this.collection = null;
+    this.round = null;
     // The records are read again in the turn that raises the epoch, as every member does for its
     // answer.
     const expiredMs = this.search.expiredByAllMs(context);
-    const { keys, digests } = this.member.nameTombstones(partition, found.keys, expiredMs);
+    const { keys, digests } = this.participant.listTombstones(partition, found.keys, expiredMs);
     if (keys.length === 0) return;
     const epoch = notes.epochOf(partition) + 1;
-    if (!this.member.isClear(partition) || !notes.raiseEpoch(partition, epoch)) {
+    if (!this.participant.isClear(partition) || !notes.raiseEpoch(partition, epoch)) {
       this.counts.collectNotClearCount++;
       this.fail(context);
       return;
     }
     this.counts.collectionCount++;
-    this.collection = {
+    this.round = {
       requestId: ids.take(),
       partition,
       epoch,
@@ -280,29 +276,29 @@ export class Collector {
       digests,
       phase: 'asking',
       waiting: new Set(this.others),
-      deadlineMs: context.nowMs + ANSWER_MS_MAX,
-      askedMs: 0,
+      deadlineMs: context.nowMs + REPLY_TIMEOUT_MS,
+      sentMs: 0,
       confirmed: new Uint8Array(Math.ceil(keys.length / 8)).fill(0xff),
     };
-    this.ask(context, this.collection);
-    const { waiting } = this.collection;
-    if (waiting.size === 0) this.removeConfirmed(context, this.collection);
+    this.broadcast(context, this.round);
+    const { waiting } = this.round;
+    if (waiting.size === 0) this.removeConfirmed(context, this.round);
   }
 
   /** Sends the message of the phase to all that have not answered it yet. */
-  private ask(context: Context, collection: Collection): void {
-    const { phase, requestId, partition, epoch, digests, waiting } = collection;
+  private broadcast(context: Context, round: GcRound): void {
+    const { phase, requestId, partition, epoch, digests, waiting } = round;
     const create = phase === 'removing' ? collect : collectCheck;
-    const keys = phase === 'clearing' ? [] : collection.keys;
+    const keys = phase === 'clearing' ? [] : round.keys;
     const message = create({ requestId, partition, epoch, keys, digests });
-    for (const member of waiting) context.send(member, message);
-    collection.askedMs = context.nowMs;
+    for (const participant of waiting) context.send(participant, message);
+    round.sentMs = context.nowMs;
   }
 
   onCollectCheckReply(context: Context, source: ActorAddress, message: CollectCheckReply): void {
-    const collection = this.answered(source, message.requestId, false);
-    if (collection === null) return;
-    const { partition, epoch, confirmed, waiting } = collection;
+    const round = this.acceptReply(source, message.requestId, false);
+    if (round === null) return;
+    const { partition, epoch, confirmed, waiting } = round;
     context.probe.sometimes('collector: a member is not clear', !message.isClear);
     if (!message.isClear) {
       // The next attempt takes an epoch that is new to this member too. Before all were found to be clear,
@@ -313,76 +309,72 @@ export class Collector {
       this.fail(context);
       return;
     }
-    if (collection.phase === 'clearing') {
-      if (waiting.size === 0) this.beginCollection(context, collection);
+    if (round.phase === 'clearing') {
+      if (waiting.size === 0) this.beginRound(context, round);
       return;
     }
     for (let index = 0; index < confirmed.length; index++) {
       confirmed[index]! &= message.confirmed[index] ?? 0;
     }
-    if (waiting.size === 0) this.removeConfirmed(context, collection);
+    if (waiting.size === 0) this.removeConfirmed(context, round);
   }
 
   /**
    * Notes the answer of a member, and returns the collection that waited for it. `null`: none did,
    * because the answer came twice or too late.
    */
-  private answered(
+  private acceptReply(
     source: ActorAddress,
     requestId: RequestId,
     hasRemoved: boolean,
-  ): Collection | null {
-    const { collection } = this;
-    if (collection === null || collection.requestId !== requestId) return null;
-    if ((collection.phase === 'removing') !== hasRemoved) return null;
-    return collection.waiting.delete(source) ? collection : null;
+  ): GcRound | null {
+    const { round } = this;
+    if (round === null || round.requestId !== requestId) return null;
+    if ((round.phase === 'removing') !== hasRemoved) return null;
+    return round.waiting.delete(source) ? round : null;
   }
 
   /** Every member is clear. Members that have one of the tombstones are told to remove it. */
-  private removeConfirmed(context: Context, collection: Collection): void {
-    const { keys, digests } = confirmedOf(collection);
-    const unconfirmedCount = collection.keys.length - keys.length;
+  private removeConfirmed(context: Context, round: GcRound): void {
+    const { keys, digests } = confirmedOf(round);
+    const unconfirmedCount = round.keys.length - keys.length;
     context.probe.sometimes('collector: a member has another record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;
       this.search.noteRemainder();
-      this.options.notes.requireSync(collection.partition);
+      this.options.notes.requireSync(round.partition);
     }
     const waiting = new Set(keys.length === 0 ? [] : this.others);
-    const deadlineMs = context.nowMs + ANSWER_MS_MAX;
-    this.collection = { ...collection, keys, digests, phase: 'removing', waiting, deadlineMs };
-    this.ask(context, this.collection);
-    if (waiting.size === 0) this.endCollection(context, this.collection);
+    const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;
+    this.round = { ...round, keys, digests, phase: 'removing', waiting, deadlineMs };
+    this.broadcast(context, this.round);
+    if (waiting.size === 0) this.finishRound(context, this.round);
   }
 
   onCollectReply(context: Context, source: ActorAddress, message: CollectReply): void {
-    const collection = this.answered(source, message.requestId, true);
-    if (collection?.waiting.size === 0) this.endCollection(context, collection);
+    const round = this.acceptReply(source, message.requestId, true);
+    if (round?.waiting.size === 0) this.finishRound(context, round);
   }
 
   /** No other member has the tombstones any more. */
-  private endCollection(context: Context, collection: Collection): void {
-    const { removedCount, isComplete } = this.member.remove(
-      context,
-      collection.partition,
-      collection,
-    );
+  private finishRound(context: Context, round: GcRound): void {
+    const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
     context.probe.sometimes('collector: deleted keys are collected', removedCount > 0);
     if (!isComplete) this.search.noteRemainder();
-    this.collection = null;
+    this.round = null;
   }
 
-  private watchCollection(context: Context): void {
-    if (this.collection === null) return;
+  private checkRound(context: Context): void {
+    if (this.round === null) return;
     if (!this.canCollect) {
       context.probe.sometimes('collector: a member goes down', true);
       this.counts.collectDownCount++;
       this.fail(context);
       return;
     }
-    const isOverdue = context.nowMs >= this.collection.deadlineMs;
+    const isOverdue = context.nowMs >= this.round.deadlineMs;
     if (!isOverdue && !context.probe.buggify('collector: give up waiting')) {
-      if (context.nowMs - this.collection.askedMs >= REPEAT_MS) this.ask(context, this.collection);
+      if (context.nowMs - this.round.sentMs >= RESEND_MS) this.broadcast(context, this.round);
       return;
     }
     this.counts.collectTimeoutCount++;
@@ -390,30 +382,30 @@ export class Collector {
   }
 
   private fail(context: Context): void {
-    this.collection = null;
+    this.round = null;
     this.search.giveUp(context);
   }
 
   // ---------------------------------------------------------------------------------- a member's part
 
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
-    this.member.onCollectCheck(context, source, message);
+    this.participant.onCollectCheck(context, source, message);
   }
 
   onCollect(context: Context, source: ActorAddress, message: Collect): void {
-    this.member.onCollect(context, source, message);
+    this.participant.onCollect(context, source, message);
   }
 }
 
 /** The keys that all members confirm. */
-function confirmedOf({ keys, digests, confirmed }: Collection): Tombstones {
+function confirmedOf({ keys, digests, confirmed }: GcRound): Tombstones {
   const kept = [...keys.keys()].filter(
     (index) => (confirmed[index >> 3]! & (1 << (index & 7))) !== 0,
   );
   const keptDigests = new Uint8Array(kept.length * DIGEST_BYTES);
-  for (const [place, index] of kept.entries()) {
+  for (const [keptIndex, index] of kept.entries()) {
     const digest = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
-    keptDigests.set(digest, place * DIGEST_BYTES);
+    keptDigests.set(digest, keptIndex * DIGEST_BYTES);
   }
   return { keys: kept.map((index) => keys[index]!), digests: keptDigests };
 }

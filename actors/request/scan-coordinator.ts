@@ -209,7 +209,7 @@ export class ScanCoordinator {
       const isOverloaded = scan.overloadedCount > 0 && scan.overloadedCount === tally.failed;
       this.finish(context, scan, isOverloaded ? 'overloaded' : 'quorum-unmet');
     } else if (
-      !this.restartForCollection(context, scan) &&
+      !this.restartForGc(context, scan) &&
       !this.awaitsOwners(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
@@ -236,7 +236,7 @@ export class ScanCoordinator {
    *
    * @returns `false` if that is not necessary
    */
-  private restartForCollection(context: Context, scan: ScanRequest): boolean {
+  private restartForGc(context: Context, scan: ScanRequest): boolean {
     const { replica } = this.shared;
     const { partition } = scan.message.wanted;
     if (scan.epochMax <= scan.epoch) return false;

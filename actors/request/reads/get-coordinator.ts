@@ -243,7 +243,7 @@ export class GetCoordinator {
   private advance(context: Context, request: CoordinatedGet): void {
     if (request.state === 'unanswered') {
       this.targets.askForQuorum(context, request);
-      if (this.restartForCollection(context, request)) return;
+      if (this.restartForGc(context, request)) return;
       const status = this.statusOf(context, request);
       if (status === 'pending') return;
       // This node will soon hear of the later ring, and then ask its owners: see
@@ -262,7 +262,7 @@ export class GetCoordinator {
    *
    * @returns `false` if that is not necessary
    */
-  private restartForCollection(context: Context, request: CoordinatedGet): boolean {
+  private restartForGc(context: Context, request: CoordinatedGet): boolean {
     const { message, core, firstRound, epoch } = request;
     // A node that cannot note an epoch answers in an earlier one, however often it is asked.
     if (core.epochMax <= epoch) return false;

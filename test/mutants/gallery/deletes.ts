@@ -2,7 +2,7 @@
 import { deletes, type Mutant } from '../mutant.ts';
 
 const collector = 'actors/maintenance/collector.ts';
-const collectionMember = 'actors/maintenance/collection-member.ts';
+const collectionMember = 'actors/maintenance/gc-participant.ts';
 const tombstoneSearch = 'actors/replica/tombstone-search.ts';
 const getCoordinator = 'actors/request/reads/get-coordinator.ts';
 const dotFloor = 'actors/replica/dot-floor.ts';
@@ -30,8 +30,8 @@ export const deleteMutants: readonly Mutant[] = [
     changes: [
       {
         file: collector,
-        replace: 'if (waiting.size === 0) this.removeConfirmed(context, this.collection);',
-        by: 'this.removeConfirmed(context, this.collection);',
+        replace: 'if (waiting.size === 0) this.removeConfirmed(context, this.round);',
+        by: 'this.removeConfirmed(context, this.round);',
       },
     ],
     plan: { ...deletes, faults: ['partition', 'crash'] },
@@ -66,8 +66,8 @@ export const deleteMutants: readonly Mutant[] = [
     changes: [
       {
         file: collector,
-        replace: 'if (found !== null) this.askWhetherClear(context, found);',
-        by: 'if (found !== null) this.beginCollection(context, found);',
+        replace: 'if (found !== null) this.sendPrecheck(context, found);',
+        by: 'if (found !== null) this.beginRound(context, found);',
       },
     ],
     scenario: 'deletes/collect-after-power-loss',
@@ -123,7 +123,7 @@ export const deleteMutants: readonly Mutant[] = [
       {
         file: collectionMember,
         replace: 'if (record === null || isSame) {',
-        by: 'if (record === null || this.isNamed(message, index, record)) {',
+        by: 'if (record === null || this.matchesDigest(message, index, record)) {',
       },
     ],
     scenario: 'versions/time-to-live',

@@ -32,7 +32,7 @@ import type { RecordRemoval } from '../replica/record-removal.ts';
 import type { Replica } from '../replica/replica.ts';
 import { isCollectable } from '../replica/tombstone-search.ts';
 
-export interface CollectionMemberOptions {
+export interface GcParticipantOptions {
   readonly ring: Pick<RingView, 'ring'>;
   readonly membership: Pick<Membership, 'isSettled'>;
   readonly trees: Pick<RangeTrees, 'hasStrays'>;
@@ -51,14 +51,14 @@ export interface Tombstones {
   readonly digests: Uint8Array;
 }
 
-export class CollectionMember {
-  private readonly options: CollectionMemberOptions;
+export class GcParticipant {
+  private readonly options: GcParticipantOptions;
   /** The last answer to each leader, which is sent again if its question is repeated. */
-  private readonly answers = new Map<ActorAddress, CollectCheckReply>();
+  private readonly lastReplies = new Map<ActorAddress, CollectCheckReply>();
   collectedCount = 0;
   shortenedCount = 0;
 
-  constructor(options: CollectionMemberOptions) {
+  constructor(options: GcParticipantOptions) {
     this.options = options;
   }
 
@@ -73,7 +73,7 @@ export class CollectionMember {
   }
 
   /** Names those of the keys whose records can be collected. */
-  nameTombstones(partition: PartitionId, found: readonly RecordKey[], wallMs: number): Tombstones {
+  listTombstones(partition: PartitionId, found: readonly RecordKey[], wallMs: number): Tombstones {
     const { replica, digestOf } = this.options;
     const keys: RecordKey[] = [];
     const digests = new Uint8Array(found.length * DIGEST_BYTES);
@@ -87,26 +87,26 @@ export class CollectionMember {
   }
 
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
-    const last = this.answers.get(source);
+    const last = this.lastReplies.get(source);
     const isRepeated = last?.requestId === message.requestId;
     context.probe.sometimes('collector: a question comes twice', isRepeated);
-    const answer = isRepeated ? last : this.answer(context, message);
-    this.answers.set(source, answer);
-    context.send(source, answer);
+    const createReply = isRepeated ? last : this.createReply(context, message);
+    this.lastReplies.set(source, createReply);
+    context.send(source, createReply);
   }
 
-  private answer(context: Context, message: CollectCheck): CollectCheckReply {
+  private createReply(context: Context, message: CollectCheck): CollectCheckReply {
     const { notes } = this.options;
     const { requestId, partition, epoch } = message;
     // Epoch 0 begins no collection: the leader only asks whether the member is clear.
-    const isNoted = epoch === 0 || this.noteEpoch(context, partition, epoch);
-    const isClear = isNoted && this.isClear(partition);
+    const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
+    const isClear = isSaved && this.isClear(partition);
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
     return collectCheckReply({ requestId, epoch: notes.epochOf(partition), isClear, confirmed });
   }
 
   /** @returns `false` if the epoch is not new, or cannot be noted */
-  private noteEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
+  private saveEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
     const { notes } = this.options;
     const isNew = epoch > notes.epochOf(partition);
     context.probe.sometimes('collector: an epoch is known before it is asked for', !isNew);
@@ -122,7 +122,7 @@ export class CollectionMember {
     const confirmed = new Uint8Array(Math.ceil(message.keys.length / 8));
     for (const [index, key] of message.keys.entries()) {
       const record = this.options.replica.read(message.partition, key);
-      const isSame = this.canCollect(record, wallMs) && this.isNamed(message, index, record);
+      const isSame = this.canCollect(record, wallMs) && this.matchesDigest(message, index, record);
       if (record === null || isSame) {
         confirmed[index >> 3]! |= 1 << (index & 7);
       }
@@ -156,7 +156,7 @@ export class CollectionMember {
         isComplete = false;
         continue;
       }
-      const isSame = this.canCollect(record, wallMs) && this.isNamed(named, index, record);
+      const isSame = this.canCollect(record, wallMs) && this.matchesDigest(named, index, record);
       context.probe.sometimes('collector: a record changed before its collection', !isSame);
       if (!isSame) continue;
       if (expiryOf(decodeVersionSet(record)) > wallMs) {
@@ -169,7 +169,11 @@ export class CollectionMember {
     return { removedCount, isComplete };
   }
 
-  private isNamed({ keys, digests }: Tombstones, index: number, record: StoredRecord): boolean {
+  private matchesDigest(
+    { keys, digests }: Tombstones,
+    index: number,
+    record: StoredRecord,
+  ): boolean {
     if (!(record instanceof Uint8Array)) return false;
     const digest = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
     return equalBytes(this.options.digestOf(keys[index]!, record), digest);
