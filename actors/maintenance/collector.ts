@@ -341,7 +341,7 @@ export class Collector {
     context.probe.sometimes('collector: a member has another record', unconfirmedCount > 0);
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;
-      this.search.noteRemainder();
+      this.search.markRemainder();
       this.options.notes.requireSync(round.partition);
     }
     const waiting = new Set(keys.length === 0 ? [] : this.others);
@@ -360,7 +360,7 @@ export class Collector {
   private finishRound(context: Context, round: GcRound): void {
     const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
     context.probe.sometimes('collector: deleted keys are collected', removedCount > 0);
-    if (!isComplete) this.search.noteRemainder();
+    if (!isComplete) this.search.markRemainder();
     this.round = null;
   }
 
@@ -383,7 +383,7 @@ export class Collector {
 
   private fail(context: Context): void {
     this.round = null;
-    this.search.giveUp(context);
+    this.search.abortScan(context);
   }
 
   // ---------------------------------------------------------------------------------- a member's part

@@ -37,7 +37,7 @@ export interface GcParticipantOptions {
   readonly membership: Pick<Membership, 'isSettled'>;
   readonly trees: Pick<RangeTrees, 'hasStrays'>;
   readonly replica: Pick<Replica, 'read'>;
-  readonly removal: Pick<RecordRemoval, 'collect' | 'shorten'>;
+  readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
   readonly notes: Pick<PartitionNotes, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
@@ -160,7 +160,7 @@ export class GcParticipant {
       context.probe.sometimes('collector: a record changed before its collection', !isSame);
       if (!isSame) continue;
       if (expiryOf(decodeVersionSet(record)) > wallMs) {
-        if (removal.shorten(context, partition, key)) this.shortenedCount++;
+        if (removal.pruneVector(context, partition, key)) this.shortenedCount++;
         else isComplete = false;
       } else if (removal.collect(context, partition, key)) removedCount++;
       else isComplete = false;

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. A note that calls itself exact is right. The first change after it takes that back.
- * 2. After the death of a process the note is wrong by {@link DRIFT_SHARE} at most, or by
+ * 2. After the death of a process the note is wrong by {@link DRIFT_FRACTION} at most, or by
  *    {@link DRIFT_COUNT_MIN} records.
  * 3. The note is written with changes of records alone, so it costs no commit of its own.
  */
@@ -38,7 +38,7 @@ export interface RecordCounters {
 const SIZE = 'size' as RecordKey;
 const NODE = 0 as PartitionId;
 /** The note is written again once the number has changed by this part of it, or by this many. */
-const DRIFT_SHARE = 1 / 50;
+const DRIFT_FRACTION = 1 / 50;
 const DRIFT_COUNT_MIN = 10;
 
 export class RecordCount {
@@ -46,8 +46,8 @@ export class RecordCount {
   private count = 0;
   private bytes = 0;
   private isExact: boolean;
-  private isNoteExact = false;
-  private notedCount = 0;
+  private isSavedExact = false;
+  private savedCount = 0;
 
   constructor(options: RecordCountOptions) {
     this.options = options;
@@ -58,11 +58,11 @@ export class RecordCount {
       return;
     }
     const reader = new ByteReader(note);
-    this.isNoteExact = reader.uint8() === 1;
-    this.isExact = this.isNoteExact;
+    this.isSavedExact = reader.uint8() === 1;
+    this.isExact = this.isSavedExact;
     this.count = reader.varint();
     this.bytes = reader.varint();
-    this.notedCount = this.count;
+    this.savedCount = this.count;
   }
 
   /** Must be called in the turn in which a record was put, replaced or removed. */
@@ -81,9 +81,9 @@ export class RecordCount {
     }
     this.count = Math.max(0, count);
     this.bytes = Math.max(0, bytes);
-    const drift = Math.abs(this.count - this.notedCount);
-    const isFar = drift >= Math.max(DRIFT_COUNT_MIN, this.notedCount * DRIFT_SHARE);
-    if (this.isNoteExact || isFar) this.write(false);
+    const drift = Math.abs(this.count - this.savedCount);
+    const isFar = drift >= Math.max(DRIFT_COUNT_MIN, this.savedCount * DRIFT_FRACTION);
+    if (this.isSavedExact || isFar) this.write(false);
   }
 
   get counters(): RecordCounters {
@@ -105,7 +105,7 @@ export class RecordCount {
   /** Keeps the number before the store is closed. Nothing may change after that. */
   close(): void {
     const { uncountedCount } = this.counters;
-    if (!this.isNoteExact) this.write(uncountedCount === 0);
+    if (!this.isSavedExact) this.write(uncountedCount === 0);
   }
 
   /** If the disk is full the next change tries again. */
@@ -115,7 +115,7 @@ export class RecordCount {
     writer.varint(this.count);
     writer.varint(this.bytes);
     if (!this.options.store.notes.put(NODE, SIZE, writer.take())) return;
-    this.isNoteExact = isExact;
-    this.notedCount = this.count;
+    this.isSavedExact = isExact;
+    this.savedCount = this.count;
   }
 }

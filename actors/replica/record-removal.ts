@@ -56,7 +56,7 @@ export class RecordRemoval {
    * Removes the entries of a version vector that no sibling needs, as all owners do. @returns
    * `false` if the disk is full
    */
-  shorten({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
+  pruneVector({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
     const { store, records, floor, collected } = this.options;
     const stored = store.get(partition, key);
     if (!(stored instanceof Uint8Array)) return true;
@@ -71,16 +71,16 @@ export class RecordRemoval {
   /** Removes a record that other nodes keep, or that is damaged. @returns `false` if the disk is full */
   release(partition: PartitionId, key: RecordKey): boolean {
     const record = this.options.store.get(partition, key);
-    return record === null || this.giveUp(partition, key, record);
+    return record === null || this.discard(partition, key, record);
   }
 
-  private giveUp(partition: PartitionId, key: RecordKey, record: StoredRecord): boolean {
+  private discard(partition: PartitionId, key: RecordKey, record: StoredRecord): boolean {
     const { records, floor } = this.options;
-    const isNoted =
+    const isSaved =
       record instanceof Uint8Array
         ? floor.raise(partition, decodeVersionSet(record))
         : floor.retireIncarnation();
-    return isNoted && records.change(partition, key, record, null);
+    return isSaved && records.change(partition, key, record, null);
   }
 
   /**
@@ -89,7 +89,7 @@ export class RecordRemoval {
    *
    * @returns `false` if the disk is full; what was removed by then stays so
    */
-  empty(context: Context, partition: PartitionId): boolean {
+  discardSuspect(context: Context, partition: PartitionId): boolean {
     const { store, notes, hints } = this.options;
     let after: RecordKey | null = null;
     for (;;) {
@@ -97,7 +97,7 @@ export class RecordRemoval {
       for (const { key, record } of slice) {
         after = key;
         if (notes.isWrittenSince(partition, key)) continue;
-        if (!this.giveUp(partition, key, record)) return false;
+        if (!this.discard(partition, key, record)) return false;
       }
       if (slice.length < SLICE_COUNT) break;
     }

@@ -90,7 +90,7 @@ interface ReplicaOptions {
   readonly hints: HintTable;
   readonly notes: PartitionNotes;
   readonly floor: DotFloor;
-  readonly removal: Pick<RecordRemoval, 'empty'>;
+  readonly removal: Pick<RecordRemoval, 'discardSuspect'>;
   /** Records that were collected a short while ago. */
   readonly collected: CollectedRecords;
   /** The copies that clients can read without a message; `null`: there are none. */
@@ -585,7 +585,7 @@ export class Replica {
         'replica: a partition that fell behind a collection is emptied',
         true,
       );
-      if (!removal.empty(context, partition)) return false;
+      if (!removal.discardSuspect(context, partition)) return false;
       this.counters.emptiedCount++;
     }
     return notes.raiseEpoch(partition, epoch);

@@ -5,9 +5,9 @@
  *
  * A stored delete shows where to look. A value that expires shows nothing, and reading through a
  * partition costs a read of each record. So the search remembers when the first key of each
- * partition expires, reads the partition then, and pauses for {@link PAUSE_MS_MIN} before it does
+ * partition expires, reads the partition then, and pauses for {@link RESCAN_MS_MIN} before it does
  * so again. If a quarter of the records could go, the next pause is half as long, otherwise it is
- * twice as long, up to {@link PAUSE_MS_MAX}. Where many values expire, some four to eight records
+ * twice as long, up to {@link RESCAN_MS_MAX}. Where many values expire, some four to eight records
  * are read for each that goes, and about a quarter of what is stored has expired. Where few expire,
  * each record is read once an hour.
  *
@@ -65,7 +65,7 @@ interface ExpiringPartition {
    * The partition is not read for expired values before this time, one pause after the last time.
    */
   readonly readyMs: number;
-  readonly pauseMs: number;
+  readonly rescanMs: number;
 }
 
 /** A partition that is being read. */
@@ -90,10 +90,10 @@ const SLICE_COUNT = 64;
 const KEYS_LENGTH_MAX = 64 * 1024;
 /** The wait after a failed attempt doubles from `collectMs` up to this many times `collectMs`. */
 const RETRY_FACTOR_MAX = 8;
-const PAUSE_MS_MIN = 60_000;
-const PAUSE_MS_MAX = 3_600_000;
+const RESCAN_MS_MIN = 60_000;
+const RESCAN_MS_MAX = 3_600_000;
 /** If at least this share of the records could go, the next pause is shorter. */
-const FOUND_SHARE = 1 / 4;
+const FOUND_FRACTION = 1 / 4;
 
 export class TombstoneSearch {
   private readonly options: TombstoneSearchOptions;
@@ -142,15 +142,15 @@ export class TombstoneSearch {
       // `collectMs` after the last time.
       const readyMs = this.tickedMs + 2 * background.collectMs;
       this.candidates.set(partition, { readyMs, failureCount: 0 });
-    } else this.noteExpiry(partition, set);
+    } else this.trackExpiry(partition, set);
   }
 
-  private noteExpiry(partition: PartitionId, set: VersionSet): void {
+  private trackExpiry(partition: PartitionId, set: VersionSet): void {
     const expiryMs = expiryOf(set);
     const known = this.expiring.get(partition);
     if (expiryMs >= (known?.firstMs ?? NO_EXPIRY)) return;
-    const { readyMs, pauseMs } = known ?? { readyMs: 0, pauseMs: PAUSE_MS_MIN };
-    this.expiring.set(partition, { firstMs: expiryMs, readyMs, pauseMs });
+    const { readyMs, rescanMs } = known ?? { readyMs: 0, rescanMs: RESCAN_MS_MIN };
+    this.expiring.set(partition, { firstMs: expiryMs, readyMs, rescanMs });
   }
 
   /** Values that expire by this time have expired by the clock of every member. */
@@ -188,17 +188,17 @@ export class TombstoneSearch {
   }
 
   /** Some keys that were taken could not be collected: the partition is read again later. */
-  noteRemainder(): void {
-    this.presentScan.hasRemainder = true;
+  markRemainder(): void {
+    this.currentScan.hasRemainder = true;
   }
 
   /** The collection failed: the partition is left alone for a while. */
-  giveUp(context: Context): void {
-    this.noteRemainder();
-    this.endScan(context, this.presentScan);
+  abortScan(context: Context): void {
+    this.markRemainder();
+    this.endScan(context, this.currentScan);
   }
 
-  private get presentScan(): PartitionScan {
+  private get currentScan(): PartitionScan {
     assert(this.scan !== null, 'what is collected was looked for');
     return this.scan;
   }
@@ -247,7 +247,7 @@ export class TombstoneSearch {
       if (!(record instanceof Uint8Array)) continue;
       const set = decodeVersionSet(record);
       if (!isCollectable(set, expiredMs, limits)) {
-        this.noteExpiry(scan.partition, set);
+        this.trackExpiry(scan.partition, set);
         continue;
       }
       scan.foundCount++;
@@ -263,7 +263,7 @@ export class TombstoneSearch {
 
   private endScan(context: Context, scan: PartitionScan): void {
     this.scan = null;
-    this.pauseExpiring(context, scan);
+    this.scheduleRescan(context, scan);
     if (!scan.hasRemainder) return;
     const { partition, failureCount } = scan;
     const { collectMs } = this.options.background;
@@ -272,7 +272,7 @@ export class TombstoneSearch {
     this.candidates.set(partition, { readyMs, failureCount: failureCount + 1 });
   }
 
-  private pauseExpiring({ nowMs }: Context, scan: PartitionScan): void {
+  private scheduleRescan({ nowMs }: Context, scan: PartitionScan): void {
     const { partition, readCount, foundCount } = scan;
     const expiring = this.expiring.get(partition);
     if (expiring === undefined) return;
@@ -280,9 +280,9 @@ export class TombstoneSearch {
       this.expiring.delete(partition);
       return;
     }
-    const factor = foundCount >= FOUND_SHARE * readCount ? 1 / 2 : 2;
-    const pauseMs = Math.max(PAUSE_MS_MIN, Math.min(PAUSE_MS_MAX, factor * expiring.pauseMs));
-    this.expiring.set(partition, { ...expiring, readyMs: nowMs + pauseMs, pauseMs });
+    const factor = foundCount >= FOUND_FRACTION * readCount ? 1 / 2 : 2;
+    const rescanMs = Math.max(RESCAN_MS_MIN, Math.min(RESCAN_MS_MAX, factor * expiring.rescanMs));
+    this.expiring.set(partition, { ...expiring, readyMs: nowMs + rescanMs, rescanMs });
   }
 }
 
