@@ -138,7 +138,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ReplicaGetReply:
         return this.coordinator.gets.onReplicaGetReply(context, source, message);
       case MessageKind.ReplicaPutReply:
-        if (this.handoff.sendings.has(message.requestId)) {
+        if (this.handoff.deliveries.has(message.requestId)) {
           return this.handoff.onReplicaPutReply(context, source, message);
         }
         if (this.handover.sent.has(message.requestId)) {
@@ -275,7 +275,7 @@ export class Node extends NodeParts implements Actor {
     this.ids.withTrace(traceId, () => this.receive(context, source, { ...request, timeoutMs }));
     if (request.kind !== MessageKind.ClientPut) return;
     const { partition, key } = request;
-    if (this.hints.get(partition, key) !== null) this.handoff.tracedHints.note(request, traceId);
+    if (this.hints.get(partition, key) !== null) this.handoff.tracedHints.add(request, traceId);
   }
 
   /**

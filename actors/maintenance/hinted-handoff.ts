@@ -43,7 +43,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
-import type { Hint, HintName, HintTable } from '../replica/hint-table.ts';
+import type { Hint, HintId, HintTable } from '../replica/hint-table.ts';
 import type { PartitionNotes } from '../replica/partition-notes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -99,7 +99,7 @@ export interface HandoffCounters {
   handoffTimeoutCount: number;
 }
 
-interface Sending {
+interface Delivery {
   /** Made of the target, the partition and the key. */
   readonly name: string;
   readonly target: ActorAddress;
@@ -110,20 +110,20 @@ interface Sending {
 }
 
 /** A target that refused or did not answer is sent nothing until its pause ends. */
-interface Pause {
+interface TargetBackoff {
   readonly endMs: number;
   /** The number of backoffs in a row before this one. */
   readonly retryCount: number;
 }
 
 /** A record is sent again if it has no answer after this time. */
-const ANSWER_MS_MAX = 2000;
+const REPLY_TIMEOUT_MS = 2000;
 /** The pause of a target doubles with each failure, up to this length. */
-const PAUSE_MS_MAX = 8000;
+const BACKOFF_MS_MAX = 8000;
 /** While no hint can be delivered, ticks are this many times further apart. */
 const IDLE_FACTOR = 10;
 /** Nothing more is sent while records of this many bytes are under way. */
-const SENDING_BYTES_MAX = 4 * 1024 * 1024;
+const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 /** Hints that one slice reads. */
 const SCAN_COUNT_MAX = 256;
 /**
@@ -138,16 +138,16 @@ export class HintedHandoff {
   /** Records that may be under way to one target, so that a slow one leaves room for others. */
   private readonly targetCountMax: number;
   /** Records that were sent and not answered yet, in the order of their deadlines. */
-  readonly sendings = new Map<RequestId, Sending>();
-  /** The names of {@link sendings}. */
-  private readonly sendingNames = new Set<string>();
-  private readonly underWayCounts = new Uint32Array(NODE_COUNT_MAX);
-  private underWayBytes = 0;
-  private readonly pauses = new Map<ActorAddress, Pause>();
+  readonly deliveries = new Map<RequestId, Delivery>();
+  /** The names of {@link deliveries}. */
+  private readonly deliveryNames = new Set<string>();
+  private readonly inFlightCounts = new Uint32Array(NODE_COUNT_MAX);
+  private inFlightBytes = 0;
+  private readonly backoffs = new Map<ActorAddress, TargetBackoff>();
   /** The hints that the present pass has not read yet; `null` between two passes. */
-  private names: Iterator<HintName> | null = null;
+  private cursor: Iterator<HintId> | null = null;
   /** The hint that could not be sent yet. The pass goes on from here. */
-  private next: HintName | null = null;
+  private next: HintId | null = null;
   /** Hints that were passed over because their target takes no more now. */
   private skippedCount = 0;
   /** This pass has met, or may have missed, a hint for a target that is up. */
@@ -173,7 +173,7 @@ export class HintedHandoff {
 
   /** Nothing is under way, no hint can be delivered now, and no lost one has yet to be reported. */
   get isIdle(): boolean {
-    if (this.sendings.size > 0 || this.hints.hasDropped) return false;
+    if (this.deliveries.size > 0 || this.hints.hasDropped) return false;
     return this.hints.count === 0 || this.isExhausted;
   }
 
@@ -192,7 +192,7 @@ export class HintedHandoff {
 
   /** A peer is up again: its hints are delivered at once. */
   onPeerUp(context: Context, peer: ActorAddress): void {
-    this.pauses.delete(peer);
+    this.backoffs.delete(peer);
     this.expectWork();
     this.scan(context);
   }
@@ -208,9 +208,9 @@ export class HintedHandoff {
   /** Sends what can be sent. @returns milliseconds until the next tick */
   tick(context: Context): number {
     const { handoffMs } = this.options.background;
-    this.endOverdue(context);
+    this.expireDeliveries(context);
     this.scan(context);
-    this.tellOfDropped(context);
+    this.reportDropped(context);
     if (!this.isIdle) return handoffMs;
     return this.hints.count === 0 ? Number.POSITIVE_INFINITY : handoffMs * IDLE_FACTOR;
   }
@@ -222,7 +222,7 @@ export class HintedHandoff {
     const { skippedCount } = this;
     for (let left = SCAN_COUNT_MAX; left > 0; left--) {
       if (this.skippedCount - skippedCount >= SKIP_COUNT_MAX) return;
-      const name = this.next ?? this.takeName();
+      const name = this.next ?? this.nextHintId();
       if (name === null) {
         this.endPass();
         return;
@@ -235,11 +235,11 @@ export class HintedHandoff {
     }
   }
 
-  private takeName(): HintName | null {
-    this.names ??= this.hints.names();
-    const { done, value } = this.names.next();
+  private nextHintId(): HintId | null {
+    this.cursor ??= this.hints.ids();
+    const { done, value } = this.cursor.next();
     if (done !== true) return value;
-    this.names = null;
+    this.cursor = null;
     return null;
   }
 
@@ -247,7 +247,7 @@ export class HintedHandoff {
    * Nobody can tell what a damaged hint held, or for whom. So the owners of its partition compare
    * what they have: the first of them is an owner for every N.
    */
-  private tellOfDropped(context: Context): void {
+  private reportDropped(context: Context): void {
     const { self, ring, notes, replicationFactor } = this.options;
     for (const partition of this.hints.takeDropped()) {
       for (const owner of ring.owners(partition, replicationFactor)) {
@@ -268,7 +268,7 @@ export class HintedHandoff {
    */
   private offer(
     context: Context,
-    { partition, key }: HintName,
+    { partition, key }: HintId,
     hint: Hint | typeof CORRUPT,
   ): boolean {
     if (hint === CORRUPT) {
@@ -284,18 +284,18 @@ export class HintedHandoff {
       return true;
     }
     for (const target of hint.targets) {
-      if (target === this.options.self) this.takeOver(context, partition, key, hint);
+      if (target === this.options.self) this.adopt(context, partition, key, hint);
       else if (!this.offerTo(context, target, partition, key, hint.record)) return false;
     }
     return true;
   }
 
   /** This node has become an owner of the record that it held for others. */
-  private takeOver(context: Context, partition: PartitionId, key: RecordKey, hint: Hint): void {
+  private adopt(context: Context, partition: PartitionId, key: RecordKey, hint: Hint): void {
     const { self, replica } = this.options;
     const { record } = hint;
     const status = replica.merge(context, partition, key, record, replica.epochOf(partition));
-    if (status === 'stored') this.hints.settle(context, partition, key, record, self);
+    if (status === 'stored') this.hints.acknowledge(context, partition, key, record, self);
     else this.hasWork = true;
   }
 
@@ -310,9 +310,9 @@ export class HintedHandoff {
     if (this.options.peers.isDown(target)) return true;
     this.hasWork = true;
     const name = `${target},${partition},${key}`;
-    if (this.sendingNames.has(name)) return true;
-    if (context.nowMs < (this.pauses.get(target)?.endMs ?? 0)) return true;
-    if (this.underWayCounts[target]! >= this.targetCountMax) {
+    if (this.deliveryNames.has(name)) return true;
+    if (context.nowMs < (this.backoffs.get(target)?.endMs ?? 0)) return true;
+    if (this.inFlightCounts[target]! >= this.targetCountMax) {
       this.skippedCount++;
       return true;
     }
@@ -322,17 +322,17 @@ export class HintedHandoff {
   }
 
   private get hasRoom(): boolean {
-    const { size } = this.sendings;
-    return size < this.options.limits.handoffCountMax && this.underWayBytes < SENDING_BYTES_MAX;
+    const { size } = this.deliveries;
+    return size < this.options.limits.handoffCountMax && this.inFlightBytes < IN_FLIGHT_BYTES_MAX;
   }
 
-  private send(context: Context, offer: Omit<Sending, 'deadlineMs'>): void {
+  private send(context: Context, offer: Omit<Delivery, 'deadlineMs'>): void {
     const { name, target, partition, key, record } = offer;
     const requestId = this.tracedHints.tracedId(offer, this.options.ids.take());
-    this.sendings.set(requestId, { ...offer, deadlineMs: context.nowMs + ANSWER_MS_MAX });
-    this.sendingNames.add(name);
-    this.underWayCounts[target]!++;
-    this.underWayBytes += record.length;
+    this.deliveries.set(requestId, { ...offer, deadlineMs: context.nowMs + REPLY_TIMEOUT_MS });
+    this.deliveryNames.add(name);
+    this.inFlightCounts[target]!++;
+    this.inFlightBytes += record.length;
     this.counters.handoffSentCount++;
     this.counters.handoffSentBytes += record.length;
     const epoch = this.options.replica.epochOf(partition);
@@ -342,78 +342,82 @@ export class HintedHandoff {
 
   // ------------------------------------------------------------------------------------- the answers
 
-  /** The answer to one of the {@link sendings}. */
+  /** The answer to one of the {@link deliveries}. */
   onReplicaPutReply(context: Context, source: ActorAddress, message: ReplicaPutReply): void {
-    const sending = this.sendings.get(message.requestId);
-    if (sending?.target !== source) return;
-    this.forget(message.requestId, sending);
-    this.finish(context, sending, message);
+    const delivery = this.deliveries.get(message.requestId);
+    if (delivery?.target !== source) return;
+    this.forget(message.requestId, delivery);
+    this.finish(context, delivery, message);
     // New ones go out when half of them are done, so that a turn does not send just one.
-    if (this.sendings.size <= this.options.limits.handoffCountMax / 2) this.scan(context);
+    if (this.deliveries.size <= this.options.limits.handoffCountMax / 2) this.scan(context);
   }
 
-  private finish(context: Context, sending: Sending, reply: ReplicaPutReply): void {
+  private finish(context: Context, delivery: Delivery, reply: ReplicaPutReply): void {
     const { status, epoch } = statusOfCopy(reply, 0);
-    const { target, partition, key, record } = sending;
+    const { target, partition, key, record } = delivery;
     switch (status) {
       case 'stored':
         this.counters.handoffDeliveredCount++;
-        this.pauses.delete(target);
-        this.hints.settle(context, partition, key, record, target);
+        this.backoffs.delete(target);
+        this.hints.acknowledge(context, partition, key, record, target);
         if (!this.tracedHints.isEmpty && this.hints.get(partition, key) === null) {
-          this.tracedHints.forget(sending);
+          this.tracedHints.forget(delivery);
         }
         // This node's disk is full, so the target could not be taken off the hint. Without a pause
         // the record would be sent again and again.
-        if (this.isStillDue(sending)) this.pause(context, target);
+        if (this.isStillPending(delivery)) this.backOff(context, target);
         return;
       case 'stale':
         this.counters.handoffStaleCount++;
         context.probe.sometimes('handoff: a target knows of a later collection', true);
-        if (!this.options.replica.hearEpoch(context, partition, epoch)) this.pause(context, target);
+        if (!this.options.replica.hearEpoch(context, partition, epoch))
+          this.backOff(context, target);
         return;
       case 'disk-full':
       case 'overloaded':
         this.counters.handoffRefusedCount++;
         context.probe.sometimes('handoff: a target refuses', true);
-        this.pause(context, target);
+        this.backOff(context, target);
         return;
       default:
         unreachable(status);
     }
   }
 
-  private isStillDue({ target, partition, key, record }: Sending): boolean {
+  private isStillPending({ target, partition, key, record }: Delivery): boolean {
     const hint = this.hints.get(partition, key);
     if (hint === null || hint === CORRUPT || !hint.targets.includes(target)) return false;
     return equalBytes(hint.record, record);
   }
 
-  private endOverdue(context: Context): void {
+  private expireDeliveries(context: Context): void {
     const isEarly = context.probe.buggify('handoff: send again at once');
-    for (const [requestId, sending] of this.sendings) {
-      if (!isEarly && context.nowMs < sending.deadlineMs) return;
-      this.forget(requestId, sending);
+    for (const [requestId, delivery] of this.deliveries) {
+      if (!isEarly && context.nowMs < delivery.deadlineMs) return;
+      this.forget(requestId, delivery);
       if (isEarly) continue;
       this.counters.handoffTimeoutCount++;
       context.probe.sometimes('handoff: a target does not answer', true);
-      this.pause(context, sending.target);
+      this.backOff(context, delivery.target);
     }
   }
 
-  private forget(requestId: RequestId, { name, target, record }: Sending): void {
-    this.sendings.delete(requestId);
-    this.sendingNames.delete(name);
-    this.underWayCounts[target]!--;
-    this.underWayBytes -= record.length;
+  private forget(requestId: RequestId, { name, target, record }: Delivery): void {
+    this.deliveries.delete(requestId);
+    this.deliveryNames.delete(name);
+    this.inFlightCounts[target]!--;
+    this.inFlightBytes -= record.length;
   }
 
   /** Failures during a pause do not make it longer: they belong to the same one. */
-  private pause(context: Context, target: ActorAddress): void {
-    const pause = this.pauses.get(target);
-    if (pause !== undefined && context.nowMs < pause.endMs) return;
-    const retryCount = pause === undefined ? 0 : pause.retryCount + 1;
-    const backoff = { firstMs: this.options.background.handoffMs, maxMs: PAUSE_MS_MAX };
-    this.pauses.set(target, { endMs: context.nowMs + backoffMs(backoff, retryCount), retryCount });
+  private backOff(context: Context, target: ActorAddress): void {
+    const backOff = this.backoffs.get(target);
+    if (backOff !== undefined && context.nowMs < backOff.endMs) return;
+    const retryCount = backOff === undefined ? 0 : backOff.retryCount + 1;
+    const backoff = { firstMs: this.options.background.handoffMs, maxMs: BACKOFF_MS_MAX };
+    this.backoffs.set(target, {
+      endMs: context.nowMs + backoffMs(backoff, retryCount),
+      retryCount,
+    });
   }
 }

@@ -63,14 +63,14 @@ export interface HintCounters {
 }
 
 /** The sizes of one partition's hints, in the order in which they came. */
-interface Holdings {
+interface PartitionHints {
   /** For each key, the bytes of the key and its hint. */
   readonly sizes: Map<RecordKey, number>;
   bytes: number;
 }
 
 /** Names a hint. */
-export interface HintName {
+export interface HintId {
   readonly partition: PartitionId;
   readonly key: RecordKey;
 }
@@ -85,7 +85,7 @@ export class HintTable {
    * The sizes by partition, for partitions that have hints. Kept in memory, because a table from
    * which most rows were removed is slow to read through.
    */
-  private readonly holdings = new Map<PartitionId, Holdings>();
+  private readonly byPartition = new Map<PartitionId, PartitionHints>();
   private readonly dropped = new Set<PartitionId>();
   private readonly countsByTarget = new Map<ActorAddress, number>();
   /** Hints in the table. */
@@ -118,7 +118,7 @@ export class HintTable {
   /** Bytes of all hints and their keys. */
   get bytes(): number {
     let bytes = 0;
-    for (const held of this.holdings.values()) bytes += held.bytes;
+    for (const held of this.byPartition.values()) bytes += held.bytes;
     return bytes;
   }
 
@@ -131,12 +131,12 @@ export class HintTable {
   }
 
   hasAny(partition: PartitionId): boolean {
-    return this.holdings.has(partition);
+    return this.byPartition.has(partition);
   }
 
   /** The names of all hints, in any order. Hints that come or go meanwhile may be left out. */
-  *names(): Generator<HintName> {
-    for (const [partition, { sizes }] of this.holdings) {
+  *ids(): Generator<HintId> {
+    for (const [partition, { sizes }] of this.byPartition) {
       for (const key of sizes.keys()) yield { partition, key };
     }
   }
@@ -165,7 +165,7 @@ export class HintTable {
   }
 
   get(partition: PartitionId, key: RecordKey): Hint | null | typeof CORRUPT {
-    if (this.holdings.get(partition)?.sizes.has(key) !== true) return null;
+    if (this.byPartition.get(partition)?.sizes.has(key) !== true) return null;
     const stored = this.hints.get(partition, key);
     return stored === null ? null : decode(stored);
   }
@@ -192,7 +192,7 @@ export class HintTable {
     if (isTarget && isSameRecord(before, record)) return 'stored';
     const wanted = isTarget ? targets : [...targets, target].sort(byAddress);
     const stored = encodeHint(record, wanted);
-    const heldSize = this.holdings.get(partition)?.sizes.get(key) ?? 0;
+    const heldSize = this.byPartition.get(partition)?.sizes.get(key) ?? 0;
     if (!this.hasRoom(partition, before === null, sizeOf(key, stored) - heldSize)) {
       this.counters.hintRefusedCount++;
       return 'overloaded';
@@ -200,7 +200,7 @@ export class HintTable {
     if (!this.write(partition, key, stored)) return 'disk-full';
     if (!isTarget) this.countTargets([target], 1);
     // The damaged hint may have had other targets, which are now unknown.
-    if (before === CORRUPT) this.noteDropped(partition);
+    if (before === CORRUPT) this.markDropped(partition);
     return 'stored';
   }
 
@@ -211,7 +211,7 @@ export class HintTable {
   private hasRoom(partition: PartitionId, isNew: boolean, growth: number): boolean {
     const { hintCountMax, hintBytesMax } = this.options.limits;
     if (isNew && this.count >= hintCountMax) return false;
-    const heldBytes = this.holdings.get(partition)?.bytes ?? 0;
+    const heldBytes = this.byPartition.get(partition)?.bytes ?? 0;
     return growth <= 0 || heldBytes + growth <= hintBytesMax;
   }
 
@@ -226,7 +226,7 @@ export class HintTable {
    * A target has this record durably. If the hint has got a newer record since this one was sent,
    * the target stays: it needs the newer one too.
    */
-  settle(
+  acknowledge(
     context: Context,
     partition: PartitionId,
     key: RecordKey,
@@ -267,11 +267,11 @@ export class HintTable {
     context.probe.sometimes('hints: one is given up', true);
     if (!this.options.floor.retireIncarnation() || !this.hints.remove(partition, key)) return false;
     this.account(partition, key, null);
-    this.noteDropped(partition);
+    this.markDropped(partition);
     return true;
   }
 
-  private noteDropped(partition: PartitionId): void {
+  private markDropped(partition: PartitionId): void {
     this.counters.hintDroppedCount++;
     this.dropped.add(partition);
   }
@@ -292,7 +292,7 @@ export class HintTable {
    * Removes a suspect partition's hints, except those written since it became suspect. @returns
    * `false` if the disk is full
    */
-  empty(context: Context, partition: PartitionId): boolean {
+  discardSuspect(context: Context, partition: PartitionId): boolean {
     for (const { key, record } of this.stored(partition)) {
       if (this.options.notes.isWrittenSince(partition, key)) continue;
       const isGone =
@@ -326,7 +326,7 @@ export class HintTable {
   }
 
   private account(partition: PartitionId, key: RecordKey, stored: StoredRecord): void {
-    const held = this.holdings.get(partition) ?? { sizes: new Map(), bytes: 0 };
+    const held = this.byPartition.get(partition) ?? { sizes: new Map(), bytes: 0 };
     const before = held.sizes.get(key);
     this.count -= before === undefined ? 0 : 1;
     held.bytes -= before ?? 0;
@@ -339,9 +339,9 @@ export class HintTable {
       held.bytes += size;
       if (this.count++ === 0) this.options.published?.close();
     }
-    if (held.sizes.size > 0) this.holdings.set(partition, held);
+    if (held.sizes.size > 0) this.byPartition.set(partition, held);
     else {
-      this.holdings.delete(partition);
+      this.byPartition.delete(partition);
       this.options.notes.onHintsGone(partition);
     }
   }

@@ -24,7 +24,7 @@ import type { PartitionNotes } from './partition-notes.ts';
 interface RecordRemovalOptions {
   readonly store: Pick<PartitionStore, 'get' | 'entries'>;
   readonly records: OwnRecords;
-  readonly hints: Pick<HintTable, 'empty'>;
+  readonly hints: Pick<HintTable, 'discardSuspect'>;
   readonly notes: Pick<PartitionNotes, 'isWrittenSince' | 'clearSuspect'>;
   readonly floor: DotFloor;
   readonly collected: CollectedRecords;
@@ -101,6 +101,6 @@ export class RecordRemoval {
       }
       if (slice.length < SLICE_COUNT) break;
     }
-    return hints.empty(context, partition) && notes.clearSuspect(partition);
+    return hints.discardSuspect(context, partition) && notes.clearSuspect(partition);
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { RequestId } from '../../lib/core/base/address.ts';
 import { withTraceId } from '../../lib/core/protocol/trace-ids.ts';
-import type { HintName } from './hint-table.ts';
+import type { HintId } from './hint-table.ts';
 
 /** Above this number the oldest write is forgotten. */
 const HINT_COUNT_MAX = 64;
@@ -21,14 +21,14 @@ export class TracedHints {
    *
    * @param traceId `null` if the write is not traced.
    */
-  note(write: HintName, traceId: number | null): void {
+  add(write: HintId, traceId: number | null): void {
     if (traceId === null) return;
     this.traceIds.set(nameOf(write), traceId);
     if (this.traceIds.size > HINT_COUNT_MAX)
       this.traceIds.delete(this.traceIds.keys().next().value!);
   }
 
-  forget(hint: HintName): void {
+  forget(hint: HintId): void {
     this.traceIds.delete(nameOf(hint));
   }
 
@@ -36,12 +36,12 @@ export class TracedHints {
    * The id with which the hint is to be handed over: `requestId`, with the trace id if the write
    * was traced.
    */
-  tracedId(hint: HintName, requestId: RequestId): RequestId {
+  tracedId(hint: HintId, requestId: RequestId): RequestId {
     const traceId = this.isEmpty ? undefined : this.traceIds.get(nameOf(hint));
     return traceId === undefined ? requestId : (withTraceId(requestId, traceId) as RequestId);
   }
 }
 
-function nameOf({ partition, key }: HintName): string {
+function nameOf({ partition, key }: HintId): string {
   return `${partition},${key}`;
 }

@@ -205,7 +205,7 @@ export class ReplicaServer {
   ): void {
     const { handoff, onHandoffDue } = this.options;
     if (copy.hintFor === null) this.keepForAll(copy);
-    handoff.tracedHints.note(copy, traceIdOf(requestId));
+    handoff.tracedHints.add(copy, traceIdOf(requestId));
     if (handoff.onHintAdded(hintFor)) onHandoffDue(context);
   }
 

@@ -117,7 +117,7 @@ export class Members extends Machines<Member> {
         return;
       }
       case MessageKind.ReplicaPutReply:
-        if (handoff.sendings.has(message.requestId)) {
+        if (handoff.deliveries.has(message.requestId)) {
           return handoff.onReplicaPutReply(context, source, message);
         }
         if (message.others[0]?.status === 'stale') {

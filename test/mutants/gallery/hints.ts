@@ -32,7 +32,7 @@ export const hintMutants: readonly Mutant[] = [
         file: handoff,
         replace: '    const copies = [{ partition, key, epoch, hintFor: null, record }];',
         by: `    const copies = [{ partition, key, epoch, hintFor: null, record }];
-    this.hints.settle(context, partition, key, record, target);`,
+    this.hints.acknowledge(context, partition, key, record, target);`,
       },
     ],
     plan: { ...threeCopies, strict: false, w: 1, r: 1, faults: ['crash', 'loss'], loss: 0.3 },
@@ -66,7 +66,7 @@ export const hintMutants: readonly Mutant[] = [
         file: handoff,
         replace: 'if (this.options.peers.isDown(target)) return true;',
         by: `if (this.options.peers.isDown(target)) {
-      this.hints.settle(context, partition, key, record, target);
+      this.hints.acknowledge(context, partition, key, record, target);
       return true;
     }`,
       },
@@ -92,7 +92,7 @@ export const hintMutants: readonly Mutant[] = [
     id: 'lost-hint-is-kept-quiet',
     bug: 'a node drops a corrupt hint without notifying the replica nodes',
     checkers: ['scenario'],
-    changes: [{ file: handoff, replace: 'this.tellOfDropped(context);', by: '' }],
+    changes: [{ file: handoff, replace: 'this.reportDropped(context);', by: '' }],
     scenario: 'files/rot-hint',
     seedCountMax: 0,
   },

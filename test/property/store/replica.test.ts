@@ -206,7 +206,7 @@ class Model {
     const { source, target, key, record } = mail;
     if (mail.type === 'delivered') {
       this.turn(target, ({ hints }, { context }) =>
-        hints.settle(context, HOME, key, record, nodeAddress(source)),
+        hints.acknowledge(context, HOME, key, record, nodeAddress(source)),
       );
       return;
     }

@@ -237,7 +237,7 @@ test('a hint of the partition anywhere stops it, until it is delivered', (t) => 
     t.true(members.counters(0).collectNotClearCount >= 1);
     members.turn(holder, (context) => {
       const record = hints.read(HOME, l) as Uint8Array;
-      hints.settle(context, HOME, l, record, nodeAddress(2));
+      hints.acknowledge(context, HOME, l, record, nodeAddress(2));
     });
     members.run(0, 20 * COLLECT_MS);
     checkGone(t, members);

@@ -165,7 +165,7 @@ class Rig extends ReplicaMachine {
       status: 'stored',
       others,
     });
-    const { sendings } = this.handoff;
+    const { deliveries: sendings } = this.handoff;
     const wasAwaited = sendings.has(requestId);
     if (wasAwaited) this.handoff.onReplicaPutReply(this.context, target, reply);
     return wasAwaited && !sendings.has(requestId);

@@ -95,11 +95,11 @@ test('a target that has the record is removed; a hint without targets is removed
   const { context } = machine;
   hints.put(P, k, recordOf(1), a);
   hints.put(P, k, recordOf(1), b);
-  hints.settle(context, P, k, recordOf(1), c);
-  hints.settle(context, P, l, recordOf(1), a);
-  hints.settle(context, P, k, recordOf(1), a);
+  hints.acknowledge(context, P, k, recordOf(1), c);
+  hints.acknowledge(context, P, l, recordOf(1), a);
+  hints.acknowledge(context, P, k, recordOf(1), a);
   t.deepEqual(hints.get(P, k), { record: recordOf(1), targets: [b] });
-  hints.settle(context, P, k, recordOf(1), b);
+  hints.acknowledge(context, P, k, recordOf(1), b);
   t.is(hints.get(P, k), null);
   checkCounts(t, machine);
 });
@@ -109,7 +109,7 @@ test('a hint that grew while it was sent stays', (t) => {
   const { hints } = machine.parts;
   hints.put(P, k, recordOf(1), a);
   hints.put(P, k, recordOf(2), a);
-  hints.settle(machine.context, P, k, recordOf(1), a);
+  hints.acknowledge(machine.context, P, k, recordOf(1), a);
   t.deepEqual(hints.read(P, k), recordOf(2));
 });
 
@@ -130,7 +130,7 @@ test('the floor covers the times of removed hints', (t) => {
   const machine = new ReplicaMachine();
   const { hints, floor } = machine.parts;
   hints.put(P, k, recordOf(3), a);
-  hints.settle(machine.context, P, k, recordOf(3), a);
+  hints.acknowledge(machine.context, P, k, recordOf(3), a);
   t.is(floor.of(P, true), 3);
 });
 
@@ -146,7 +146,7 @@ test('hints beyond the limit are refused', (t) => {
   t.is(hints.put(P, k, recordOf(2), b), 'stored', 'no new one');
   t.is(hints.counters.hintRefusedCount, 1);
   checkCounts(t, machine);
-  hints.settle(machine.context, Q, k, recordOf(1), a);
+  hints.acknowledge(machine.context, Q, k, recordOf(1), a);
   t.is(hints.put(P, l, recordOf(1), a), 'stored', 'there is room again');
 });
 
@@ -191,12 +191,12 @@ test('on a full disk nothing changes, and nothing is counted', (t) => {
   machine.isFull = true;
   t.is(hints.put(P, k, recordOf(2), a), 'disk-full');
   t.is(hints.put(Q, k, recordOf(2), a), 'disk-full');
-  hints.settle(context, P, k, recordOf(1), a);
-  hints.settle(context, P, l, recordOf(1), a);
+  hints.acknowledge(context, P, k, recordOf(1), a);
+  hints.acknowledge(context, P, l, recordOf(1), a);
   hints.retarget(P, k, [c]);
   hints.retarget(P, k, []);
   t.false(hints.drop(context, P, m));
-  t.false(hints.empty(context, P));
+  t.false(hints.discardSuspect(context, P));
   machine.isFull = false;
   t.deepEqual(hints.get(P, k), { record: recordOf(1), targets: [a] });
   t.deepEqual(hints.get(P, l), { record: recordOf(1), targets: [a, b] });
@@ -231,7 +231,7 @@ test('a damaged hint is given up, and the incarnation is retired', (t) => {
         hints.entries(P, null, 9).map(({ hint }) => hint === CORRUPT),
         [true, false],
       );
-      hints.settle(machine.context, P, k, recordOf(1, 100), a);
+      hints.acknowledge(machine.context, P, k, recordOf(1, 100), a);
       hints.retarget(P, k, [b]);
       t.is(hints.count, 2);
       t.true(hints.drop(machine.context, P, l), 'which is sound');
@@ -268,8 +268,8 @@ test('a suspect partition loses all hints but those written since', (t) => {
     hints.put(Q, m, recordOf(1), a);
     notes.markSuspect(P);
     notes.noteWritten(P, l);
-    t.true(hints.empty(machine.context, P));
-    t.deepEqual([...hints.names()].map(({ key }) => key).toSorted(), [l, m]);
+    t.true(hints.discardSuspect(machine.context, P));
+    t.deepEqual([...hints.ids()].map(({ key }) => key).toSorted(), [l, m]);
     t.is(hints.get(P, m), null);
     t.is(floor.of(P, true), 4);
     t.true(floor.isIncarnationRetired);
@@ -286,8 +286,8 @@ test('a partition that the node does not own is no longer suspect when its hints
   machine.restart(true);
   machine.turn(({ hints, notes }) => {
     t.true(notes.suspects.has(FOREIGN) && notes.suspects.has(P));
-    hints.settle(machine.context, FOREIGN, k, recordOf(1), a);
-    hints.settle(machine.context, P, k, recordOf(1), a);
+    hints.acknowledge(machine.context, FOREIGN, k, recordOf(1), a);
+    hints.acknowledge(machine.context, P, k, recordOf(1), a);
     t.false(notes.suspects.has(FOREIGN));
     t.true(notes.suspects.has(P), 'its own copy is');
   });

@@ -237,7 +237,7 @@ test('a hint that does not fit is refused, whoever writes', (t) => {
 test('a fallback that handed over what it wrote does not cover it with what it writes next', (t) => {
   const machine = new ReplicaMachine();
   const first = written(machine, 1, { hintFor: b });
-  machine.turn(({ hints }, context) => hints.settle(context, P, k, first.record, b));
+  machine.turn(({ hints }, context) => hints.acknowledge(context, P, k, first.record, b));
   machine.restart();
   const second = written(machine, 2, { hintFor: b });
   const union = syncVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
@@ -250,7 +250,7 @@ test('a fallback keeps its incarnation if other nodes have replaced what it hand
   const first = written(machine, 1, { hintFor: b });
   merge(machine, setOf(2, { context: first.after }), { hintFor: b });
   const record = machine.parts.hints.read(P, k) as Uint8Array;
-  machine.turn(({ hints }, context) => hints.settle(context, P, k, record, b));
+  machine.turn(({ hints }, context) => hints.acknowledge(context, P, k, record, b));
   const second = written(machine, 3, { hintFor: b });
   t.is(second.dot.actor, actor);
   t.is(second.dot.counter, 2, 'and makes no dot twice');
