@@ -18,7 +18,7 @@ import { AntiEntropy } from './maintenance/anti-entropy.ts';
 import { BackgroundTasks } from './maintenance/background-tasks.ts';
 import { Collector } from './maintenance/collector.ts';
 import { HintedHandoff } from './maintenance/hinted-handoff.ts';
-import { Pace } from './maintenance/pace.ts';
+import { PollTimer } from './maintenance/poll-timer.ts';
 import { RejoinCheck } from './maintenance/rejoin-check.ts';
 import { Scrub } from './maintenance/scrub.ts';
 import { Admission } from './replica/admission.ts';
@@ -108,7 +108,7 @@ export class NodeParts {
   protected readonly scrub: Scrub;
   protected readonly collector: Collector;
   protected readonly tasks: BackgroundTasks;
-  protected readonly pace: Pace;
+  protected readonly pollTimer: PollTimer;
 
   // Changes of the ring, and a node's return.
   readonly transfers: Transfers;
@@ -209,7 +209,7 @@ export class NodeParts {
       release: this.handover,
       transfer: this.transfers,
     });
-    this.pace = new Pace(background);
+    this.pollTimer = new PollTimer(background);
 
     // Messages of other members.
     const { coordinator, handoff, tasks, rejoinCheck } = this;
@@ -268,12 +268,12 @@ export class NodeParts {
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
     const isCalm = this.monitor.sweep(context);
-    this.tasks.look(context);
+    this.tasks.poll(context);
     context.backgroundShare = this.admission.share(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
     if (isSettled && this.hints.count === 0 && this.published !== null)
       this.published.open(this.ring.ring.epoch);
-    this.pace.planLook(context, isSettled && isCalm);
+    this.pollTimer.scheduleNext(context, isSettled && isCalm);
   }
 
   private readonly onRingChanged = (context: Context): void => {

@@ -117,8 +117,8 @@ export class Node extends NodeParts implements Actor {
       const change = this.detector.onHeard(source, context.nowMs);
       if (change !== null) this.monitor.report(context, change);
     }
-    if (this.pace.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {
-      if (this.pace.onUse(context)) this.detector.resume(context.nowMs);
+    if (this.pollTimer.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {
+      if (this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
     }
     switch (message.kind) {
       // Clients' requests, and the answers of the replicas that the coordinator asks.

@@ -1,6 +1,6 @@
 /**
  * Runs a node's background tasks. Each task is a part of the node, and says when it wants to run
- * again. A task that waits for an event has no timer: {@link BackgroundTasks.look} finds out when it
+ * again. A task that waits for an event has no timer: {@link BackgroundTasks.poll} finds out when it
  * has something to do. All tasks pause while the node waits to take part.
  *
  * Invariant: once started, each task has exactly one timer, or it sleeps.
@@ -49,7 +49,7 @@ export class BackgroundTasks {
   }
 
   /** Wakes the tasks that have something to do. Call this every now and then. */
-  look(context: Context): void {
+  poll(context: Context): void {
     if (context.isWaiting) return;
     for (const task of this.names) {
       const untilMs = this.sleepers.get(task);

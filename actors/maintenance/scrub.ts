@@ -114,7 +114,7 @@ export class Scrub {
    * The partition that is being read is the next one of the pass. Others are read out of turn
    * because their trees were given up.
    */
-  private isInTurn = false;
+  private isPassScan = false;
   readonly counters: ScrubCounters = {
     scrubPassCount: 0,
     scrubReadCount: 0,
@@ -153,7 +153,7 @@ export class Scrub {
       this.strayCount = 0;
       this.hasRowsLeft = true;
     }
-    if (this.isIdle) return this.restMs(context);
+    if (this.isIdle) return this.idleDelayMs(context);
     const isTiny = context.probe.buggify('scrub: slices of one record');
     const countMax = isTiny ? 1 : READS_PER_WRITE * limits.maintainCountMax;
     if (!admission.admit('scrub', countMax, context.nowMs)) return RETRY_MS;
@@ -162,10 +162,10 @@ export class Scrub {
     for (let count = 0; count < countMax && !this.isIdle; ) {
       count += this.read(context, countMax - count);
     }
-    return this.isIdle ? this.restMs(context) : STEP_MS;
+    return this.isIdle ? this.idleDelayMs(context) : STEP_MS;
   }
 
-  private restMs({ nowMs }: Context): number {
+  private idleDelayMs({ nowMs }: Context): number {
     const { pass } = this;
     return pass.type === 'waiting' ? Math.max(1, pass.untilMs - nowMs) : STEP_MS;
   }
@@ -176,7 +176,7 @@ export class Scrub {
     if (trees.scanned === null) {
       const { invalidPartition } = trees;
       const partition = invalidPartition ?? this.nextPartition();
-      this.isInTurn = invalidPartition === null;
+      this.isPassScan = invalidPartition === null;
       if (partition === null) return this.readHints(context, countMax);
       trees.beginScan(partition);
     }
@@ -217,7 +217,7 @@ export class Scrub {
     if (isBuilt) counters.scrubBuiltCount++;
     if (isMismatch) counters.scrubMismatchCount++;
     if (corruptCount > 0 || isMismatch) this.options.notes.requireSync(partition);
-    if (this.isInTurn) this.strayCount += strayCount;
+    if (this.isPassScan) this.strayCount += strayCount;
   }
 
   private readHints(context: Context, countMax: number): number {
