@@ -51,10 +51,10 @@ interface RejoinCheckOptions {
  * The question about collections. If the node finds again that it has forgotten something, it asks
  * a new one: answers to the old one may be too old.
  */
-interface Question {
+interface EpochQuery {
   readonly requestId: RequestId;
   readonly beganMs: number;
-  askedMs: number;
+  sentMs: number;
   /**
    * Members that are rejoining too, and for each partition the latest epoch that one of them knows.
    */
@@ -67,15 +67,15 @@ export const PROGRESS_MS_MAX = 1000;
 /** Requests then wait this long to hear of collections. */
 const WAIT_MS_MAX = 2000;
 /** The question is repeated at this pace while requests wait, and at a slower one afterwards. */
-const REPEAT_MS = 100;
-const LATE_REPEAT_MS = 1000;
+const RESEND_MS = 100;
+const SLOW_RESEND_MS = 1000;
 
 export class RejoinCheck {
   private readonly options: RejoinCheckOptions;
   /** Members that have not said yet how far they have heard this node's store to be. */
-  private readonly unheard = new Set<ActorAddress>();
+  private readonly awaitedMembers = new Set<ActorAddress>();
   private startedMs = 0;
-  private question: Question | null = null;
+  private query: EpochQuery | null = null;
   private hasWaited = false;
 
   constructor(options: RejoinCheckOptions) {
@@ -85,13 +85,13 @@ export class RejoinCheck {
   /** The node has started, and has asked these members how far they have heard its store to be. */
   awaitProgress(context: Context, members: readonly ActorAddress[]): void {
     this.startedMs = context.nowMs;
-    for (const member of members) this.unheard.add(member);
+    for (const member of members) this.awaitedMembers.add(member);
     this.updateWaiting(context);
   }
 
   /** A member has answered, or is down. */
   onProgress(context: Context, member: ActorAddress): void {
-    if (this.unheard.delete(member)) this.updateWaiting(context);
+    if (this.awaitedMembers.delete(member)) this.updateWaiting(context);
   }
 
   /**
@@ -100,13 +100,13 @@ export class RejoinCheck {
    */
   private updateWaiting(context: Context): void {
     context.isWaiting =
-      this.unheard.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);
+      this.awaitedMembers.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);
   }
 
   /** Call this every now and then, and at the start. */
   tick(context: Context): void {
-    if (context.nowMs - this.startedMs >= PROGRESS_MS_MAX) this.unheard.clear();
-    this.askForEpochs(context);
+    if (context.nowMs - this.startedMs >= PROGRESS_MS_MAX) this.awaitedMembers.clear();
+    this.requestEpochs(context);
     this.updateWaiting(context);
   }
 
@@ -115,33 +115,33 @@ export class RejoinCheck {
     return ring.members.map(({ address }) => address).filter((member) => member !== self);
   }
 
-  private askForEpochs(context: Context): void {
+  private requestEpochs(context: Context): void {
     const { notes, ids, partitionCount } = this.options;
     if (!notes.isRejoining) {
-      this.question = null;
+      this.query = null;
       this.hasWaited = false;
       return;
     }
     const { nowMs } = context;
-    this.question ??= {
+    this.query ??= {
       requestId: ids.take(),
       beganMs: nowMs,
-      askedMs: Number.NEGATIVE_INFINITY,
+      sentMs: Number.NEGATIVE_INFINITY,
       rejoining: new Set(),
       epochs: new Array(partitionCount).fill(0),
     };
-    const { question } = this;
-    if (nowMs - question.beganMs >= WAIT_MS_MAX) {
+    const { query } = this;
+    if (nowMs - query.beganMs >= WAIT_MS_MAX) {
       context.probe.sometimes('recall: a node goes on in doubt', !this.hasWaited);
       this.hasWaited = true;
     }
-    if (nowMs - question.askedMs < (this.hasWaited ? LATE_REPEAT_MS : REPEAT_MS)) return;
-    question.askedMs = nowMs;
+    if (nowMs - query.sentMs < (this.hasWaited ? SLOW_RESEND_MS : RESEND_MS)) return;
+    query.sentMs = nowMs;
     for (const member of this.others) {
-      if (!question.rejoining.has(member))
-        context.send(member, recallEpochs({ requestId: question.requestId }));
+      if (!query.rejoining.has(member))
+        context.send(member, recallEpochs({ requestId: query.requestId }));
     }
-    this.endIfAllAreRejoining(context, question);
+    this.endIfAllAreRejoining(context, query);
   }
 
   /** Another node has forgotten something, and asks which collections there were. */
@@ -154,35 +154,35 @@ export class RejoinCheck {
   }
 
   onRecallEpochsReply(context: Context, source: ActorAddress, message: RecallEpochsReply): void {
-    const { question } = this;
-    if (question === null || question.requestId !== message.requestId) return;
+    const { query } = this;
+    if (query === null || query.requestId !== message.requestId) return;
     if (message.isSure) {
-      this.learn(context, message.epochs);
+      this.applyEpochs(context, message.epochs);
       return;
     }
-    question.rejoining.add(source);
+    query.rejoining.add(source);
     for (const [index, epoch] of message.epochs.entries()) {
-      question.epochs[index] = Math.max(question.epochs[index]!, epoch);
+      query.epochs[index] = Math.max(query.epochs[index]!, epoch);
     }
-    this.endIfAllAreRejoining(context, question);
+    this.endIfAllAreRejoining(context, query);
   }
 
-  private endIfAllAreRejoining(context: Context, { rejoining, epochs }: Question): void {
+  private endIfAllAreRejoining(context: Context, { rejoining, epochs }: EpochQuery): void {
     if (!this.others.every((member) => rejoining.has(member))) return;
     context.probe.sometimes('recall: all members have forgotten something', rejoining.size > 0);
-    this.learn(context, epochs);
+    this.applyEpochs(context, epochs);
   }
 
   /** These epochs count every collection that was completed. */
-  private learn(context: Context, epochs: readonly CollectionEpoch[]): void {
+  private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
     const { notes, replica } = this.options;
-    const isHeard = epochs.every((epoch, index) =>
+    const areSaved = epochs.every((epoch, index) =>
       replica.hearEpoch(context, index as PartitionId, epoch),
     );
     // If the disk is full the node is still rejoining, and asks again.
-    if (!isHeard || !notes.finishRejoining()) return;
+    if (!areSaved || !notes.finishRejoining()) return;
     context.probe.sometimes('recall: a node knows again what was collected', true);
-    this.question = null;
+    this.query = null;
     this.hasWaited = false;
     this.updateWaiting(context);
   }

@@ -25,7 +25,7 @@ export class MemberProgress {
    * For each member the furthest progress in each incarnation. The incarnation heard of last comes
    * first.
    */
-  private readonly heard = new Map<ActorAddress, StoreProgress[]>();
+  private readonly observed = new Map<ActorAddress, StoreProgress[]>();
 
   constructor(store: PartitionStore) {
     this.store = store;
@@ -49,8 +49,8 @@ export class MemberProgress {
   }
 
   /** A message of the member said how far its store has got. */
-  hear(member: ActorAddress, progress: StoreProgress): void {
-    const known = this.heard.get(member) ?? [];
+  observe(member: ActorAddress, progress: StoreProgress): void {
+    const known = this.observed.get(member) ?? [];
     // The usual case, with every copy of a write.
     if (known[0]?.incarnation === progress.incarnation) {
       if (known[0].commitNumber < progress.commitNumber) known[0] = progress;
@@ -60,7 +60,7 @@ export class MemberProgress {
     const isOlder = same !== undefined && same.commitNumber > progress.commitNumber;
     const furthest = isOlder ? same : progress;
     const others = known.filter((other) => other !== same);
-    this.heard.set(member, [furthest, ...others].slice(0, INCARNATION_COUNT_MAX));
+    this.observed.set(member, [furthest, ...others].slice(0, INCARNATION_COUNT_MAX));
   }
 
   /**
@@ -68,15 +68,19 @@ export class MemberProgress {
    * of it.
    */
   of(member: ActorAddress): StoreProgress | null {
-    return this.heard.get(member)?.[0] ?? null;
+    return this.observed.get(member)?.[0] ?? null;
   }
 
   /**
    * True if a peer has heard of a later commit than this store has: the store was put back to an
    * earlier time.
    */
-  isBehind(heard: StoreProgress | null): boolean {
+  isBehind(observed: StoreProgress | null): boolean {
     const { incarnation, commitNumber } = this.own;
-    return heard !== null && heard.incarnation === incarnation && heard.commitNumber > commitNumber;
+    return (
+      observed !== null &&
+      observed.incarnation === incarnation &&
+      observed.commitNumber > commitNumber
+    );
   }
 }

@@ -69,7 +69,7 @@ export class PeerMonitor {
 
   onPing(context: Context, source: ActorAddress, message: Ping): void {
     const { progress, ownLoad } = this.options;
-    if (message.progress !== null) progress.hear(source, message.progress);
+    if (message.progress !== null) progress.observe(source, message.progress);
     const heard = message.progress === null ? null : progress.of(source);
     const load = ownLoad.report(context.nowMs);
     context.send(
@@ -85,7 +85,7 @@ export class PeerMonitor {
     const latencyMs = sentMs === null ? null : context.nowMs - sentMs;
     const change = detector.onReply(source, context.nowMs, latencyMs);
     if (change !== null) this.report(context, change);
-    progress.hear(source, message.progress);
+    progress.observe(source, message.progress);
     this.options.onProgress(context, source);
     if (!progress.isBehind(message.heard)) return;
     context.probe.sometimes('node: a peer knows more of its store than there is', true);

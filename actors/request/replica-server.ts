@@ -141,7 +141,7 @@ export class ReplicaServer {
     ownLoad.add(context.nowMs, copies.length * REPLICA_WORK);
 
     // 1. If the sender's store ever loses commits, this node can tell how far it had got.
-    if (message.progress !== null) progress.hear(source, message.progress);
+    if (message.progress !== null) progress.observe(source, message.progress);
 
     // 2. Nobody waits for copies of read repair (0; below 0 if traced).
     if (requestId <= 0) {

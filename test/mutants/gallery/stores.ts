@@ -188,7 +188,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: recall,
-        replace: 'this.unheard.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);',
+        replace:
+          'this.awaitedMembers.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);',
         by: 'false;',
       },
     ],

@@ -31,14 +31,14 @@ test("a node's own progress is that of its last commit", (t) => {
 test('the remembered progress of an incarnation never goes back, whatever the order of messages', (t) => {
   const { marks } = openMarks();
   t.is(marks.of(peer), null);
-  marks.hear(peer, { incarnation: 1, commitNumber: 5 });
-  marks.hear(peer, { incarnation: 1, commitNumber: 3 });
+  marks.observe(peer, { incarnation: 1, commitNumber: 5 });
+  marks.observe(peer, { incarnation: 1, commitNumber: 3 });
   t.deepEqual(marks.of(peer), { incarnation: 1, commitNumber: 5 });
-  marks.hear(peer, { incarnation: 2, commitNumber: 9 });
+  marks.observe(peer, { incarnation: 2, commitNumber: 9 });
   t.deepEqual(marks.of(peer), { incarnation: 2, commitNumber: 9 });
-  marks.hear(peer, { incarnation: 1, commitNumber: 4 });
+  marks.observe(peer, { incarnation: 1, commitNumber: 4 });
   t.deepEqual(marks.of(peer), { incarnation: 1, commitNumber: 5 }, 'a late message');
-  marks.hear(peer, { incarnation: 2, commitNumber: 2 });
+  marks.observe(peer, { incarnation: 2, commitNumber: 2 });
   t.deepEqual(marks.of(peer), { incarnation: 2, commitNumber: 9 }, 'it was put back');
   t.is(marks.of(nodeAddress(2)), null);
 });
@@ -46,11 +46,11 @@ test('the remembered progress of an incarnation never goes back, whatever the or
 test('only the last few incarnations are remembered', (t) => {
   const { marks } = openMarks();
   for (let incarnation = 1; incarnation <= 5; incarnation++) {
-    marks.hear(peer, { incarnation, commitNumber: 100 });
+    marks.observe(peer, { incarnation, commitNumber: 100 });
   }
-  marks.hear(peer, { incarnation: 2, commitNumber: 1 });
+  marks.observe(peer, { incarnation: 2, commitNumber: 1 });
   t.is(marks.of(peer)?.commitNumber, 100);
-  marks.hear(peer, { incarnation: 1, commitNumber: 1 });
+  marks.observe(peer, { incarnation: 1, commitNumber: 1 });
   t.is(marks.of(peer)?.commitNumber, 1, 'the first one is forgotten');
 });
 
