@@ -269,7 +269,7 @@ export class NodeParts {
     this.gossip.tick(context);
     const isCalm = this.monitor.sweep(context);
     this.tasks.poll(context);
-    context.backgroundShare = this.admission.share(context.nowMs);
+    context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
     if (isSettled && this.hints.count === 0 && this.published !== null)
       this.published.open(this.ring.ring.epoch);

@@ -3,7 +3,7 @@
  * §6.5).
  *
  * The node watches the 99th percentile of the latencies of client requests, over a trailing window.
- * This value controls a share, from {@link SHARE_MIN} to 1, of the greatest rate of background
+ * This value controls a share, from {@link FRACTION_MIN} to 1, of the greatest rate of background
  * work. The share fills a token bucket for each kind of work, and work takes units out of its
  * bucket before it begins.
  *
@@ -26,7 +26,7 @@
  * Invariants:
  * 1. All kinds of work together are granted at most share times rate over time, apart from one
  *    filling of each bucket and one grant per kind.
- * 2. The share never falls below {@link SHARE_MIN}, so repair always goes on.
+ * 2. The share never falls below {@link FRACTION_MIN}, so repair always goes on.
  * 3. No kind starves another: all buckets that are not full get equal parts of the flow. A kind
  *    that asks for nothing has a full bucket, and so takes nothing from the others.
  */
@@ -71,14 +71,14 @@ export interface AdmissionStats {
 /** Units per second at a share of 1. A unit is the work on about one record. */
 export const UNITS_PER_SECOND_MAX = 20_000;
 /** Background work always has at least this share. */
-export const SHARE_MIN = 0.02;
+export const FRACTION_MIN = 0.02;
 /**
  * A bucket holds the flow of this time at the present share. With a larger one, work that pauses
  * could come in long bursts.
  */
 export const BUCKET_MS = 50;
-const SHARE_STEP = 0.02;
-const SHARE_FACTOR = 0.5;
+const FRACTION_STEP = 0.02;
+const FRACTION_FACTOR = 0.5;
 const CONTROL_MS = 250;
 /** A node follows a neighbour's share for this long. */
 const FOLLOW_MS = 1000;
@@ -121,12 +121,12 @@ export class Admission {
   /** Until then {@link advance} has nothing to do, unless the window is empty. */
   private dueMs = 0;
   private filledMs = 0;
-  private presentShare = 1;
+  private currentFraction = 1;
   /** The last share that a neighbour told, and when. */
-  private followedShare = 1;
-  private followedMs = Number.NEGATIVE_INFINITY;
+  private peerFraction = 1;
+  private peerFractionMs = Number.NEGATIVE_INFINITY;
   /** The share at which the buckets were last filled. */
-  private filledShare = 1;
+  private filledFraction = 1;
   /**
    * Running mean of the percentile while background work has only the least share, or of lower
    * values at any share.
@@ -175,16 +175,16 @@ export class Admission {
    * Takes over a neighbour's share, for the time when this node has no requests of its own. Of
    * several neighbours' shares within {@link CONTROL_MS} the least one counts.
    */
-  follow(share: number, nowMs: number): void {
-    if (share > this.followedShare && nowMs - this.followedMs < CONTROL_MS) return;
-    this.followedShare = Math.max(SHARE_MIN, share);
-    this.followedMs = nowMs;
+  follow(fraction: number, nowMs: number): void {
+    if (fraction > this.peerFraction && nowMs - this.peerFractionMs < CONTROL_MS) return;
+    this.peerFraction = Math.max(FRACTION_MIN, fraction);
+    this.peerFractionMs = nowMs;
   }
 
   /** The present share, for work that chooses its own size, such as the store's background work. */
-  share(nowMs: number): number {
+  fraction(nowMs: number): number {
     this.advance(nowMs);
-    return this.presentShare;
+    return this.currentFraction;
   }
 
   /** As of the last call of any other method. */
@@ -195,7 +195,7 @@ export class Admission {
     });
     return {
       latencyMs: this.window.percentile99(),
-      share: this.presentShare,
+      share: this.currentFraction,
       works: Object.fromEntries(works) as Record<BackgroundWork, WorkCounts>,
     };
   }
@@ -203,9 +203,9 @@ export class Admission {
   // --------------------------------------------------------------------------------------------- the feedback
 
   private advance(nowMs: number): void {
-    this.forget(nowMs);
+    this.expireSlots(nowMs);
     if (this.window.count === 0) {
-      this.setShare(nowMs - this.followedMs < FOLLOW_MS ? this.followedShare : 1, nowMs);
+      this.setFraction(nowMs - this.peerFractionMs < FOLLOW_MS ? this.peerFraction : 1, nowMs);
       this.nextControlMs = nowMs + CONTROL_MS;
     }
     // The loop runs at most for the length of the window: after a longer gap the window is empty,
@@ -222,12 +222,12 @@ export class Admission {
     this.learnBaseline();
     this.interval.clear();
     if (isOver) {
-      this.setShare(Math.max(SHARE_MIN, this.presentShare * SHARE_FACTOR), nowMs);
+      this.setFraction(Math.max(FRACTION_MIN, this.currentFraction * FRACTION_FACTOR), nowMs);
       return;
     }
     const isQuiet = nowMs - this.lastForegroundMs >= QUIET_MS;
     if (!isQuiet && this.window.percentile99() > this.limitMs) return;
-    this.setShare(Math.min(1, this.presentShare + SHARE_STEP), nowMs);
+    this.setFraction(Math.min(1, this.currentFraction + FRACTION_STEP), nowMs);
   }
 
   private get limitMs(): number {
@@ -237,21 +237,21 @@ export class Admission {
   private learnBaseline(): void {
     if (this.interval.count === 0) return;
     const latencyMs = this.interval.percentile99();
-    if (this.presentShare > SHARE_MIN && latencyMs >= this.baselineMs) return;
+    if (this.currentFraction > FRACTION_MIN && latencyMs >= this.baselineMs) return;
     this.baselineMs += (latencyMs - this.baselineMs) * BASELINE_GAIN;
   }
 
   /** Fills the buckets at the old share before the new one takes effect. */
-  private setShare(share: number, nowMs: number): void {
-    if (share === this.presentShare) return;
+  private setFraction(fraction: number, nowMs: number): void {
+    if (fraction === this.currentFraction) return;
     this.fill(nowMs);
-    this.presentShare = share;
+    this.currentFraction = fraction;
   }
 
   // ----------------------------------------------------------------------------------------------- the window
 
   /** Drops the slots that are older than the window. */
-  private forget(nowMs: number): void {
+  private expireSlots(nowMs: number): void {
     const slotNumber = Math.floor(nowMs / this.slotMs);
     const passedCount = Math.min(SLOT_COUNT, slotNumber - this.slotNumber);
     for (let passed = 0; passed < passedCount; passed++) {
@@ -266,9 +266,9 @@ export class Admission {
 
   /** Distributes the flow since the last call: equal parts to all buckets that are not full. */
   private fill(nowMs: number): void {
-    if (nowMs === this.filledMs && this.presentShare === this.filledShare) return;
-    this.filledShare = this.presentShare;
-    const unitsPerMs = (this.presentShare * UNITS_PER_SECOND_MAX) / 1000;
+    if (nowMs === this.filledMs && this.currentFraction === this.filledFraction) return;
+    this.filledFraction = this.currentFraction;
+    const unitsPerMs = (this.currentFraction * UNITS_PER_SECOND_MAX) / 1000;
     const unitsMax = unitsPerMs * BUCKET_MS;
     let flow = (nowMs - this.filledMs) * unitsPerMs;
     this.filledMs = nowMs;

@@ -62,7 +62,7 @@ interface TransfersOptions {
   readonly notes: Pick<PartitionNotes, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'noteDamage'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
-  readonly admission: Pick<Admission, 'admit' | 'share' | 'follow'>;
+  readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'mailboxBytesMax'>;
 }
@@ -341,7 +341,7 @@ export class Transfers {
 
   private batchBytes(context: Context): number {
     const { admission, limits } = this.options;
-    const bytes = Math.max(BATCH_BYTES_MIN, BATCH_BYTES_MAX * admission.share(context.nowMs));
+    const bytes = Math.max(BATCH_BYTES_MIN, BATCH_BYTES_MAX * admission.fraction(context.nowMs));
     return Math.floor(Math.min(bytes, limits.mailboxBytesMax * MAILBOX_SHARE));
   }
 
@@ -422,7 +422,7 @@ export class Transfers {
     const { requestId, partition } = message;
     const isHeard = replica.hearEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
-    const sharePercent = Math.ceil(100 * admission.share(context.nowMs));
+    const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
     // This node may own the partition only since N has grown. Then it lacks only keys of the new N,
     // and can still give away the others.
     const isBehind = notes.isBehind(partition) && !ring.isNewOwner(partition, self);

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import type { NodeCounters } from '../../../actors/node.ts';
-import { SHARE_MIN } from '../../../actors/replica/admission.ts';
+import { FRACTION_MIN } from '../../../actors/replica/admission.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import type { Background } from '../../../lib/core/config/background.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
@@ -76,7 +76,7 @@ async function leastShare(background: Partial<Background>): Promise<number> {
 }
 
 test('background work yields by the latency and the window that are set [slow]', async (t) => {
-  t.is(await leastShare({ latencyMsMax: 20 }), SHARE_MIN);
+  t.is(await leastShare({ latencyMsMax: 20 }), FRACTION_MIN);
   t.is(await leastShare({ latencyMsMax: 1000 }), 1);
   t.is(await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }), 1, 'it is forgotten soon');
 });

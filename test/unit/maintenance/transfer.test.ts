@@ -84,7 +84,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
       admission: {
         ...this.admission,
-        share: () => this.share,
+        fraction: () => this.share,
         follow: (share) => this.followed.push(share),
       },
       limits: { mailboxBytesMax: 2048 },

@@ -8,7 +8,7 @@ import {
   Admission,
   type BackgroundWork,
   BUCKET_MS,
-  SHARE_MIN,
+  FRACTION_MIN,
   UNITS_PER_SECOND_MAX,
 } from '../../../actors/replica/admission.ts';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
@@ -65,23 +65,23 @@ test('a node without requests follows the least share that neighbours told it la
   const admission = createAdmission();
   admission.follow(0.1, 1000);
   admission.follow(0.5, 1100);
-  t.is(admission.share(1100), 0.1);
+  t.is(admission.fraction(1100), 0.1);
   const { transfer } = grantAll(admission, ['transfer'], 1100, 500, 1);
   const perSecond = 0.1 * UNITS_PER_SECOND_MAX;
   t.true(transfer > 0.4 * perSecond && transfer <= 0.55 * perSecond, `${transfer} units`);
   admission.follow(0.5, 1600);
-  t.is(admission.share(1600), 0.5);
+  t.is(admission.fraction(1600), 0.5);
   admission.follow(0, 1700);
-  t.is(admission.share(1700), SHARE_MIN);
-  t.is(admission.share(2700), 1, 'nobody has said anything for a second');
+  t.is(admission.fraction(1700), FRACTION_MIN);
+  t.is(admission.fraction(2700), 1, 'nobody has said anything for a second');
   serve(admission, 2700, CONTROL_MS, 1);
   admission.follow(0.1, 2700 + CONTROL_MS);
-  t.is(admission.share(2700 + CONTROL_MS), 1, 'it has requests of its own, and they are quick');
+  t.is(admission.fraction(2700 + CONTROL_MS), 1, 'it has requests of its own, and they are quick');
 });
 
 test('without requests background work has its full speed', (t) => {
   const admission = createAdmission();
-  t.is(admission.share(1_000_000), 1);
+  t.is(admission.fraction(1_000_000), 1);
   t.true(admission.admit('handoff', 64, 1_000_000));
   t.like(admission.stats(), { latencyMs: 0, share: 1 });
 });
@@ -89,37 +89,46 @@ test('without requests background work has its full speed', (t) => {
 test('fast requests do not slow background work down', (t) => {
   const admission = createAdmission();
   const nowMs = serve(admission, 0, 10_000, LATENCY_MS_MAX * 0.8);
-  t.is(admission.share(nowMs), 1);
+  t.is(admission.fraction(nowMs), 1);
 });
 
 test('each interval over the limit halves the share, down to a minimum', (t) => {
   const admission = createAdmission();
   let nowMs = 0;
-  for (const expected of [0.5, 0.25, 0.125, 0.0625, 0.03125, SHARE_MIN, SHARE_MIN, SHARE_MIN]) {
+  for (const expected of [
+    0.5,
+    0.25,
+    0.125,
+    0.0625,
+    0.03125,
+    FRACTION_MIN,
+    FRACTION_MIN,
+    FRACTION_MIN,
+  ]) {
     nowMs = serve(admission, nowMs, CONTROL_MS, LATENCY_MS_MAX * 1.5);
-    t.is(admission.share(nowMs), expected);
+    t.is(admission.fraction(nowMs), expected);
   }
 });
 
 test('the share stays while only the window is over the limit, then grows step by step', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2 * CONTROL_MS, 500);
-  t.is(admission.share(nowMs), 0.25);
+  t.is(admission.fraction(nowMs), 0.25);
   // More than one in a hundred of the window's requests is then over the limit.
   nowMs = serve(admission, nowMs, 40_000, 1);
-  t.is(admission.share(nowMs), 0.25);
+  t.is(admission.fraction(nowMs), 0.25);
   nowMs = serve(admission, nowMs, 30_000, 1);
-  t.is(admission.share(nowMs), 1);
+  t.is(admission.fraction(nowMs), 1);
 });
 
 test('the share grows slowly: from the minimum to everything in more than ten seconds', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 3000, 500);
-  t.is(admission.share(nowMs), SHARE_MIN);
-  while (admission.share(nowMs) === SHARE_MIN) nowMs = serve(admission, nowMs, STEP_MS, 1);
+  t.is(admission.fraction(nowMs), FRACTION_MIN);
+  while (admission.fraction(nowMs) === FRACTION_MIN) nowMs = serve(admission, nowMs, STEP_MS, 1);
   const shares = [];
   for (let second = 0; second < 15; second++) {
-    shares.push(admission.share(nowMs));
+    shares.push(admission.fraction(nowMs));
     nowMs = serve(admission, nowMs, 1000, 1);
   }
   t.true(shares[10]! < 1, `${shares}`);
@@ -139,9 +148,9 @@ test('one slow request in two hundred does not reduce the share', (t) => {
 test('when clients stop sending, the share grows although the window still has slow requests', (t) => {
   const admission = createAdmission();
   const nowMs = serve(admission, 0, 3000, 500);
-  t.is(admission.share(nowMs + 4000), SHARE_MIN);
-  t.true(admission.share(nowMs + 8000) > SHARE_MIN);
-  t.is(admission.share(nowMs + 25_000), 1);
+  t.is(admission.fraction(nowMs + 4000), FRACTION_MIN);
+  t.true(admission.fraction(nowMs + 8000) > FRACTION_MIN);
+  t.is(admission.fraction(nowMs + 25_000), 1);
 });
 
 test('slow requests leave the window after its length', (t) => {
@@ -152,7 +161,7 @@ test('slow requests leave the window after its length', (t) => {
   t.true(admission.stats().latencyMs >= 500);
   nowMs = serve(admission, nowMs, 7000, 1);
   t.true(admission.stats().latencyMs < 2);
-  t.is(admission.share(nowMs + 2 * WINDOW_MS), 1);
+  t.is(admission.fraction(nowMs + 2 * WINDOW_MS), 1);
   t.is(admission.stats().latencyMs, 0);
 });
 
@@ -160,10 +169,10 @@ test('slow requests stay in the window even if no method is called for most of i
   const admission = createAdmission();
   serve(admission, 0, 1000, 500);
   for (const nowMs of [50_000, WINDOW_MS - 1]) {
-    admission.share(nowMs);
+    admission.fraction(nowMs);
     t.true(admission.stats().latencyMs >= 500);
   }
-  admission.share(WINDOW_MS);
+  admission.fraction(WINDOW_MS);
   t.is(admission.stats().latencyMs, 0);
 });
 
@@ -231,7 +240,7 @@ for (const seed of [1, 2, 3]) {
 
   test(`on a machine that any background work slows down, it continues at about the minimum (seed ${seed})`, (t) => {
     const { unitsPerSecond } = simulateMachine(1, seed);
-    const minimum = SHARE_MIN * UNITS_PER_SECOND_MAX;
+    const minimum = FRACTION_MIN * UNITS_PER_SECOND_MAX;
     t.true(unitsPerSecond > 0.95 * minimum && unitsPerSecond < 2 * minimum, `${unitsPerSecond}`);
   });
 }
@@ -239,16 +248,16 @@ for (const seed of [1, 2, 3]) {
 test('if requests are slow without background work too, it is not held back', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2000, 10 * LATENCY_MS_MAX);
-  t.is(admission.share(nowMs), SHARE_MIN);
+  t.is(admission.fraction(nowMs), FRACTION_MIN);
   nowMs = serve(admission, nowMs, 60_000, 10 * LATENCY_MS_MAX);
-  t.is(admission.share(nowMs), 1);
+  t.is(admission.fraction(nowMs), 1);
   // Latencies that are high even for this machine still reduce the share.
   nowMs = serve(admission, nowMs, 2000, 20 * LATENCY_MS_MAX);
-  t.is(admission.share(nowMs), SHARE_MIN);
+  t.is(admission.fraction(nowMs), FRACTION_MIN);
   // When the machine is fast again its old latencies are no excuse.
   nowMs = serve(admission, nowMs, WINDOW_MS, 1);
   nowMs = serve(admission, nowMs, 2000, 2 * LATENCY_MS_MAX);
-  t.is(admission.share(nowMs), SHARE_MIN);
+  t.is(admission.fraction(nowMs), FRACTION_MIN);
 });
 
 // ----------------------------------------------------------------------------------------------- the budget
@@ -290,8 +299,8 @@ test('a kind that asks seldom, or for little, is not starved by the others', (t)
 test('at the minimum share a grant larger than the bucket is paid back', (t) => {
   const admission = createAdmission();
   let nowMs = serve(admission, 0, 2000, 500);
-  t.is(admission.share(nowMs), SHARE_MIN);
-  const unitsPerMs = (SHARE_MIN * UNITS_PER_SECOND_MAX) / 1000;
+  t.is(admission.fraction(nowMs), FRACTION_MIN);
+  const unitsPerMs = (FRACTION_MIN * UNITS_PER_SECOND_MAX) / 1000;
   t.true(admission.admit('scrub', 1000, nowMs));
   const startMs = nowMs;
   while (!admission.admit('scrub', 1, nowMs)) nowMs = serve(admission, nowMs, STEP_MS, 50_000);
@@ -304,8 +313,8 @@ test('a bucket filled at a small share does not gain when the share grows', (t) 
   const nowMs = serve(admission, 0, 2000, 500);
   t.true(admission.admit('scrub', 10, nowMs));
   const laterMs = nowMs + 2 * WINDOW_MS;
-  t.is(admission.share(laterMs), 1);
-  t.true(admission.admit('scrub', SHARE_MIN * BUCKET_UNITS, laterMs));
+  t.is(admission.fraction(laterMs), 1);
+  t.true(admission.admit('scrub', FRACTION_MIN * BUCKET_UNITS, laterMs));
   t.false(admission.admit('scrub', 1, laterMs));
 });
 
@@ -341,10 +350,10 @@ testProp(
     let granted = 0;
     let flowed = 0;
     for (const { work, cost, pauseMs, latencyMs } of asks) {
-      const before = admission.share(nowMs);
+      const before = admission.fraction(nowMs);
       nowMs += pauseMs;
-      const after = admission.share(nowMs);
-      t.true(after >= SHARE_MIN && after <= 1);
+      const after = admission.fraction(nowMs);
+      t.true(after >= FRACTION_MIN && after <= 1);
       // A pause is shorter than a window, and within a window the share only moves in one
       // direction.
       flowed += (Math.max(before, after) * UNITS_PER_SECOND_MAX * pauseMs) / 1000;
