@@ -267,13 +267,13 @@ export class NodeParts {
   protected detect(context: Context): void {
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
-    const isCalm = this.monitor.sweep(context);
+    const isStable = this.monitor.check(context);
     this.tasks.poll(context);
     context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
     if (isSettled && this.hints.count === 0 && this.published !== null)
       this.published.open(this.ring.ring.epoch);
-    this.pollTimer.scheduleNext(context, isSettled && isCalm);
+    this.pollTimer.scheduleNext(context, isSettled && isStable);
   }
 
   private readonly onRingChanged = (context: Context): void => {

@@ -114,7 +114,7 @@ export class Node extends NodeParts implements Actor {
     const isPeer = source !== context.self && !isClientAddress(source);
     // A MemberStatus comes from the host, although its source is the member.
     if (isPeer && message.kind !== MessageKind.MemberStatus) {
-      const change = this.detector.onHeard(source, context.nowMs);
+      const change = this.detector.onMessage(source, context.nowMs);
       if (change !== null) this.monitor.report(context, change);
     }
     if (this.pollTimer.isQuiet && source !== context.self && !isHeartbeat(message.kind)) {

@@ -58,8 +58,8 @@ export interface HealthChange {
   readonly to: PeerHealth;
 }
 
-/** The result of {@link FailureDetector.sweep}. */
-interface HealthSweep {
+/** The result of {@link FailureDetector.check}. */
+interface HealthCheck {
   /** Peers to probe now. They already count as asked. */
   readonly probes: readonly ActorAddress[];
   readonly changes: readonly HealthChange[];
@@ -67,7 +67,7 @@ interface HealthSweep {
    * No peer owes an answer from before this sweep, and none is slow or was found to be down. What the
    * host has reported needs no sweep.
    */
-  readonly isCalm: boolean;
+  readonly isStable: boolean;
 }
 
 /** The health of a peer node, as of the failure detector's last check. */
@@ -157,7 +157,7 @@ export const IDLE_PEER_COUNT = 8;
  * Sweeps are at most this far apart while the node runs. For the rest of a longer gap the node did
  * not run.
  */
-const SWEEP_GAP_MS_MAX = 250;
+const CHECK_GAP_MS_MAX = 250;
 
 /** A time that has not been set. Differences to it are below every limit. */
 const NOT_SET = Number.POSITIVE_INFINITY;
@@ -165,19 +165,19 @@ const NOT_SET = Number.POSITIVE_INFINITY;
 const NEVER = Number.NEGATIVE_INFINITY;
 const NO_REPLY = -1;
 /**
- * A peer is mute after this many expected times without an answer, and after {@link MUTE_MS_MAX} at
+ * A peer is mute after this many expected times without an answer, and after {@link UNRESPONSIVE_MS_MAX} at
  * the latest. After the first of them it is probed at each sweep, and a peer that is merely busy
  * answers that before anything else.
  */
-const MUTE_SUSPICION = 2;
+const UNRESPONSIVE_SUSPICION = 2;
 /** Clients wait for this long. To take a peer for mute by mistake costs a few messages. */
-const MUTE_MS_MAX = 700;
+const UNRESPONSIVE_MS_MAX = 700;
 
 /**
  * A peer that the host has not reported is away once it has been down for this long. The host asks each
  * node about once a second which peers it takes for down, so by then it knows.
  */
-export const AWAY_MS = 1500;
+export const CONFIRMED_DOWN_MS = 1500;
 
 const UP = 0;
 const SLOW = 1;
@@ -197,7 +197,7 @@ export class FailureDetector {
    */
   private readonly silentSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   private readonly unansweredSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
-  private readonly heardMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
+  private readonly lastMessageMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
   private readonly probedMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
   /** When the host reported the peer as down; `NEVER` if that no longer holds. */
   private readonly hostDownMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
@@ -217,7 +217,7 @@ export class FailureDetector {
   /** Reply times above this are late. */
   private lateMs = NOT_SET;
   private nextMedianMs = NEVER;
-  private sweptMs = NEVER;
+  private checkedMs = NEVER;
   /** The last peers that were probed, so that the next sweep continues after them. */
   private lastUrgent = -1;
   private lastIdle = -1;
@@ -245,9 +245,9 @@ export class FailureDetector {
   }
 
   /** True if the peer is down, and the host knows that this node does without it. */
-  isAway(peer: ActorAddress, nowMs: number): boolean {
+  isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;
-    return this.hostDownMs[peer] !== NEVER || nowMs - this.foundDownMs[peer]! >= AWAY_MS;
+    return this.hostDownMs[peer] !== NEVER || nowMs - this.foundDownMs[peer]! >= CONFIRMED_DOWN_MS;
   }
 
   /**
@@ -255,12 +255,14 @@ export class FailureDetector {
    * {@link isDown} this comes soon, may be wrong, and does not count what the peer says unasked: its
    * messages may arrive while those to it are lost.
    */
-  isMute(peer: ActorAddress, nowMs: number): boolean {
+  isUnresponsive(peer: ActorAddress, nowMs: number): boolean {
     if (this.isDown(peer)) return true;
     // After a pause of this node the answers may be waiting in its mailbox.
-    const knownMs = Math.min(nowMs, this.sweptMs + SWEEP_GAP_MS_MAX);
+    const knownMs = Math.min(nowMs, this.checkedMs + CHECK_GAP_MS_MAX);
     const silenceMs = knownMs - this.unansweredSinceMs[peer]!;
-    return silenceMs >= Math.min(MUTE_MS_MAX, MUTE_SUSPICION * this.expectedMs(peer));
+    return (
+      silenceMs >= Math.min(UNRESPONSIVE_MS_MAX, UNRESPONSIVE_SUSPICION * this.expectedMs(peer))
+    );
   }
 
   // ------------------------------------------------------------------------------------------- what happens
@@ -273,7 +275,7 @@ export class FailureDetector {
   }
 
   /**
-   * An answer of the peer arrived. {@link onHeard} may be called for it too, but need not.
+   * An answer of the peer arrived. {@link onMessage} may be called for it too, but need not.
    *
    * @param latencyMs The time since the request or probe was sent; `null` if that is not known.
    */
@@ -290,18 +292,18 @@ export class FailureDetector {
       this.replyCounts[peer]!++;
       this.replySumsMs[peer]! += latencyMs;
     }
-    return this.hear(peer, nowMs);
+    return this.markAlive(peer, nowMs);
   }
 
   /** A message of any kind arrived from the peer. */
-  onHeard(peer: ActorAddress, nowMs: number): HealthChange | null {
+  onMessage(peer: ActorAddress, nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
     // Messages that the peer sent before it died may still arrive.
-    return this.hostDownMs[peer] === NEVER ? this.hear(peer, nowMs) : null;
+    return this.hostDownMs[peer] === NEVER ? this.markAlive(peer, nowMs) : null;
   }
 
-  private hear(peer: ActorAddress, nowMs: number): HealthChange | null {
-    this.heardMs[peer] = nowMs;
+  private markAlive(peer: ActorAddress, nowMs: number): HealthChange | null {
+    this.lastMessageMs[peer] = nowMs;
     if (this.silentSinceMs[peer] !== NOT_SET) {
       this.learnSilence(peer, nowMs - this.silentSinceMs[peer]!);
       this.silentSinceMs[peer] = NOT_SET;
@@ -351,18 +353,18 @@ export class FailureDetector {
    * Updates the peers' health by the time that has passed, and chooses peers to probe. Call this
    * about every 100 ms, or less often after a sweep that was calm.
    */
-  sweep(nowMs: number): HealthSweep {
-    this.forgivePause(nowMs);
-    this.sweptMs = nowMs;
+  check(nowMs: number): HealthCheck {
+    this.discountPause(nowMs);
+    this.checkedMs = nowMs;
     const changes: HealthChange[] = [];
     const urgent: ActorAddress[] = [];
     const idle: ActorAddress[] = [];
     const idleMs = this.options.probeIdleMs * Math.max(1, this.peers.length / IDLE_PEER_COUNT);
-    let isCalm = true;
+    let isStable = true;
     for (const peer of this.peers) {
-      const change = this.judge(peer, nowMs);
+      const change = this.evaluate(peer, nowMs);
       if (change !== null) changes.push(change);
-      isCalm &&= this.isSettled(peer);
+      isStable &&= this.isSettled(peer);
       if (this.needsProbe(peer, nowMs)) urgent.push(peer);
       else if (this.isIdle(peer, nowMs, idleMs)) idle.push(peer);
     }
@@ -370,8 +372,8 @@ export class FailureDetector {
       this.nextMedianMs = nowMs + MEDIAN_PERIOD_MS;
       this.lateMs = this.findLateMs();
     }
-    const urgentProbes = takeTurns(urgent, this.lastUrgent, URGENT_PROBE_COUNT_MAX);
-    const idleProbes = takeTurns(idle, this.lastIdle, IDLE_PROBE_COUNT_MAX);
+    const urgentProbes = roundRobin(urgent, this.lastUrgent, URGENT_PROBE_COUNT_MAX);
+    const idleProbes = roundRobin(idle, this.lastIdle, IDLE_PROBE_COUNT_MAX);
     this.lastUrgent = urgentProbes.at(-1) ?? this.lastUrgent;
     this.lastIdle = idleProbes.at(-1) ?? this.lastIdle;
     const probes = [...urgentProbes, ...idleProbes];
@@ -379,21 +381,21 @@ export class FailureDetector {
       this.onSent(peer, nowMs);
       this.probedMs[peer] = nowMs;
     }
-    return { probes, changes, isCalm };
+    return { probes, changes, isStable };
   }
 
   /** A pause between calm sweeps ends: from now on the silence of peers counts as usual. */
   resume(nowMs: number): void {
-    this.forgivePause(nowMs);
-    this.sweptMs = nowMs;
+    this.discountPause(nowMs);
+    this.checkedMs = nowMs;
   }
 
   /**
    * After a pause of this node, the sweep's timer may fire before the answers in its mailbox are
    * handled. So the pause is not counted as silence.
    */
-  private forgivePause(nowMs: number): void {
-    const pauseMs = nowMs - this.sweptMs - SWEEP_GAP_MS_MAX;
+  private discountPause(nowMs: number): void {
+    const pauseMs = nowMs - this.checkedMs - CHECK_GAP_MS_MAX;
     if (pauseMs <= 0) return;
     for (const times of [this.silentSinceMs, this.unansweredSinceMs]) {
       for (const peer of this.peers) {
@@ -403,7 +405,7 @@ export class FailureDetector {
     }
   }
 
-  private judge(peer: ActorAddress, nowMs: number): HealthChange | null {
+  private evaluate(peer: ActorAddress, nowMs: number): HealthChange | null {
     if (this.health[peer] === DOWN) return null;
     if (this.suspicionOf(peer, nowMs) >= DOWN_SUSPICION) {
       this.foundDownMs[peer] = nowMs;
@@ -434,7 +436,7 @@ export class FailureDetector {
 
   private isIdle(peer: ActorAddress, nowMs: number, idleMs: number): boolean {
     if (this.health[peer] === DOWN || this.unansweredSinceMs[peer] !== NOT_SET) return false;
-    return nowMs - this.heardMs[peer]! >= idleMs;
+    return nowMs - this.lastMessageMs[peer]! >= idleMs;
   }
 
   // ------------------------------------------------------------------------------------------- the estimates
@@ -515,10 +517,10 @@ export class FailureDetector {
     return {
       peer,
       verdict: this.healthOf(peer),
-      suspicion: this.suspicionOf(peer, this.sweptMs),
+      suspicion: this.suspicionOf(peer, this.checkedMs),
       replyMs: timeOf(this.replyMs[peer]!),
       latestReplyMs: timeOf(this.latestReplyMs[peer]!),
-      unansweredMs: Math.max(0, this.sweptMs - this.unansweredSinceMs[peer]!),
+      unansweredMs: Math.max(0, this.checkedMs - this.unansweredSinceMs[peer]!),
       upCount: countOf(UP),
       slowCount: countOf(SLOW),
       downCount: countOf(DOWN),
@@ -531,7 +533,7 @@ export class FailureDetector {
  *
  * @param due In ascending order.
  */
-function takeTurns(due: readonly ActorAddress[], last: number, countMax: number): ActorAddress[] {
+function roundRobin(due: readonly ActorAddress[], last: number, countMax: number): ActorAddress[] {
   const start = Math.max(
     0,
     due.findIndex((peer) => peer > last),

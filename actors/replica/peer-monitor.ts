@@ -49,11 +49,11 @@ export class PeerMonitor {
    *
    * @returns `false` if the next sweep must come soon, because of what a peer owes
    */
-  sweep(context: Context): boolean {
-    const { probes, changes, isCalm } = this.options.detector.sweep(context.nowMs);
+  check(context: Context): boolean {
+    const { probes, changes, isStable } = this.options.detector.check(context.nowMs);
     for (const change of changes) this.report(context, change);
     for (const peer of probes) this.sendProbe(context, peer);
-    return isCalm;
+    return isStable;
   }
 
   probe(context: Context, peer: ActorAddress): void {

@@ -146,7 +146,10 @@ export function isStalled(
   let missing = tally.needed - tally.succeeded + missingCount;
   let primariesMissing = tally.primariesNeeded - tally.primariesSucceeded;
   for (let slot = 0; slot < tally.states.length; slot++) {
-    if (tally.states[slot] !== ReplyState.asked || peers.isMute(nodeAt(nodes, slot), nowMs)) {
+    if (
+      tally.states[slot] !== ReplyState.asked ||
+      peers.isUnresponsive(nodeAt(nodes, slot), nowMs)
+    ) {
       continue;
     }
     missing--;
@@ -189,7 +192,7 @@ export function awaitsOwner(
 ): boolean {
   if (nowMs - startedMs >= 2 * repeatDelayMs(message)) return false;
   return owners.some(
-    (owner, slot) => tally.states[slot] === ReplyState.asked && !peers.isMute(owner, nowMs),
+    (owner, slot) => tally.states[slot] === ReplyState.asked && !peers.isUnresponsive(owner, nowMs),
   );
 }
 

@@ -435,7 +435,7 @@ export class GetCoordinator {
       if (ring.disks.areApart(holder, owners[slot]!)) return true;
     }
     return owners.every(
-      (owner) => !ring.disks!.areApart(holder!, owner) || peers.isAway(owner, nowMs),
+      (owner) => !ring.disks!.areApart(holder!, owner) || peers.isConfirmedDown(owner, nowMs),
     );
   }
 

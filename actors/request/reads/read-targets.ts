@@ -144,7 +144,7 @@ export class ReadTargets {
     if (message.isStrict || isSearching) return false;
     const isMute = (owner: ActorAddress, slot: number) =>
       core.tally.states[slot] === ReplyState.asked &&
-      this.shared.peers.isMute(owner, context.nowMs);
+      this.shared.peers.isUnresponsive(owner, context.nowMs);
     if (owners.filter(isMute).length <= fallbacks.length) return false;
     return this.askFallback(context, request);
   }

@@ -188,7 +188,7 @@ export class PutCoordinator {
       const node = owners[owner]!;
       if (node === context.self) continue;
       const isApart = ring.disks !== null && this.isApart(node);
-      if (isApart ? peers.isAway(node, context.nowMs) : peers.isDown(node)) {
+      if (isApart ? peers.isConfirmedDown(node, context.nowMs) : peers.isDown(node)) {
         giveUp(core.tally, owner);
         const isTaken = this.targets.handOff(context, request, owner, own);
         context.probe.sometimes('coordinator: a fallback stands in for a dead owner', isTaken);

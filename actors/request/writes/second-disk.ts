@@ -11,7 +11,7 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { AWAY_MS, type FailureDetector } from '../../replica/failure-detector.ts';
+import { CONFIRMED_DOWN_MS, type FailureDetector } from '../../replica/failure-detector.ts';
 import { ReplyState } from '../quorum.ts';
 import { nodeAt } from '../request-services.ts';
 import type { CoordinatedPut } from './coordinated-put.ts';
@@ -30,7 +30,7 @@ export function secondDiskOf(
   // Each disk must have the write by both rings. The ring seldom changes, so all owners are waited for.
   if (request.view.planned !== null) {
     const isAwaited = (owner: ActorAddress, slot: number) =>
-      states[slot] === ReplyState.asked && !peers.isAway(owner, nowMs);
+      states[slot] === ReplyState.asked && !peers.isConfirmedDown(owner, nowMs);
     if (request.owners.some(isAwaited)) return 'awaited';
   }
   let found: SecondDisk = 'none';
@@ -40,7 +40,7 @@ export function secondDiskOf(
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';
-    if (states[slot] === ReplyState.asked && !peers.isAway(node, nowMs)) found = 'awaited';
+    if (states[slot] === ReplyState.asked && !peers.isConfirmedDown(node, nowMs)) found = 'awaited';
   }
   return found;
 }
@@ -68,6 +68,6 @@ export class FullNodes {
     if (status !== 'disk-full') return false;
     const sinceMs = this.sinceMs.get(node) ?? nowMs;
     this.sinceMs.set(node, sinceMs);
-    return nowMs - sinceMs >= AWAY_MS;
+    return nowMs - sinceMs >= CONFIRMED_DOWN_MS;
   }
 }

@@ -105,7 +105,7 @@ class Neighbourhood {
   }
 
   sweep(): void {
-    const { probes, changes } = this.detector.sweep(this.nowMs);
+    const { probes, changes } = this.detector.check(this.nowMs);
     for (const change of changes) this.note(change);
     for (const peer of probes) {
       this.probes.push({ peer, atMs: this.nowMs });
@@ -166,10 +166,10 @@ test('a peer that is busy for a tenth of a second stays up', (t) => {
 test('a peer that was down is up with its first message', (t) => {
   const detector = createDetector();
   detector.onSent(a, 0);
-  for (let nowMs = 100; nowMs <= 600; nowMs += SWEEP_MS) detector.sweep(nowMs);
+  for (let nowMs = 100; nowMs <= 600; nowMs += SWEEP_MS) detector.check(nowMs);
   t.true(detector.isDown(a));
-  t.deepEqual(detector.onHeard(a, 650), { peer: a, from: 'down', to: 'up' });
-  t.is(detector.onHeard(a, 651), null);
+  t.deepEqual(detector.onMessage(a, 650), { peer: a, from: 'down', to: 'up' });
+  t.is(detector.onMessage(a, 651), null);
   t.like(statsOf(detector, a), { verdict: 'up', upCount: 1, slowCount: 0, downCount: 1 });
 });
 
@@ -261,7 +261,7 @@ test('the host\'s "down" stands against late messages and late answers', (t) => 
   detector.onSent(a, 900);
   t.deepEqual(detector.onMemberStatus(a, 'down', 1000), { peer: a, from: 'up', to: 'down' });
   t.is(detector.onMemberStatus(a, 'down', 1000), null);
-  t.is(detector.onHeard(a, 1100), null);
+  t.is(detector.onMessage(a, 1100), null);
   t.is(detector.onReply(a, 1100, 200), null);
   t.is(detector.onReply(a, 1100, 100), null);
   t.is(detector.onReply(a, 1100, null), null);
@@ -271,35 +271,35 @@ test('the host\'s "down" stands against late messages and late answers', (t) => 
 test('an answer to what was asked after the host\'s "down" makes the peer up', (t) => {
   const detector = createDetector();
   detector.onMemberStatus(a, 'down', 1000);
-  t.true(detector.sweep(1050).probes.includes(a));
+  t.true(detector.check(1050).probes.includes(a));
   t.deepEqual(detector.onReply(a, 1060, 10), { peer: a, from: 'down', to: 'up' });
   detector.onSent(a, 1070);
-  t.is(detector.onHeard(a, 1080), null);
-  detector.sweep(3000);
+  t.is(detector.onMessage(a, 1080), null);
+  detector.check(3000);
   t.like(statsOf(detector, a), { verdict: 'up', suspicion: 0 });
 });
 
 test('a peer that the host says to be down is probed at its interval, like others that are down', (t) => {
   const detector = createDetector();
-  t.true(detector.sweep(1000).probes.includes(a));
+  t.true(detector.check(1000).probes.includes(a));
   detector.onMemberStatus(a, 'down', 1050);
-  t.false(detector.sweep(1100).probes.includes(a));
-  t.true(detector.sweep(1000 + PROBE_MS).probes.includes(a));
+  t.false(detector.check(1100).probes.includes(a));
+  t.true(detector.check(1000 + PROBE_MS).probes.includes(a));
 });
 
 test('the host\'s "up" is believed at once, and the peer judged anew', (t) => {
   const detector = createDetector();
   detector.onReply(a, 100, 90);
-  detector.sweep(100);
+  detector.check(100);
   detector.onReply(a, 110, 10);
-  detector.sweep(110);
+  detector.check(110);
   t.like(statsOf(detector, a), { replyMs: 80, latestReplyMs: 10 });
   detector.onReply(a, 110, 90);
   detector.onSent(a, 120);
   detector.onMemberStatus(a, 'down', 130);
   t.deepEqual(detector.onMemberStatus(a, 'up', 180), { peer: a, from: 'down', to: 'up' });
   t.is(detector.onMemberStatus(a, 'up', 190), null);
-  detector.sweep(200);
+  detector.check(200);
   t.like(statsOf(detector, a), {
     suspicion: 0,
     replyMs: null,
@@ -410,7 +410,7 @@ test('a peer that sends messages but answers none is slow', (t) => {
   world.behaviours[a]!.isAlive = false;
   world.run(5000, () => {
     world.ask(a);
-    world.note(world.detector.onHeard(a, world.nowMs));
+    world.note(world.detector.onMessage(a, world.nowMs));
   });
   t.is(world.detector.healthOf(a), 'slow');
   t.true(statsOf(world.detector, a).unansweredMs > 4000);
@@ -423,7 +423,7 @@ test('a peer that sends messages but answers none is slow', (t) => {
 
 test('peers that send messages are not probed', (t) => {
   const world = new Neighbourhood(4);
-  for (const peer of [a, b, c]) world.detector.onHeard(peer, 0);
+  for (const peer of [a, b, c]) world.detector.onMessage(peer, 0);
   world.run(5000, () => world.ask(a, b));
   t.true(world.probes.every(({ peer }) => peer === c));
   t.is(world.probes.length, 4);
@@ -460,7 +460,7 @@ test('probes per sweep are limited, and every peer has its turn', (t) => {
   let nowMs = 0;
   for (let sweep = 0; sweep < Math.ceil((nodeCount - 1) / IDLE_PROBE_COUNT_MAX); sweep++) {
     nowMs += SWEEP_MS;
-    const { probes } = detector.sweep(nowMs);
+    const { probes } = detector.check(nowMs);
     t.true(probes.length <= IDLE_PROBE_COUNT_MAX);
     for (const peer of probes) {
       idle.add(peer);
@@ -472,7 +472,7 @@ test('probes per sweep are limited, and every peer has its turn', (t) => {
   for (const peer of idle) detector.onMemberStatus(peer, 'down', nowMs);
   for (let sweep = 0; sweep < Math.ceil((nodeCount - 1) / URGENT_PROBE_COUNT_MAX); sweep++) {
     nowMs += SWEEP_MS;
-    const { probes } = detector.sweep(nowMs);
+    const { probes } = detector.check(nowMs);
     t.true(probes.length <= URGENT_PROBE_COUNT_MAX);
     for (const peer of probes) urgent.add(peer);
   }
@@ -484,16 +484,16 @@ test('probes per sweep are limited, and every peer has its turn', (t) => {
 test('a node does not judge itself, and accepts only addresses of nodes', (t) => {
   const detector = createDetector();
   detector.onSent(self, 0);
-  t.is(detector.onHeard(self, 1), null);
+  t.is(detector.onMessage(self, 1), null);
   t.is(detector.onReply(self, 1, 1), null);
   t.is(detector.onMemberStatus(self, 'down', 1), null);
-  detector.sweep(10_000);
+  detector.check(10_000);
   t.is(detector.healthOf(self), 'up');
   t.deepEqual(
     detector.stats().map(({ peer }) => peer),
     [a, b, c],
   );
-  t.throws(() => detector.onHeard(clientAddress(0), 0), { instanceOf: AssertionError });
+  t.throws(() => detector.onMessage(clientAddress(0), 0), { instanceOf: AssertionError });
 });
 
 const peerArbitrary = fc.constantFrom(a, b, c);
@@ -524,7 +524,7 @@ testProp(
       const isHostDown = hostDownMs.has(peer);
       if (kind === 'sent') detector.onSent(peer, nowMs);
       if (kind === 'heard') {
-        note(detector.onHeard(peer, nowMs));
+        note(detector.onMessage(peer, nowMs));
         t.is(detector.isDown(peer), isHostDown);
       }
       if (kind === 'reply') {
@@ -548,7 +548,7 @@ testProp(
         t.is(detector.healthOf(peer), 'up');
       }
       if (kind === 'sweep') {
-        const { probes, changes } = detector.sweep(nowMs);
+        const { probes, changes } = detector.check(nowMs);
         for (const change of changes) note(change);
         t.is(new Set(probes).size, probes.length);
       }
@@ -565,32 +565,32 @@ testProp(
 test('a peer is mute soon after it stops to answer, whatever else it says, and not after a pause of this node', (t) => {
   const detector = createDetector();
   const muteMs = (2 * DOWN_MS) / DOWN_SUSPICION;
-  detector.sweep(0);
+  detector.check(0);
   detector.onSent(a, 0);
-  t.false(detector.isMute(a, muteMs - 1));
-  t.true(detector.isMute(a, muteMs));
+  t.false(detector.isUnresponsive(a, muteMs - 1));
+  t.true(detector.isUnresponsive(a, muteMs));
   detector.onReply(b, 1, 1);
-  t.false(detector.isMute(b, muteMs), 'it owes nothing');
-  detector.onHeard(a, muteMs);
-  detector.sweep(200);
-  t.true(detector.isMute(a, 400), 'it may hear nothing of this node');
+  t.false(detector.isUnresponsive(b, muteMs), 'it owes nothing');
+  detector.onMessage(a, muteMs);
+  detector.check(200);
+  t.true(detector.isUnresponsive(a, 400), 'it may hear nothing of this node');
   detector.onReply(a, 400, 1);
-  t.false(detector.isMute(a, 400));
+  t.false(detector.isUnresponsive(a, 400));
 
-  detector.sweep(500);
+  detector.check(500);
   detector.onSent(a, 600);
-  t.false(detector.isMute(a, 60_000), 'answers may be waiting since the last sweep');
+  t.false(detector.isUnresponsive(a, 60_000), 'answers may be waiting since the last sweep');
 });
 
 test('a sweep is calm if no peer owes an answer, and none is slow or was found to be down', (t) => {
   const detector = createDetector(3);
-  t.true(detector.sweep(100).isCalm, 'it has just sent the first probes');
-  t.false(detector.sweep(200).isCalm, 'no answers yet');
+  t.true(detector.check(100).isStable, 'it has just sent the first probes');
+  t.false(detector.check(200).isStable, 'no answers yet');
   for (const peer of [a, b]) detector.onReply(peer, 210, 110);
-  t.true(detector.sweep(300).isCalm);
+  t.true(detector.check(300).isStable);
   detector.onMemberStatus(a, 'down', 310);
-  t.true(detector.sweep(400).isCalm, 'the host tells when it is back');
+  t.true(detector.check(400).isStable, 'the host tells when it is back');
   detector.onSent(b, 410);
-  for (let nowMs = 500; nowMs < 2_000; nowMs += SWEEP_MS) t.false(detector.sweep(nowMs).isCalm);
+  for (let nowMs = 500; nowMs < 2_000; nowMs += SWEEP_MS) t.false(detector.check(nowMs).isStable);
   t.is(detector.healthOf(b), 'down');
 });

@@ -1,5 +1,5 @@
 /** A write in a ring on several disks is acknowledged when it is on two of them. */
-import { AWAY_MS } from '../../../actors/replica/failure-detector.ts';
+import { CONFIRMED_DOWN_MS } from '../../../actors/replica/failure-detector.ts';
 import type { GetResult } from '../../../lib/api/client/client.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
 import { a, aloneOf, b, c, nodesOn, openOnDisks } from '../../helpers/cluster/on-disks.ts';
@@ -70,7 +70,7 @@ test('a node that stays full is done without, also if the host cannot excuse it'
   const fixture = openOnDisks('xyx');
   fixture.world.store(b).put = () => false;
   await fixture.settle(fixture.bucket.put('k', 'v', atA));
-  t.true(fixture.cluster.nowMs >= AWAY_MS);
+  t.true(fixture.cluster.nowMs >= CONFIRMED_DOWN_MS);
   const { nowMs } = fixture.cluster;
   await fixture.settle(fixture.bucket.put('l', 'v', atA));
   t.true(fixture.cluster.nowMs - nowMs < 100);
