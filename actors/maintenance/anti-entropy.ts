@@ -230,7 +230,7 @@ export class AntiEntropy {
    */
   private hasCorruption({ partition, replicationFactor }: RangeRoot): boolean {
     const { trees, replicationFactor: usual } = this.options;
-    return replicationFactor === usual && trees.damagedCount(partition) > 0;
+    return replicationFactor === usual && trees.corruptCount(partition) > 0;
   }
 
   /** Ranges may have other owners now, so the sweeps under way may ask the wrong peers. */
@@ -475,8 +475,8 @@ export class AntiEntropy {
     const count = trees.isComplete(partition) ? trees.countOf(partition) : READ_COUNT_MAX;
     const cost = Math.max(1, Math.min(count, READ_COUNT_MAX));
     if (!admission.admit('anti-entropy', cost, context.nowMs)) return false;
-    const onDamage = (key: RecordKey) => sweep.addCorruptKey(key);
-    const last = this.keys.findCorruption(context, partition, unread, READ_COUNT_MAX, onDamage);
+    const onCorrupt = (key: RecordKey) => sweep.addCorruptKey(key);
+    const last = this.keys.findCorruption(context, partition, unread, READ_COUNT_MAX, onCorrupt);
     sweep.unread = last === null ? null : { after: last, through: unread.through };
     return last === null;
   }

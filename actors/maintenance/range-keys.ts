@@ -155,12 +155,12 @@ export class RangeKeys {
     partition: PartitionId,
     interval: KeyInterval,
     countMax: number,
-    onDamage: (key: RecordKey) => void,
+    onCorrupt: (key: RecordKey) => void,
   ): RecordKey | null {
     return this.walk.walk(partition, interval, countMax, ({ key, record }) => {
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
-        onDamage(key);
+        onCorrupt(key);
       }
       return true;
     });
@@ -208,7 +208,7 @@ export class RangeKeys {
 
   private markCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     // The scrub then reads the partition again and has it repaired.
-    const isNews = this.options.trees.noteDamage(partition, key);
+    const isNews = this.options.trees.markCorrupt(partition, key);
     context.probe.sometimes('anti-entropy: found a damaged record', isNews);
   }
 }

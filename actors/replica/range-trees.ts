@@ -52,7 +52,7 @@ interface TreeScanResult {
  * How many damaged records of a partition are remembered by key. If there are more, the partition
  * is scanned again after a repair.
  */
-const DAMAGED_COUNT_MAX = 1024;
+const CORRUPT_COUNT_MAX = 1024;
 
 const emptyTree = new HashTree();
 
@@ -67,7 +67,7 @@ class PartitionTrees {
   bytes = 0;
   /** The tree of each of the {@link factors}, at the same index. */
   private readonly trees: HashTree[] = [];
-  private damaged: Set<RecordKey> | null = null;
+  private corruptKeys: Set<RecordKey> | null = null;
   /** A record with another N than all before was added. */
   hasNewRange = false;
 
@@ -79,7 +79,7 @@ class PartitionTrees {
    */
   change(key: RecordKey, before: StoredRecord, after: Uint8Array | null): boolean {
     if (before === CORRUPT) {
-      if (!this.removeDamage(key)) return false;
+      if (!this.removeCorruptKey(key)) return false;
     } else if (before !== null) {
       this.toggle(key, before);
       this.count--;
@@ -115,24 +115,24 @@ class PartitionTrees {
   }
 
   /** Damaged records, which are in no tree. */
-  get damagedCount(): number {
-    return this.damaged === null ? 0 : this.damaged.size;
+  get corruptCount(): number {
+    return this.corruptKeys === null ? 0 : this.corruptKeys.size;
   }
 
-  /** With {@link DAMAGED_COUNT_MAX} damaged records any key counts as known. */
-  isKnownDamage(key: RecordKey): boolean {
-    return this.damagedCount >= DAMAGED_COUNT_MAX || (this.damaged?.has(key) ?? false);
+  /** With {@link CORRUPT_COUNT_MAX} damaged records any key counts as known. */
+  isKnownCorrupt(key: RecordKey): boolean {
+    return this.corruptCount >= CORRUPT_COUNT_MAX || (this.corruptKeys?.has(key) ?? false);
   }
 
-  addDamage(key: RecordKey): void {
-    if (this.damagedCount >= DAMAGED_COUNT_MAX) return;
-    this.damaged ??= new Set();
-    this.damaged.add(key);
+  addCorruptKey(key: RecordKey): void {
+    if (this.corruptCount >= CORRUPT_COUNT_MAX) return;
+    this.corruptKeys ??= new Set();
+    this.corruptKeys.add(key);
   }
 
   /** @returns `false` if the key was not known to be damaged */
-  private removeDamage(key: RecordKey): boolean {
-    return this.damaged?.delete(key) ?? false;
+  private removeCorruptKey(key: RecordKey): boolean {
+    return this.corruptKeys?.delete(key) ?? false;
   }
 }
 
@@ -173,8 +173,8 @@ export class RangeTrees {
   }
 
   /** Records of the partition that are known to be damaged. */
-  damagedCount(partition: PartitionId): number {
-    return this.partitions.get(partition)?.damagedCount ?? 0;
+  corruptCount(partition: PartitionId): number {
+    return this.partitions.get(partition)?.corruptCount ?? 0;
   }
 
   /**
@@ -201,7 +201,7 @@ export class RangeTrees {
     const isOwned = trees.factors.every((replicationFactor) =>
       this.isOwner({ partition, replicationFactor }),
     );
-    if (isOwned && trees.damagedCount === 0) this.mixed.delete(partition);
+    if (isOwned && trees.corruptCount === 0) this.mixed.delete(partition);
     else this.mixed.add(partition);
   }
 
@@ -209,7 +209,7 @@ export class RangeTrees {
   hasStrays(partition: PartitionId): boolean {
     const trees = this.partitions.get(partition);
     if (trees === undefined) return true;
-    if (trees.damagedCount > 0 && !this.ownsDamaged(partition)) return true;
+    if (trees.corruptCount > 0 && !this.mayOwnCorrupt(partition)) return true;
     if (trees.count === 0) return false;
     return trees.factors.some((replicationFactor) => {
       const range = { partition, replicationFactor };
@@ -221,7 +221,7 @@ export class RangeTrees {
    * True if this node may own the partition's damaged records. Their N cannot be read, so the
    * greatest N in use is assumed.
    */
-  ownsDamaged(partition: PartitionId): boolean {
+  mayOwnCorrupt(partition: PartitionId): boolean {
     const { replicationFactor } = this.options;
     return this.firstFactor(partition) <= Math.max(this.factorMax, replicationFactor);
   }
@@ -261,8 +261,8 @@ export class RangeTrees {
   /** True if all partitions are complete and have no records, not even damaged ones. */
   isEmpty(partitionCount: number): boolean {
     if (this.partitions.size < partitionCount) return false;
-    for (const { count, damagedCount } of this.partitions.values()) {
-      if (count + damagedCount > 0) return false;
+    for (const { count, corruptCount } of this.partitions.values()) {
+      if (count + corruptCount > 0) return false;
     }
     return true;
   }
@@ -321,13 +321,13 @@ export class RangeTrees {
    * A record was found to be damaged. @returns `true` if that was not known, so that the partition
    * needs a scan
    */
-  noteDamage(partition: PartitionId, key: RecordKey): boolean {
+  markCorrupt(partition: PartitionId, key: RecordKey): boolean {
     const { scan } = this;
-    if (scan !== null && hasPassed(scan, partition, key) && !scan.trees.isKnownDamage(key)) {
+    if (scan !== null && hasPassed(scan, partition, key) && !scan.trees.isKnownCorrupt(key)) {
       restart(scan);
     }
     const trees = this.partitions.get(partition);
-    if (trees === undefined || trees.isKnownDamage(key)) return false;
+    if (trees === undefined || trees.isKnownCorrupt(key)) return false;
     this.invalidate(partition);
     return true;
   }
@@ -368,7 +368,7 @@ export class RangeTrees {
     scan.position = key;
     if (record === CORRUPT) {
       scan.corruptCount++;
-      scan.trees.addDamage(key);
+      scan.trees.addCorruptKey(key);
       return;
     }
     scan.trees.change(key, null, record);
@@ -389,14 +389,14 @@ export class RangeTrees {
     this.partitions.set(partition, trees);
     this.findUnowned(partition, trees);
     const isBuilt = before === undefined;
-    const isMismatch = !isBuilt && hasSameDamage(before, trees) && !before.isEqual(trees);
+    const isMismatch = !isBuilt && hasSameCorruption(before, trees) && !before.isEqual(trees);
     return { corruptCount, strayCount, isBuilt, isMismatch };
   }
 }
 
 /** False if the two may have different damaged records. */
-function hasSameDamage(before: PartitionTrees, after: PartitionTrees): boolean {
-  return before.damagedCount === after.damagedCount && after.damagedCount < DAMAGED_COUNT_MAX;
+function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
+  return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;
 }
 
 /** True if the scan is past the key, whether or not there was a record then. */

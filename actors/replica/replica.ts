@@ -248,8 +248,8 @@ export class Replica {
 
     // 2. The incarnation that gives the dot. It has to be a new one if a copy is damaged, because any
     //    dot of the present one may have been in that copy.
-    const isDamaged = own === CORRUPT || hint === CORRUPT;
-    if (isDamaged && !floor.retireIncarnation()) return DISK_FULL;
+    const isCorrupt = own === CORRUPT || hint === CORRUPT;
+    if (isCorrupt && !floor.retireIncarnation()) return DISK_FULL;
     // The floor is read before the next check: if its note is damaged, that retires the
     // incarnation.
     const counterFloor = floor.of(partition, false);

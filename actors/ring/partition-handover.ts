@@ -53,7 +53,7 @@ interface PartitionHandoverOptions {
   readonly ring: Pick<RingView, 'owners'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'hearEpoch'>;
   readonly removal: Pick<RecordRemoval, 'release'>;
-  readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'ownsDamaged' | 'noteDamage'>;
+  readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
@@ -184,8 +184,8 @@ export class PartitionHandover {
       const { key, record } = entry;
       if (record === CORRUPT) {
         // An owner repairs the record. Until the damage is known it would count as a stray.
-        if (trees.ownsDamaged(partition)) trees.noteDamage(partition, key);
-        else this.giveUpDamaged(context, partition, key);
+        if (trees.mayOwnCorrupt(partition)) trees.markCorrupt(partition, key);
+        else this.discardCorrupt(context, partition, key);
         return true;
       }
       const replicationFactor = replicationFactorOf(record);
@@ -220,7 +220,7 @@ export class PartitionHandover {
    * Nobody can tell what a damaged record held. It is removed, and its owners compare with each
    * other.
    */
-  private giveUpDamaged(context: Context, partition: PartitionId, key: RecordKey): void {
+  private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     const { removal, ring, self } = this.options;
     context.probe.sometimes('release: a record is damaged', true);
     if (!removal.release(partition, key)) return;

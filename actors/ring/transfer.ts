@@ -60,7 +60,7 @@ interface TransfersOptions {
   >;
   readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'hearEpoch'>;
   readonly notes: Pick<PartitionNotes, 'isBehind'>;
-  readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'noteDamage'>;
+  readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
   readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;
   readonly ids: Pick<RequestIds, 'take'>;
@@ -464,7 +464,7 @@ export class Transfers {
     const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
-        trees.noteDamage(partition, key);
+        trees.markCorrupt(partition, key);
         return true;
       }
       if (!isWanted(replicationFactorOf(record))) return true;

@@ -132,7 +132,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'if (isDamaged && !floor.retireIncarnation()) return DISK_FULL;',
+        replace: 'if (isCorrupt && !floor.retireIncarnation()) return DISK_FULL;',
         by: '',
       },
     ],

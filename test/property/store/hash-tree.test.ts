@@ -116,7 +116,7 @@ class Partition {
         return;
       case 'find-damage':
         if (this.records.get(change.key) === CORRUPT) {
-          this.trees.noteDamage(PARTITION, change.key);
+          this.trees.markCorrupt(PARTITION, change.key);
         }
         return;
       case 'scan':
@@ -262,7 +262,7 @@ testProp(
     // What is damaged is found by the scrub's next pass; here by a read.
     for (const { node, partition, key } of damages) {
       if (node.read(partition, key) !== CORRUPT) continue;
-      if (node.trees.noteDamage(partition, key)) node.notes.requireSync(partition);
+      if (node.trees.markCorrupt(partition, key)) node.notes.requireSync(partition);
     }
     fixture.faults.loss = 0;
     const tookMs = fixture.runUntil(() => fixture.isConverged, 60_000);

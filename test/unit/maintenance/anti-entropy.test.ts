@@ -506,7 +506,7 @@ test('an owner that has a record damaged is given it by whoever asks', (t) => {
   fill(fixture);
   const [first, second] = fixture.owners(P);
   first!.rot(P, keyOf('k30'));
-  first!.trees.noteDamage(P, keyOf('k30'));
+  first!.trees.markCorrupt(P, keyOf('k30'));
   fixture.admission.admit = (work) => work === 'scrub';
   fixture.runUntil(() => first!.scrub.isIdle, 2_000);
   t.not(first!.notes.syncReason(P), null, 'it would have asked itself');

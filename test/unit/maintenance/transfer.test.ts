@@ -80,7 +80,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
     const transfers = new Transfers({
       ...this.partOptions(machine),
       notes: { isBehind: () => this.behind.has(self) },
-      trees: { isComplete: () => false, factorsOf: () => [], noteDamage: () => true },
+      trees: { isComplete: () => false, factorsOf: () => [], markCorrupt: () => true },
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
       admission: {
         ...this.admission,
