@@ -30,7 +30,7 @@ import { HintTable } from './replica/hint-table.ts';
 import { MemberProgress } from './replica/member-progress.ts';
 import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
-import { PartitionNotes } from './replica/partition-notes.ts';
+import { PartitionMetadata } from './replica/partition-metadata.ts';
 import { PeerMonitor } from './replica/peer-monitor.ts';
 import { type NodeMemory, PublishedCopies } from './replica/published-copies.ts';
 import { RangeTrees } from './replica/range-trees.ts';
@@ -89,7 +89,7 @@ export class NodeParts {
   readonly detector: FailureDetector;
 
   // The node's own copies, the hints, and what it remembers of both.
-  readonly notes: PartitionNotes;
+  readonly notes: PartitionMetadata;
   readonly hints: HintTable;
   readonly trees: RangeTrees;
   readonly replica: Replica;
@@ -253,7 +253,7 @@ export class NodeParts {
         handoff.onPeerUp(context, peer);
         tasks.wake(context, 'handoff');
       },
-      onForgotten: (context) => {
+      onAmnesia: (context) => {
         replica.forgot(context);
         rejoinCheck.tick(context);
       },
@@ -300,7 +300,7 @@ export function createReplicaParts(
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
   const published = memory === null ? null : new PublishedCopies({ self, store, ...memory });
-  const notes = new PartitionNotes({ self, store, ring, partitionCount, loss: options.loss });
+  const notes = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
   const floor = new DotFloor(self, store);
   const hints = new HintTable({ hints: store.hints, notes, floor, limits, published });
   const trees = new RangeTrees({ self, ring, replicationFactor });

@@ -47,7 +47,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordSource } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -62,7 +62,7 @@ interface AntiEntropyOptions {
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'hearEpoch'>;
-  readonly notes: Pick<PartitionNotes, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
+  readonly notes: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   /** A partition that a transfer fills is compared afterwards. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };

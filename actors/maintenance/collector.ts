@@ -74,7 +74,7 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import type { FoundKeys, TombstoneSearch } from '../replica/tombstone-search.ts';
@@ -85,7 +85,7 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
   readonly replica: Pick<Replica, 'read' | 'hearEpoch'>;
-  readonly notes: Pick<PartitionNotes, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
+  readonly notes: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly background: Pick<Background, 'collectMs'>;

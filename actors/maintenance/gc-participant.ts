@@ -26,7 +26,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord } from '../../lib/core/store/contract.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import type { HintTable } from '../replica/hint-table.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -39,7 +39,7 @@ export interface GcParticipantOptions {
   readonly replica: Pick<Replica, 'read'>;
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
-  readonly notes: Pick<PartitionNotes, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
+  readonly notes: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
   /** {@link DIGEST_BYTES} bytes that tell records apart. */
   readonly digestOf: (key: RecordKey, record: Uint8Array) => Uint8Array;

@@ -44,7 +44,7 @@ import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { Hint, HintId, HintTable } from '../replica/hint-table.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import { TracedHints } from '../replica/traced-hints.ts';
@@ -55,7 +55,7 @@ interface HintedHandoffOptions {
   /** N of buckets that do not set it. */
   readonly replicationFactor: number;
   readonly hints: HintTable;
-  readonly notes: Pick<PartitionNotes, 'requireSync'>;
+  readonly notes: Pick<PartitionMetadata, 'requireSync'>;
   readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'hearEpoch'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly admission: Pick<Admission, 'admit'>;

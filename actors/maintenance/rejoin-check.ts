@@ -34,7 +34,7 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 
@@ -42,7 +42,7 @@ interface RejoinCheckOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'members'>;
   readonly partitionCount: number;
-  readonly notes: Pick<PartitionNotes, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
+  readonly notes: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
   readonly replica: Pick<Replica, 'hearEpoch'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }

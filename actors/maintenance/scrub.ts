@@ -19,7 +19,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { HintTable } from '../replica/hint-table.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 
@@ -28,7 +28,7 @@ interface ScrubOptions {
   readonly replica: RecordSource;
   readonly store: Pick<PartitionStore, 'checkRows'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
-  readonly notes: Pick<PartitionNotes, 'requireSync'>;
+  readonly notes: Pick<PartitionMetadata, 'requireSync'>;
   readonly trees: RangeTrees;
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;

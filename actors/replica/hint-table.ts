@@ -23,7 +23,7 @@ import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DotFloor } from './dot-floor.ts';
-import type { PartitionNotes } from './partition-notes.ts';
+import type { PartitionMetadata } from './partition-metadata.ts';
 import type { PublishedCopies } from './published-copies.ts';
 
 /** A record and the owners that lack it. */
@@ -41,7 +41,7 @@ export interface HintEntry {
 
 interface HintTableOptions {
   readonly hints: RecordSpace;
-  readonly notes: PartitionNotes;
+  readonly notes: PartitionMetadata;
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
   /** Clients may read copies without a message only while there is no hint. `null`: they never do. */

@@ -24,7 +24,7 @@ interface PeerMonitorOptions {
    */
   readonly onProgress: (context: Context, peer: ActorAddress) => void;
   /** Called when a peer has heard of a later commit of this node's store than there is. */
-  readonly onForgotten: (context: Context) => void;
+  readonly onAmnesia: (context: Context) => void;
 }
 
 export class PeerMonitor {
@@ -89,7 +89,7 @@ export class PeerMonitor {
     this.options.onProgress(context, source);
     if (!progress.isBehind(message.heard)) return;
     context.probe.sometimes('node: a peer knows more of its store than there is', true);
-    this.options.onForgotten(context);
+    this.options.onAmnesia(context);
   }
 
   /** Tells the other parts of the node that the detector sees a peer differently. */

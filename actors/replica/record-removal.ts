@@ -19,13 +19,13 @@ import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';
 import type { OwnRecords } from './own-records.ts';
-import type { PartitionNotes } from './partition-notes.ts';
+import type { PartitionMetadata } from './partition-metadata.ts';
 
 interface RecordRemovalOptions {
   readonly store: Pick<PartitionStore, 'get' | 'entries'>;
   readonly records: OwnRecords;
   readonly hints: Pick<HintTable, 'discardSuspect'>;
-  readonly notes: Pick<PartitionNotes, 'isWrittenSince' | 'clearSuspect'>;
+  readonly notes: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
   readonly floor: DotFloor;
   readonly collected: CollectedRecords;
 }

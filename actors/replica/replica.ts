@@ -19,7 +19,7 @@
  *    see `actors/maintenance/collector.ts`.
  * 5. A store that has forgotten something may have agreed to a collection that it does not remember.
  *    When it hears of a later one, it gives up the records from before the loss, and gets them from
- *    the other owners. Records that were written since are kept: see {@link PartitionNotes}.
+ *    the other owners. Records that were written since are kept: see {@link PartitionMetadata}.
  * 6. A node has one copy of a key, its own or a hint. It has both only if N was changed, or if it
  *    became an owner before the hint was handed over.
  */
@@ -80,7 +80,7 @@ import type { DotFloor } from './dot-floor.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { HintTable } from './hint-table.ts';
 import type { OwnRecords } from './own-records.ts';
-import type { PartitionNotes } from './partition-notes.ts';
+import type { PartitionMetadata } from './partition-metadata.ts';
 import type { PublishedCopies } from './published-copies.ts';
 import type { RecordRemoval } from './record-removal.ts';
 
@@ -88,7 +88,7 @@ interface ReplicaOptions {
   readonly store: PartitionStore;
   readonly records: OwnRecords;
   readonly hints: HintTable;
-  readonly notes: PartitionNotes;
+  readonly notes: PartitionMetadata;
   readonly floor: DotFloor;
   readonly removal: Pick<RecordRemoval, 'discardSuspect'>;
   /** Records that were collected a short while ago. */
@@ -433,7 +433,7 @@ export class Replica {
    * hears later must not take it.
    */
   private confirmCopy(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
-    return this.options.notes.noteWritten(partition, key) ? 'stored' : 'disk-full';
+    return this.options.notes.markWritten(partition, key) ? 'stored' : 'disk-full';
   }
 
   // ------------------------------------------------------------------------------- storing, for both
@@ -456,7 +456,7 @@ export class Replica {
     // 1. The notes: those that a full disk has refused, and the one that saves this record from
     //    being given up with its partition.
     if (!notes.isSaved) notes.save();
-    if (notes.suspects.size > 0 && !notes.noteWritten(partition, key)) return 'disk-full';
+    if (notes.suspects.size > 0 && !notes.markWritten(partition, key)) return 'disk-full';
     // 2. The record.
     if (hintFor === null) {
       if (!records.change(partition, key, before, record)) return 'disk-full';
@@ -522,7 +522,7 @@ export class Replica {
     if (isGone) return;
     const wasWritten = notes.isWrittenSince(partition, key);
     this.merge(context, partition, key, record, epoch, hintFor);
-    if (!wasWritten) notes.removeWritten(partition, key);
+    if (!wasWritten) notes.unmarkWritten(partition, key);
   }
 
   /**
@@ -555,7 +555,7 @@ export class Replica {
         continue;
       }
       const status = this.mergeDecoded(context, partition, key, null, record, null);
-      notes.removeWritten(partition, key);
+      notes.unmarkWritten(partition, key);
       if (status !== 'stored') return false;
     }
     return !this.isReadOnly;
@@ -635,7 +635,7 @@ export class Replica {
     if (!floor.renewIncarnation(context.random)) floor.retireIncarnation();
     // The rejoin check ends the wait. It has done so already if the node was rejoining before.
     if (!notes.isRejoining) context.isWaiting = true;
-    notes.onForgotten();
+    notes.onAmnesia();
   }
 
   // -------------------------------------------------------------------------------------- last writer wins

@@ -28,7 +28,7 @@ import type { HintedHandoff } from '../maintenance/hinted-handoff.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
 
@@ -42,7 +42,7 @@ interface ReplicaServerOptions {
   readonly ring: RingView;
   readonly replica: Replica;
   readonly hints: HintTable;
-  readonly notes: PartitionNotes;
+  readonly notes: PartitionMetadata;
   readonly pages: PageReader;
   readonly progress: MemberProgress;
   readonly gossip: Gossip;

@@ -20,7 +20,7 @@ import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import { ReplyState, type Tally } from './quorum.ts';
@@ -30,7 +30,7 @@ export interface CoordinatorOptions {
   readonly self: ActorAddress;
   readonly ring: RingView;
   readonly replica: Replica;
-  readonly notes: PartitionNotes;
+  readonly notes: PartitionMetadata;
   readonly pages: PageReader;
   readonly readRepair: ReadRepair;
   readonly peers: FailureDetector;

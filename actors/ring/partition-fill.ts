@@ -10,14 +10,14 @@
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Transfers } from './transfer.ts';
 
 interface PartitionFillOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'present' | 'isNewOwner'>;
-  readonly notes: Pick<PartitionNotes, 'requireSyncOfNew' | 'syncReason'>;
+  readonly notes: Pick<PartitionMetadata, 'requireSyncOfNew' | 'syncReason'>;
   readonly transfers: Pick<Transfers, 'fill'>;
 }
 

@@ -44,7 +44,7 @@ import type {
 import { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
-import type { PartitionNotes } from '../replica/partition-notes.ts';
+import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -59,7 +59,7 @@ interface TransfersOptions {
     'present' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
   >;
   readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'hearEpoch'>;
-  readonly notes: Pick<PartitionNotes, 'isBehind'>;
+  readonly notes: Pick<PartitionMetadata, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
   readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;

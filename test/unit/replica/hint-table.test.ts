@@ -267,7 +267,7 @@ test('a suspect partition loses all hints but those written since', (t) => {
     hints.put(P, m, recordOf(4), a);
     hints.put(Q, m, recordOf(1), a);
     notes.markSuspect(P);
-    notes.noteWritten(P, l);
+    notes.markWritten(P, l);
     t.true(hints.discardSuspect(machine.context, P));
     t.deepEqual([...hints.ids()].map(({ key }) => key).toSorted(), [l, m]);
     t.is(hints.get(P, m), null);

@@ -128,8 +128,8 @@ test('a partition stays suspect over restarts, and the keys written since are kn
   machine.turn(({ notes }) => {
     notes.markSuspect(P);
     notes.save();
-    t.true(notes.noteWritten(P, k));
-    t.true(notes.noteWritten(P, k), 'again');
+    t.true(notes.markWritten(P, k));
+    t.true(notes.markWritten(P, k), 'again');
   });
   machine.restart();
   machine.turn(({ notes }) => {
@@ -169,7 +169,7 @@ test('a partition that was compared is no longer suspect', (t) => {
 test('a partition that becomes suspect again forgets which keys were written since', (t) => {
   const { notes } = new ReplicaMachine().parts;
   notes.markSuspect(P);
-  notes.noteWritten(P, k);
+  notes.markWritten(P, k);
   notes.markSuspect(P);
   t.false(notes.isWrittenSince(P, k));
 });
@@ -180,7 +180,7 @@ test('any number of written keys is forgotten, and no other note', (t) => {
   notes.raiseEpoch(P, 4);
   notes.requireSync(P);
   notes.markSuspect(P);
-  for (let count = 0; count < 600; count++) notes.noteWritten(P, `\x01b${count}` as RecordKey);
+  for (let count = 0; count < 600; count++) notes.markWritten(P, `\x01b${count}` as RecordKey);
   t.true(notes.clearSuspect(P));
   const left = store.notes.entries(P, null, 10).map(({ key }) => key as string);
   t.deepEqual(left, ['epoch', 'missed']);
@@ -189,7 +189,7 @@ test('any number of written keys is forgotten, and no other note', (t) => {
 test('written keys are looked through once, even if a damaged table finds none of them', (t) => {
   const { notes, store } = new ReplicaMachine().parts;
   notes.markSuspect(P);
-  for (let count = 0; count < 600; count++) notes.noteWritten(P, `\x01b${count}` as RecordKey);
+  for (let count = 0; count < 600; count++) notes.markWritten(P, `\x01b${count}` as RecordKey);
   let removedCount = 0;
   store.notes.remove = () => {
     if (++removedCount > 1000) throw new Error('it does not end');
@@ -203,10 +203,10 @@ test('a partition stays suspect while the disk is full', (t) => {
   const machine = new ReplicaMachine();
   const { notes } = machine.parts;
   notes.markSuspect(P);
-  notes.noteWritten(P, k);
+  notes.markWritten(P, k);
   machine.isFull = true;
-  t.false(notes.noteWritten(P, l));
-  t.true(notes.noteWritten(P, k), 'which is known to be');
+  t.false(notes.markWritten(P, l));
+  t.true(notes.markWritten(P, k), 'which is known to be');
   t.false(notes.clearSuspect(P));
   t.true(notes.suspects.has(P));
   t.true(notes.isWrittenSince(P, k));

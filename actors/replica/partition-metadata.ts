@@ -56,7 +56,7 @@ const SLICE_COUNT = 256;
 /** The content of a note that has nothing to say beyond being there. */
 const PRESENT = new Uint8Array([1]);
 
-interface PartitionNotesOptions {
+interface PartitionMetadataOptions {
   readonly self: ActorAddress;
   readonly store: PartitionStore;
   readonly ring: Pick<RingView, 'firstFactor'>;
@@ -65,8 +65,8 @@ interface PartitionNotesOptions {
   readonly loss: StoreLoss;
 }
 
-export class PartitionNotes {
-  private readonly options: PartitionNotesOptions;
+export class PartitionMetadata {
+  private readonly options: PartitionMetadataOptions;
   private readonly notes: RecordSpace;
   private readonly epochs = new Map<PartitionId, CollectionEpoch>();
   private readonly behind = new Set<PartitionId>();
@@ -87,7 +87,7 @@ export class PartitionNotes {
   /** False if the disk was too full for some notes: see {@link save}. */
   isSaved = true;
 
-  constructor(options: PartitionNotesOptions) {
+  constructor(options: PartitionMetadataOptions) {
     this.options = options;
     this.notes = options.store.notes;
     this.isRejoining = this.notes.get(NODE, REJOINING) !== null;
@@ -98,7 +98,7 @@ export class PartitionNotes {
     if (this.notes.get(NODE, BEHIND) !== null) this.fillBehind();
     if (options.loss === 'nothing') return;
     this.fillBehind();
-    this.isRejoining ||= this.hasForgotten;
+    this.isRejoining ||= this.hasAmnesia;
     this.isSaved = false;
   }
 
@@ -122,13 +122,13 @@ export class PartitionNotes {
    * that lacks copies alone is not suspect. Otherwise all nodes could become so together, and give up
    * the only copy that was synced.
    */
-  private get hasForgotten(): boolean {
+  private get hasAmnesia(): boolean {
     return this.options.loss === 'promises';
   }
 
   /** Call this in the node's first turn. */
   start(): void {
-    if (this.hasForgotten) this.markAllSuspect();
+    if (this.hasAmnesia) this.markAllSuspect();
     this.save();
   }
 
@@ -218,7 +218,7 @@ export class PartitionNotes {
    * The store was found to have forgotten something. Every partition may lack records, and may have
    * some that were collected.
    */
-  onForgotten(): void {
+  onAmnesia(): void {
     this.fillBehind();
     this.isRejoining = true;
     this.markAllSuspect();
@@ -294,7 +294,7 @@ export class PartitionNotes {
   markSuspect(partition: PartitionId): void {
     this.suspects.add(partition);
     this.isSaved = false;
-    this.removeAllWritten(partition);
+    this.unmarkAllWritten(partition);
   }
 
   private markAllSuspect(): void {
@@ -311,20 +311,20 @@ export class PartitionNotes {
   /**
    * Notes that a key is written, if its partition is suspect. @returns `false` if the disk is full
    */
-  noteWritten(partition: PartitionId, key: RecordKey): boolean {
+  markWritten(partition: PartitionId, key: RecordKey): boolean {
     if (!this.suspects.has(partition)) return true;
-    const note = writtenNote(key);
+    const note = writtenKey(key);
     return this.notes.get(partition, note) !== null || this.notes.put(partition, note, PRESENT);
   }
 
-  /** Undoes {@link noteWritten}. */
-  removeWritten(partition: PartitionId, key: RecordKey): void {
-    if (this.suspects.has(partition)) this.notes.remove(partition, writtenNote(key));
+  /** Undoes {@link markWritten}. */
+  unmarkWritten(partition: PartitionId, key: RecordKey): void {
+    if (this.suspects.has(partition)) this.notes.remove(partition, writtenKey(key));
   }
 
   /** True if the key was written since its partition became suspect. */
   isWrittenSince(partition: PartitionId, key: RecordKey): boolean {
-    return this.suspects.has(partition) && this.notes.get(partition, writtenNote(key)) !== null;
+    return this.suspects.has(partition) && this.notes.get(partition, writtenKey(key)) !== null;
   }
 
   /**
@@ -333,7 +333,7 @@ export class PartitionNotes {
    */
   clearSuspect(partition: PartitionId): boolean {
     if (!this.suspects.has(partition)) return true;
-    if (!this.removeAllWritten(partition) || !this.notes.remove(partition, SUSPECT)) return false;
+    if (!this.unmarkAllWritten(partition) || !this.notes.remove(partition, SUSPECT)) return false;
     this.suspects.delete(partition);
     return true;
   }
@@ -346,7 +346,7 @@ export class PartitionNotes {
     if (!this.behind.has(partition)) this.clearSuspect(partition);
   }
 
-  private removeAllWritten(partition: PartitionId): boolean {
+  private unmarkAllWritten(partition: PartitionId): boolean {
     let after: RecordKey | null = null;
     for (;;) {
       // A damaged table may list a note that it does not find, so each slice begins after the last.
@@ -359,7 +359,7 @@ export class PartitionNotes {
   }
 }
 
-function writtenNote(key: RecordKey): RecordKey {
+function writtenKey(key: RecordKey): RecordKey {
   return (WRITTEN_PREFIX + key) as RecordKey;
 }
 
