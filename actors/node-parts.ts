@@ -254,7 +254,7 @@ export class NodeParts {
         tasks.wake(context, 'handoff');
       },
       onAmnesia: (context) => {
-        replica.forgot(context);
+        replica.onAmnesia(context);
         rejoinCheck.tick(context);
       },
     });

@@ -61,7 +61,7 @@ interface AntiEntropyOptions {
   /** N of buckets that do not set it. It is assumed for partitions of which nothing is known. */
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
-  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'hearEpoch'>;
+  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly notes: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   /** A partition that a transfer fills is compared afterwards. */
@@ -218,7 +218,7 @@ export class AntiEntropy {
     const { replica, trees } = this.options;
     if (!trees.isOwner(range) || this.options.transfers.isFilling(range.partition))
       return 'building';
-    if (!replica.hearEpoch(context, range.partition, range.epoch)) return 'building';
+    if (!replica.observeEpoch(context, range.partition, range.epoch)) return 'building';
     const root = trees.rootOf(range);
     if (root === null) return 'building';
     if (isEqualDigest(root, range) && this.hasCorruption(range)) return 'damaged';
@@ -253,7 +253,7 @@ export class AntiEntropy {
     const { replica, trees } = this.options;
     const { requestId, partition, epoch } = message;
     // Without an answer the peer asks again later.
-    if (!trees.isOwner(message) || !replica.hearEpoch(context, partition, epoch)) return;
+    if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
     context.send(source, syncKeysReply({ requestId, through, wanted, sentCount, epoch: known }));

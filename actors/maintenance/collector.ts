@@ -15,7 +15,7 @@
  * 1. The leader asks every member whether it is clear, which means that it holds no hint of the
  *    partition and that its copy is not behind. Without this step a member whose store has forgotten
  *    something would hear of an epoch that the leader has begun in vain, and would give up its
- *    records: see {@link Replica.hearEpoch}. After a loss of power all other owners could do so at once.
+ *    records: see {@link Replica.observeEpoch}. After a loss of power all other owners could do so at once.
  * 2. The leader asks every member, itself first, for the keys. A member notes the epoch durably. In
  *    the same turn it says again whether it is clear, and which keys it confirms: those of which it
  *    has nothing, or exactly the tombstone that the leader named. A member that knew the epoch
@@ -84,7 +84,7 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly self: ActorAddress;
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
-  readonly replica: Pick<Replica, 'read' | 'hearEpoch'>;
+  readonly replica: Pick<Replica, 'read' | 'observeEpoch'>;
   readonly notes: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly ids: Pick<RequestIds, 'take'>;
@@ -304,7 +304,7 @@ export class Collector {
       // The next attempt takes an epoch that is new to this member too. Before all were found to be clear,
       // no member may hear of a greater one.
       if (epoch > 0 && message.epoch > epoch)
-        this.options.replica.hearEpoch(context, partition, message.epoch);
+        this.options.replica.observeEpoch(context, partition, message.epoch);
       this.counts.collectNotClearCount++;
       this.fail(context);
       return;

@@ -56,7 +56,7 @@ interface HintedHandoffOptions {
   readonly replicationFactor: number;
   readonly hints: HintTable;
   readonly notes: Pick<PartitionMetadata, 'requireSync'>;
-  readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'hearEpoch'>;
+  readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'observeEpoch'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
@@ -370,7 +370,7 @@ export class HintedHandoff {
       case 'stale':
         this.counters.handoffStaleCount++;
         context.probe.sometimes('handoff: a target knows of a later collection', true);
-        if (!this.options.replica.hearEpoch(context, partition, epoch))
+        if (!this.options.replica.observeEpoch(context, partition, epoch))
           this.backOff(context, target);
         return;
       case 'disk-full':

@@ -46,7 +46,7 @@ import type { RequestIds } from '../replica/request-ids.ts';
 import type { RangeKeys } from './range-keys.ts';
 
 export interface ComparisonParts {
-  readonly replica: Pick<Replica, 'epochOf' | 'hearEpoch'>;
+  readonly replica: Pick<Replica, 'epochOf' | 'observeEpoch'>;
   readonly trees: RangeTrees;
   readonly keys: RangeKeys;
   readonly admission: Pick<Admission, 'admit'>;
@@ -291,7 +291,7 @@ export class RangeComparison {
       const { state, epoch } = states[index] ?? UNKNOWN;
       context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
       const isLater = epoch > replica.epochOf(range.partition);
-      const isEpochSaved = replica.hearEpoch(context, range.partition, epoch);
+      const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
       if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
       // On hearing of a later epoch this node may have given up the records that were equal.
       else if (state === 'different' || isLater) this.different.push(range);
@@ -334,7 +334,7 @@ export class RangeComparison {
     const { wanted } = message;
     let { lostCount } = request.step;
     if (wanted.length > 0) lostCount += this.addPeerCorruption(wanted, request.message);
-    if (this.parts.replica.hearEpoch(context, range.partition, message.epoch)) {
+    if (this.parts.replica.observeEpoch(context, range.partition, message.epoch)) {
       this.sentCount += this.parts.keys.send(context, this.plan.peer, range.partition, wanted);
     }
     this.receivedCount += message.sentCount;

@@ -43,7 +43,7 @@ interface RejoinCheckOptions {
   readonly ring: Pick<RingView, 'members'>;
   readonly partitionCount: number;
   readonly notes: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
-  readonly replica: Pick<Replica, 'hearEpoch'>;
+  readonly replica: Pick<Replica, 'observeEpoch'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }
 
@@ -177,7 +177,7 @@ export class RejoinCheck {
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
     const { notes, replica } = this.options;
     const areSaved = epochs.every((epoch, index) =>
-      replica.hearEpoch(context, index as PartitionId, epoch),
+      replica.observeEpoch(context, index as PartitionId, epoch),
     );
     // If the disk is full the node is still rejoining, and asks again.
     if (!areSaved || !notes.finishRejoining()) return;

@@ -5,7 +5,7 @@
  *
  * A write comes here at each node that keeps a copy. At its coordinator, {@link Replica.coordinate}
  * gives it its dot and makes the new record. At the others, {@link Replica.merge} takes that record.
- * A read calls {@link Replica.readHeld}.
+ * A read calls {@link Replica.readWithHint}.
  *
  * Invariants:
  * 1. A dot is made once, by the coordinator of its write. All other nodes merge the record that
@@ -77,12 +77,12 @@ import {
 } from '../../lib/core/store/contract.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
-import { HeldKeys } from './held-keys.ts';
 import type { HintTable } from './hint-table.ts';
 import type { OwnRecords } from './own-records.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
 import type { PublishedCopies } from './published-copies.ts';
 import type { RecordRemoval } from './record-removal.ts';
+import { StoredKeyCursor } from './stored-key-cursor.ts';
 
 interface ReplicaOptions {
   readonly store: PartitionStore;
@@ -203,7 +203,7 @@ export class Replica {
   }
 
   /** All that the node has of a key: its own copy merged with the hint, if there are both. */
-  readHeld(partition: PartitionId, key: RecordKey): StoredRecord {
+  readWithHint(partition: PartitionId, key: RecordKey): StoredRecord {
     const { store, hints, notes, published } = this.options;
     const own = store.get(partition, key);
     if (own === CORRUPT) return CORRUPT;
@@ -211,8 +211,8 @@ export class Replica {
     if (own === null) return hint;
     if (hint instanceof Uint8Array) return mergeRecords(own, hint);
     // After a loss the node's copy may be older than one that it has acknowledged.
-    const isWhole = hint === null && !notes.isBehind(partition);
-    if (isWhole && published !== null) published.onRead(partition, key, own);
+    const isCacheable = hint === null && !notes.isBehind(partition);
+    if (isCacheable && published !== null) published.onRead(partition, key, own);
     return own;
   }
 
@@ -289,7 +289,7 @@ export class Replica {
     const { actor } = floor;
     const { partition, key } = put;
     // The new dot covers all earlier ones of this store, so it must know those of both copies.
-    const held = joinCopies(stored, other);
+    const held = joinRecords(stored, other);
     const current = forBucket(held, put.lastWriterWins, put.replicationFactor);
     const { lastWriterWins } = current;
     const known = contextOf(current);
@@ -299,7 +299,7 @@ export class Replica {
     if (counterOf(put.context, actor) > Math.max(counterOf(known, actor), counterFloor)) {
       if (this.isReadOnly) return DISK_FULL;
       context.probe.sometimes('replica: finds when coordinating that it forgot a write', true);
-      this.forgot(context);
+      this.onAmnesia(context);
       return { status: 'unknown-dot' };
     }
     const knownMax = Math.max(greatestCounter(known), counterFloor);
@@ -329,7 +329,7 @@ export class Replica {
     const seen = isAlone(updated, dot) ? vector : [];
     const record = encodeVersionSet(updated);
     const result = this.storeWrite(context, put, stored, hintFor, { record, vector, dot }, seen);
-    if (result.status === 'stored') this.noteSiblings(count);
+    if (result.status === 'stored') this.trackSiblingCount(count);
     return result;
   }
 
@@ -341,7 +341,7 @@ export class Replica {
     { record, dot }: NextRecord,
     seen: VersionVector,
   ): CoordinateResult {
-    const status = this.storeCopy(context, partition, key, before, record, hintFor);
+    const status = this.storeRecord(context, partition, key, before, record, hintFor);
     if (status !== 'stored') return { status };
     const epoch = this.options.notes.epochOf(partition);
     return { status, record, epoch, after: seen, dot };
@@ -374,7 +374,7 @@ export class Replica {
       this.counters.staleCount++;
       return 'stale';
     }
-    if (epoch > ownEpoch && !this.hearEpoch(context, partition, epoch)) return 'disk-full';
+    if (epoch > ownEpoch && !this.observeEpoch(context, partition, epoch)) return 'disk-full';
 
     // 2. What the node has of the key. A copy of its own stays its own, as in `coordinate`.
     const own = store.get(partition, key);
@@ -391,7 +391,7 @@ export class Replica {
 
     // 3. Usually the record is this node's copy after one more write, and replaces it as it is.
     if (stored !== CORRUPT && isNextWrite(stored, record, floor.actor)) {
-      const status = this.storeCopy(context, partition, key, stored, record, hintFor);
+      const status = this.storeRecord(context, partition, key, stored, record, hintFor);
       if (status === 'stored') this.counters.mergeCount++;
       return status;
     }
@@ -408,23 +408,24 @@ export class Replica {
     hintFor: ActorAddress | null,
   ): CopyStatus {
     const isKnown = stored instanceof Uint8Array && equalBytes(stored, record);
-    if (isKnown && hintFor === null) return this.confirmCopy(partition, key);
+    if (isKnown && hintFor === null) return this.confirmStored(partition, key);
     if (stored === CORRUPT && !this.options.floor.retireIncarnation()) return 'disk-full';
     const incoming = decodeVersionSet(record);
     const current = stored instanceof Uint8Array ? decodeVersionSet(stored) : null;
-    if (!this.checkMemory(context, partition, key, current, incoming, hintFor)) return 'disk-full';
+    if (!this.checkForAmnesia(context, partition, key, current, incoming, hintFor))
+      return 'disk-full';
     if (incoming.lastWriterWins) this.observeTimestamp(context, incoming);
     const merged = current === null ? incoming : syncVersionSets(current, incoming);
-    const isNews = merged !== current;
-    if (!isNews && hintFor === null) return this.confirmCopy(partition, key);
+    const hasNewData = merged !== current;
+    if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';
     context.probe.sometimes('replica: both sides of a merge had news', merged !== incoming);
     const bytes = merged === incoming ? record : encodeVersionSet(merged);
     // A hint is stored again even without news, because it may get one more target.
-    const status = this.storeCopy(context, partition, key, stored, bytes, hintFor);
-    if (status !== 'stored' || !isNews) return status;
+    const status = this.storeRecord(context, partition, key, stored, bytes, hintFor);
+    if (status !== 'stored' || !hasNewData) return status;
     this.counters.mergeCount++;
-    this.noteSiblings(siblingCount(merged));
+    this.trackSiblingCount(siblingCount(merged));
     return 'stored';
   }
 
@@ -432,7 +433,7 @@ export class Replica {
    * The sender will rely on the copy, as if it had been written now. So a loss of which the store
    * hears later must not take it.
    */
-  private confirmCopy(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
+  private confirmStored(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
     return this.options.notes.markWritten(partition, key) ? 'stored' : 'disk-full';
   }
 
@@ -443,7 +444,7 @@ export class Replica {
    *
    * @param before The copy that it replaces.
    */
-  private storeCopy(
+  private storeRecord(
     context: Context,
     partition: PartitionId,
     key: RecordKey,
@@ -476,7 +477,7 @@ export class Replica {
     return 'stored';
   }
 
-  private noteSiblings(count: number): void {
+  private trackSiblingCount(count: number): void {
     this.counters.siblingCountMax = Math.max(this.counters.siblingCountMax, count);
   }
 
@@ -486,14 +487,14 @@ export class Replica {
    *
    * @returns when the answer may leave; `early` becomes `synced` if the disk is full
    */
-  beginCopies(answer: CopyAnswer): CopyAnswer {
+  beginReplicaWrites(answer: CopyAnswer): CopyAnswer {
     const { store } = this.options;
     const granted = answer === 'early' && !store.allowLoss() ? 'synced' : answer;
     store.isPatient = granted !== 'synced';
     return granted;
   }
 
-  endCopies(): void {
+  endReplicaWrites(): void {
     this.options.store.isPatient = false;
   }
 
@@ -546,8 +547,8 @@ export class Replica {
       this.counters.staleCount += keys.length;
       return false;
     }
-    if (!this.hearEpoch(context, partition, epoch)) return false;
-    const held = new HeldKeys(store, partition, after);
+    if (!this.observeEpoch(context, partition, epoch)) return false;
+    const held = new StoredKeyCursor(store, partition, after);
     for (const [index, key] of keys.entries()) {
       const record = records[index]!;
       if (held.has(key) || collected.has(partition, key, record, context.nowMs)) {
@@ -577,7 +578,7 @@ export class Replica {
    *
    * @returns `false` if the disk is full: the epoch is not noted
    */
-  hearEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
+  observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
     const { notes, removal } = this.options;
     if (epoch <= notes.epochOf(partition)) return true;
     if (notes.suspects.has(partition)) {
@@ -599,7 +600,7 @@ export class Replica {
    * @param current The copy that the record belongs to; `null`: none.
    * @returns `false` if the disk is full
    */
-  private checkMemory(
+  private checkForAmnesia(
     context: Context,
     partition: PartitionId,
     key: RecordKey,
@@ -614,13 +615,13 @@ export class Replica {
     if (claimed <= floor.of(partition, incoming.lastWriterWins)) return true;
     const other = hintFor === null ? hints.read(partition, key) : store.get(partition, key);
     if (other === CORRUPT) floor.retireIncarnation();
-    const otherSet = joinCopies(null, other);
+    const otherSet = joinRecords(null, other);
     if (otherSet !== null && claimed <= counterOf(contextOf(otherSet), floor.actor)) return true;
     // Others may well know more than a store that has given up something damaged.
     if (floor.isIncarnationRetired) return true;
     if (this.isReadOnly) return false;
     context.probe.sometimes('replica: finds when replicating that it forgot a write', true);
-    this.forgot(context);
+    this.onAmnesia(context);
     return true;
   }
 
@@ -628,7 +629,7 @@ export class Replica {
    * Other nodes know more of this store than it does itself: it was put back to an earlier time, or
    * has lost something.
    */
-  forgot(context: Context): void {
+  onAmnesia(context: Context): void {
     const { notes, floor } = this.options;
     this.counters.amnesiaCount++;
     // On a full disk the next write tries again.
@@ -661,7 +662,7 @@ export class Replica {
 }
 
 /** Merges two copies of a key, and leaves out damaged ones. `null`: neither has anything. */
-function joinCopies(one: StoredRecord, other: StoredRecord): VersionSet | null {
+function joinRecords(one: StoredRecord, other: StoredRecord): VersionSet | null {
   const set = one instanceof Uint8Array ? decodeVersionSet(one) : null;
   if (!(other instanceof Uint8Array)) return set;
   const otherSet = decodeVersionSet(other);

@@ -20,7 +20,7 @@ export const NO_REPLY = 0 as RequestId;
  * The id of a message that a request causes and that wants no reply. It carries the request's trace
  * id, if there is one.
  */
-export function silentIdOf(requestId: RequestId): RequestId {
+export function noReplyIdOf(requestId: RequestId): RequestId {
   return traceIdOf(requestId) === null ? NO_REPLY : (-requestId as RequestId);
 }
 

@@ -90,9 +90,9 @@ export class ReplicaServer {
 
   private read(context: Context, { partition, key, epoch }: RecordQuestion): RecordAnswer {
     const { replica, notes } = this.options;
-    replica.hearEpoch(context, partition, epoch);
+    replica.observeEpoch(context, partition, epoch);
     // A fallback has no copy of its own, and answers with its hint (Dynamo §4.6).
-    const held = replica.readHeld(partition, key);
+    const held = replica.readWithHint(partition, key);
     return {
       record: held === CORRUPT ? null : held,
       isCorrupt: held === CORRUPT,
@@ -106,7 +106,7 @@ export class ReplicaServer {
     const { requestId, wanted, ringEpoch, passesDeleted } = message;
     const { partition } = wanted;
     ownLoad.add(context.nowMs, REPLICA_WORK);
-    replica.hearEpoch(context, partition, message.epoch);
+    replica.observeEpoch(context, partition, message.epoch);
     const hasMoved = this.hasMoved(context, source, ringEpoch);
     const { begin, page } = hasMoved
       ? { begin: null, page: emptyPage }
@@ -150,7 +150,7 @@ export class ReplicaServer {
     }
 
     // 3. Each copy is merged into what the node has. `others` names those that were not stored.
-    const answer = replica.beginCopies(message.answer);
+    const answer = replica.beginReplicaWrites(message.answer);
     const others: OtherCopy[] = [];
     for (let index = 0; index < copies.length; index++) {
       const copy = copies[index]!;
@@ -158,7 +158,7 @@ export class ReplicaServer {
       if (status === 'stored') continue;
       others.push({ index, status, epoch: replica.epochOf(copy.partition) });
     }
-    replica.endCopies();
+    replica.endReplicaWrites();
 
     // 4. The answer leaves when the turn's commit is synced, or before that if the sender allows it.
     const load = ownLoad.report(context.nowMs);

@@ -240,7 +240,7 @@ export class ScanCoordinator {
     const { replica } = this.shared;
     const { partition } = scan.message.wanted;
     if (scan.epochMax <= scan.epoch) return false;
-    if (!replica.hearEpoch(context, partition, scan.epochMax)) return false;
+    if (!replica.observeEpoch(context, partition, scan.epochMax)) return false;
     context.probe.sometimes('coordinator: a scan begins anew for a collection', true);
     this.restart(context, scan);
     return true;

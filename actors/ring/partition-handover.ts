@@ -51,7 +51,7 @@ import type { RequestIds } from '../replica/request-ids.ts';
 interface PartitionHandoverOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'owners'>;
-  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'hearEpoch'>;
+  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly removal: Pick<RecordRemoval, 'release'>;
   readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
@@ -236,7 +236,7 @@ export class PartitionHandover {
     const { replica, ring, self } = this.options;
     const { requestId, partition, epoch, keys, digests } = message;
     // Without an answer the other node keeps them.
-    if (!replica.hearEpoch(context, partition, epoch)) return;
+    if (!replica.observeEpoch(context, partition, epoch)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
     for (const [index, key] of keys.entries()) {
       const record = replica.read(partition, key);
@@ -260,7 +260,7 @@ export class PartitionHandover {
     const { replica, ids } = this.options;
     const { partition, keys, unanswered } = offer;
     // A node that has not noted the epoch must not send its records as ones of that epoch.
-    if (!replica.hearEpoch(context, partition, message.epoch)) return;
+    if (!replica.observeEpoch(context, partition, message.epoch)) return;
     unanswered.delete(message.requestId);
     for (const [index, key] of keys.entries()) {
       if ((message.wanted[index >> 3]! & (1 << (index & 7))) === 0) continue;
@@ -288,7 +288,7 @@ export class PartitionHandover {
     this.sent.delete(message.requestId);
     const { status, epoch } = statusOfCopy(message, 0);
     if (status !== 'stored') offer.refused.add(sent.index);
-    this.options.replica.hearEpoch(context, offer.partition, epoch);
+    this.options.replica.observeEpoch(context, offer.partition, epoch);
     this.endIfDone(context, offer);
   }
 

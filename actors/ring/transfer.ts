@@ -58,7 +58,7 @@ interface TransfersOptions {
     RingView,
     'present' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
   >;
-  readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'hearEpoch'>;
+  readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'observeEpoch'>;
   readonly notes: Pick<PartitionMetadata, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
@@ -420,7 +420,7 @@ export class Transfers {
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
     const { replica, notes, admission, ring, self } = this.options;
     const { requestId, partition } = message;
-    const isHeard = replica.hearEpoch(context, partition, message.epoch);
+    const isHeard = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
     // This node may own the partition only since N has grown. Then it lacks only keys of the new N,

@@ -267,7 +267,7 @@ export class GetCoordinator {
     // A node that cannot note an epoch answers in an earlier one, however often it is asked.
     if (core.epochMax <= epoch) return false;
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
-    if (!this.shared.replica.hearEpoch(context, message.partition, core.epochMax)) return false;
+    if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
     context.probe.sometimes('coordinator: a read begins anew for a collection', true);
     this.beginAnew(context, request);
     return true;

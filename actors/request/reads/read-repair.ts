@@ -16,7 +16,7 @@ import { withCopies } from '../../../lib/core/clock/version-set.ts';
 import { replicaPut } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { Replica } from '../../replica/replica.ts';
-import { silentIdOf } from '../../replica/request-ids.ts';
+import { noReplyIdOf } from '../../replica/request-ids.ts';
 import { ReplyState } from '../quorum.ts';
 import type { CoordinatedGet } from './coordinated-get.ts';
 import { hasOldRecord, mergedRecord, staleSlots } from './get-core.ts';
@@ -61,7 +61,7 @@ export class ReadRepair {
         context.send(
           node,
           replicaPut({
-            requestId: silentIdOf(id),
+            requestId: noReplyIdOf(id),
             progress: null,
             answer: 'synced',
             copies: [{ partition, key, epoch, hintFor, record }],

@@ -27,7 +27,7 @@ export class ReadTargets {
     const { partition, key } = message;
     const owner = owners.indexOf(context.self);
     if (owner < 0 && message.isStrict) return;
-    const held = this.shared.replica.readHeld(partition, key);
+    const held = this.shared.replica.readWithHint(partition, key);
     if (owner >= 0) {
       this.addLocal(context, request, owner, held);
       return;
@@ -130,7 +130,7 @@ export class ReadTargets {
     request.fallbacks = [...fallbacks, node];
     const slot = addReader(request.core);
     if (node !== context.self) this.send(context, request, slot, node);
-    else this.addLocal(context, request, slot, replica.readHeld(partition, key));
+    else this.addLocal(context, request, slot, replica.readWithHint(partition, key));
     return true;
   }
 

@@ -21,7 +21,7 @@ export function takeMadeWrite(
 ): CoordinateResult {
   const status = replica.merge(context, partition, key, record, epoch, hintFor);
   if (status !== 'stored' && status !== 'stale') return { status };
-  const held = replica.readHeld(partition, key);
+  const held = replica.readWithHint(partition, key);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
   // A record from before a collection can only be read anew by the node that sent it. But the first
   // coordinator's own copy may have come before the collection.

@@ -112,7 +112,7 @@ export class PutTargets {
     const node = nodeAt(request, slot);
     if (core.tally.states[slot] !== ReplyState.asked) return false;
     if (resent.filter((other) => other === node).length >= RESEND_COUNT_MAX) return false;
-    if (!replica.hearEpoch(context, partition, epoch)) return false;
+    if (!replica.observeEpoch(context, partition, epoch)) return false;
     const sent = this.currentRecord(context, request);
     if (sent === null) return false;
     context.probe.sometimes('coordinator: a write is sent again in a later epoch', true);
@@ -138,7 +138,7 @@ export class PutTargets {
    */
   currentRecord(context: Context, { partition, key, dot }: CoordinatedPut): SentRecord | null {
     const { replica } = this.shared;
-    const record = replica.readHeld(partition, key);
+    const record = replica.readWithHint(partition, key);
     if (!(record instanceof Uint8Array)) return null;
     const known = counterOf(contextOf(decodeVersionSet(record)), dot.actor);
     context.probe.sometimes(

@@ -121,7 +121,7 @@ export class Members extends Machines<Member> {
           return handoff.onReplicaPutReply(context, source, message);
         }
         if (message.others[0]?.status === 'stale') {
-          replica.hearEpoch(context, HOME, message.others[0].epoch);
+          replica.observeEpoch(context, HOME, message.others[0].epoch);
         }
         return;
       case MessageKind.CollectCheck:

@@ -262,12 +262,12 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'if (isKnown && hintFor === null) return this.confirmCopy(partition, key);',
+        replace: 'if (isKnown && hintFor === null) return this.confirmStored(partition, key);',
         by: '',
       },
       {
         file: replica,
-        replace: 'if (!isNews && hintFor === null) return this.confirmCopy(partition, key);',
+        replace: 'if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);',
         by: '',
       },
     ],
@@ -285,12 +285,12 @@ export const quorumMutants: readonly Mutant[] = [
       },
       {
         file: replica,
-        replace: 'if (isKnown && hintFor === null) return this.confirmCopy(partition, key);',
+        replace: 'if (isKnown && hintFor === null) return this.confirmStored(partition, key);',
         by: '',
       },
       {
         file: replica,
-        replace: 'if (!isNews && hintFor === null) return this.confirmCopy(partition, key);',
+        replace: 'if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);',
         by: '',
       },
     ],

@@ -227,12 +227,12 @@ export const storeMutants: readonly Mutant[] = [
       {
         file: antiEntropy,
         replace:
-          "if (!replica.hearEpoch(context, range.partition, range.epoch)) return 'building';",
+          "if (!replica.observeEpoch(context, range.partition, range.epoch)) return 'building';",
         by: '',
       },
       {
         file: rangeComparison,
-        replace: 'const isEpochSaved = replica.hearEpoch(context, range.partition, epoch);',
+        replace: 'const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);',
         by: 'const isEpochSaved = true;',
       },
     ],

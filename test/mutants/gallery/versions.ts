@@ -177,7 +177,7 @@ export const versionMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'if (isKnown && hintFor === null) return this.confirmCopy(partition, key);',
+        replace: 'if (isKnown && hintFor === null) return this.confirmStored(partition, key);',
         by: '',
       },
       {

@@ -220,7 +220,7 @@ class Model {
     if (status !== 'stale') return;
     // The sender hears the new epoch, and sends its present record.
     const known = this.machines[target]!.parts.notes.epochOf(HOME);
-    this.turn(source, ({ replica }, { context }) => replica.hearEpoch(context, HOME, known));
+    this.turn(source, ({ replica }, { context }) => replica.observeEpoch(context, HOME, known));
     if (!isHandoff) this.spread(source, target, key);
   }
 
@@ -382,7 +382,7 @@ class Model {
   private tellEpochs(node: number): void {
     for (const { parts } of this.machines) {
       const epoch = parts.notes.epochOf(HOME);
-      this.turn(node, ({ replica }, { context }) => replica.hearEpoch(context, HOME, epoch));
+      this.turn(node, ({ replica }, { context }) => replica.observeEpoch(context, HOME, epoch));
     }
   }
 

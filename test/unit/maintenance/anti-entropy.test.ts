@@ -215,7 +215,7 @@ test('records are sent in the later of the two epochs, whoever asks and whoever 
     fill(fixture);
     const owners = fixture.owners(P);
     for (const owner of [owners[informed]!, owners[2]!]) {
-      fixture.turn(owner.address, (context, { replica }) => replica.hearEpoch(context, P, 7));
+      fixture.turn(owner.address, (context, { replica }) => replica.observeEpoch(context, P, 7));
     }
     owners[writer]!.put(P, keyOf('new'), recordOf(writer, 'new'));
     owners[0]!.notes.requireSync(P);

@@ -35,7 +35,7 @@ test('a question is answered once: again with the same words, later with a refus
 test('a member that has heard of the epoch before it is asked refuses', (t) => {
   const members = deleted();
   const questions = members.runUntilAsked(0);
-  members.turn(2, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 1)));
+  members.turn(2, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 1)));
   for (const question of questions) members.deliver(question);
   members.deliverAll();
   checkKept(t, members);
@@ -50,7 +50,7 @@ test('why it refuses: what it sent since then may be old', (t) => {
   members.write(k, 'old', [0, 1, 2]);
   members.write(k, null, [0, 1]);
   const questions = members.runUntilAsked(0);
-  members.turn(2, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 1)));
+  members.turn(2, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 1)));
   const late = members.put(2, 1, k);
   members.deliver(members.put(0, 2, k));
   for (const question of questions) members.deliver(question);
@@ -63,7 +63,7 @@ test('why it refuses: what it sent since then may be old', (t) => {
 
 test('a leader that is told of a later epoch takes one that is later still', (t) => {
   const members = deleted();
-  members.turn(4, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 7)));
+  members.turn(4, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 7)));
   members.run(0, 10 * COLLECT_MS);
   checkGone(t, members);
   t.is(members.epochAt(3), 8);
@@ -136,7 +136,7 @@ test('an order removes only tombstones that are as they were, at whoever confirm
     'its store does not know the epoch, so it is not the one that confirmed',
   );
 
-  members.turn(1, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 1)));
+  members.turn(1, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 1)));
   members.write(l, 'new', [1]);
   send(1);
   t.is(members.recordAt(1, k), null);
@@ -145,7 +145,7 @@ test('an order removes only tombstones that are as they were, at whoever confirm
   send(1);
   t.like(members.mail.pop()?.message, { removedCount: 0 }, 'again');
 
-  members.turn(2, (context, { replica }) => t.true(replica.hearEpoch(context, HOME, 1)));
+  members.turn(2, (context, { replica }) => t.true(replica.observeEpoch(context, HOME, 1)));
   members.nodes[2]!.damage('records', HOME, k);
   send(2);
   t.is(members.recordAt(2, l), null);

@@ -112,7 +112,7 @@ class Rig extends ReplicaMachine {
           return this.mergeStatus;
         },
         epochOf: (partition) => this.epochs.get(partition) ?? 0,
-        hearEpoch: (_context, partition, epoch) => {
+        observeEpoch: (_context, partition, epoch) => {
           if (!this.isFull) this.epochs.set(partition, epoch);
           return !this.isFull;
         },

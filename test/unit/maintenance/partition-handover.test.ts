@@ -26,7 +26,7 @@ test('a stray that is found damaged is left to the scrub if the node may own it'
       entries: () => [{ key, record: CORRUPT }],
       read: () => CORRUPT,
       epochOf: () => 0,
-      hearEpoch: () => true,
+      observeEpoch: () => true,
     },
     removal: { release: () => t.fail('its owners may have nothing else') },
     trees,

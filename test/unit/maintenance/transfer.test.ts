@@ -228,7 +228,7 @@ test('a batch from before a collection is not taken but asked for again', (t) =>
   fixture.run(20);
   const { parts, context, transfers } = fixture.owner;
   for (const partition of fixture.newPartitions) {
-    parts.replica.hearEpoch(context, partition, 5);
+    parts.replica.observeEpoch(context, partition, 5);
   }
   fixture.run(20_000);
   t.is(fixture.missingCount, 0);

@@ -310,7 +310,7 @@ test("a record of an earlier epoch is refused, and one of a later epoch raises t
   t.is(merge(machine, setOf(2), { partition: Q }), 'stored', 'another partition');
   t.is(machine.parts.replica.counters.staleCount, 3);
   t.is(written(machine, 1).epoch, 3);
-  t.true(machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 1)));
+  t.true(machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1)));
   t.is(machine.parts.replica.epochOf(P), 3);
 });
 
@@ -373,7 +373,7 @@ test('a node that sees an unknown dot of its own takes a new incarnation, and it
         t.is(write(machine, 5, { context }).status, 'stored');
       },
     ],
-    ['a peer', (machine) => machine.turn(({ replica }, context) => replica.forgot(context))],
+    ['a peer', (machine) => machine.turn(({ replica }, context) => replica.onAmnesia(context))],
   ];
   for (const [title, show] of ways) {
     const machine = new ReplicaMachine();
@@ -503,7 +503,7 @@ test('on a full disk nothing is stored, promised or thrown, and all goes on when
     t.is(merge(machine, setOf(2, { actor: dot.actor, counter: 9 }), { hintFor }), 'disk-full');
     t.is(merge(machine, record, { hintFor, epoch: 1 }), 'disk-full', 'an epoch');
     t.is(merge(machine, record, { hintFor }), 'stored', 'is known');
-    t.false(machine.turn(({ replica }, turn) => replica.hearEpoch(turn, P, 1)));
+    t.false(machine.turn(({ replica }, turn) => replica.observeEpoch(turn, P, 1)));
     if (hintFor === null)
       t.false(machine.turn(({ removal }, context) => removal.collect(context, P, k)));
     t.deepEqual(machine.changes, []);
@@ -523,7 +523,7 @@ test('a node with a full disk that learns of a loss goes on, and renews its inca
   const machine = new ReplicaMachine();
   const { dot } = written(machine, 1);
   machine.isFull = true;
-  machine.turn(({ replica }, context) => replica.forgot(context));
+  machine.turn(({ replica }, context) => replica.onAmnesia(context));
   t.is(write(machine, 2).status, 'disk-full');
   machine.isFull = false;
   t.not(written(machine, 2).dot.actor, dot.actor);
@@ -551,7 +551,7 @@ test('a store that forgot a collection gives up its old records when it hears of
     const { after: context } = written(machine, 1, { hintFor });
     putBack(machine, () => {
       written(machine, null, { hintFor, context });
-      machine.turn(({ replica }, turn) => replica.hearEpoch(turn, P, 1));
+      machine.turn(({ replica }, turn) => replica.observeEpoch(turn, P, 1));
     });
     // 3. The node hears of the epoch from any message, and gives up its old value. 4. That happens
     //    once.
@@ -577,7 +577,7 @@ test('records written, merged or confirmed since then are kept, over restarts', 
     merge(machine, setOf(2), { key: merged, hintFor });
     written(machine, 3, { key: fresh, hintFor });
     machine.restart();
-    t.true(machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 1)));
+    t.true(machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1)));
     const left = keys.filter((key) => (machine.record(P, key) ?? machine.hint(P, key)) !== null);
     t.deepEqual(left, [known, merged, fresh]);
     t.true(machine.seen.has(EMPTIED));
@@ -599,7 +599,7 @@ test('a partition that was compared with all other owners is not suspect', (t) =
   written(machine, 1);
   putBack(machine, () => {});
   machine.turn(({ notes }) => notes.finishSync(P));
-  machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 1));
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   checkValues(t, machine, [1]);
 });
 
@@ -607,7 +607,7 @@ test("a suspect hint is given up like the node's own records", (t) => {
   const machine = new ReplicaMachine();
   merge(machine, setOf(1), { partition: FOREIGN, hintFor: b });
   putBack(machine, () => {});
-  machine.turn(({ replica }, context) => replica.hearEpoch(context, FOREIGN, 1));
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, FOREIGN, 1));
   t.is(machine.parts.hints.count, 0);
 });
 
@@ -634,7 +634,7 @@ test('damaged records are given up too, and the incarnation is retired', (t) => 
   putBack(machine, () => {});
   const { actor } = machine.parts.floor;
   machine.damage('records', P, k);
-  machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 1));
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   t.is(machine.parts.replica.read(P, k), null);
   t.deepEqual(machine.changes.at(-1), { key: k, before: CORRUPT, after: null });
   t.not(written(machine, 2).dot.actor, actor);
@@ -643,11 +643,11 @@ test('damaged records are given up too, and the incarnation is retired', (t) => 
 test("the next write does not cover the node's own values that were given up", (t) => {
   // The epoch is damaged. So the partition is suspect, and the incarnation stays.
   const machine = new ReplicaMachine();
-  machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 1));
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   const first = written(machine, 1);
   machine.damage('notes', P, 'epoch' as RecordKey);
   machine.restart();
-  machine.turn(({ replica }, context) => replica.hearEpoch(context, P, 2));
+  machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 2));
   t.is(machine.record(P, k), null);
   const second = written(machine, 2);
   const union = syncVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));

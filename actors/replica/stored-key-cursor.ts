@@ -9,7 +9,7 @@ import type { RecordSource } from './record-walk.ts';
 /** Records that are read at once. */
 const SLICE_COUNT = 64;
 
-export class HeldKeys {
+export class StoredKeyCursor {
   private readonly store: RecordSource;
   private readonly partition: PartitionId;
   private page: readonly StoreEntry[];
