@@ -32,8 +32,8 @@ import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
 import { PartitionMetadata } from './replica/partition-metadata.ts';
 import { PeerMonitor } from './replica/peer-monitor.ts';
-import { type NodeMemory, PublishedCopies } from './replica/published-copies.ts';
 import { RangeTrees } from './replica/range-trees.ts';
+import { type NodeMemory, ReadCachePublisher } from './replica/read-cache-publisher.ts';
 import { RecordCount } from './replica/record-count.ts';
 import { RecordRemoval } from './replica/record-removal.ts';
 import { Replica } from './replica/replica.ts';
@@ -94,7 +94,7 @@ export class NodeParts {
   readonly trees: RangeTrees;
   readonly replica: Replica;
   protected readonly recordCount: RecordCount;
-  private readonly published: PublishedCopies | null;
+  private readonly published: ReadCachePublisher | null;
 
   // Requests of clients, and of other nodes' coordinators.
   protected readonly admission: Admission;
@@ -299,7 +299,7 @@ export function createReplicaParts(
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
-  const published = memory === null ? null : new PublishedCopies({ self, store, ...memory });
+  const published = memory === null ? null : new ReadCachePublisher({ self, store, ...memory });
   const notes = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
   const floor = new DotFloor(self, store);
   const hints = new HintTable({ hints: store.hints, notes, floor, limits, published });

@@ -24,7 +24,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
-import type { PublishedCopies } from './published-copies.ts';
+import type { ReadCachePublisher } from './read-cache-publisher.ts';
 
 /** A record and the owners that lack it. */
 export interface Hint {
@@ -45,7 +45,7 @@ interface HintTableOptions {
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
   /** Clients may read copies without a message only while there is no hint. `null`: they never do. */
-  readonly published: Pick<PublishedCopies, 'close'> | null;
+  readonly published: Pick<ReadCachePublisher, 'close'> | null;
 }
 
 /** A node's counters for hints that it could not keep. */

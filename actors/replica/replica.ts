@@ -80,7 +80,7 @@ import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';
 import type { OwnRecords } from './own-records.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
-import type { PublishedCopies } from './published-copies.ts';
+import type { ReadCachePublisher } from './read-cache-publisher.ts';
 import type { RecordRemoval } from './record-removal.ts';
 import { StoredKeyCursor } from './stored-key-cursor.ts';
 
@@ -94,7 +94,7 @@ interface ReplicaOptions {
   /** Records that were collected a short while ago. */
   readonly collected: CollectedRecords;
   /** The copies that clients can read without a message; `null`: there are none. */
-  readonly published: PublishedCopies | null;
+  readonly published: ReadCachePublisher | null;
   readonly siblingCountMax: number;
   /** How far ahead of this node's clock another's last-writer-wins timestamp may pull it. */
   readonly clockSkewMsMax: number;

@@ -21,16 +21,16 @@ export interface NodeMemory {
   readonly copies: SharedCopies;
 }
 
-interface PublishedCopiesOptions extends NodeMemory {
+interface ReadCachePublisherOptions extends NodeMemory {
   readonly self: ActorAddress;
   readonly store: PartitionStore;
 }
 
-export class PublishedCopies {
-  private readonly options: PublishedCopiesOptions;
+export class ReadCachePublisher {
+  private readonly options: ReadCachePublisherOptions;
   private isOpen = false;
 
-  constructor(options: PublishedCopiesOptions) {
+  constructor(options: ReadCachePublisherOptions) {
     this.options = options;
     options.gate.close(options.self);
     options.gate.setPaused(options.self, false);
