@@ -23,7 +23,7 @@ import { RejoinCheck } from './maintenance/rejoin-check.ts';
 import { Scrub } from './maintenance/scrub.ts';
 import { Admission } from './replica/admission.ts';
 import { CollectedRecords } from './replica/collected-records.ts';
-import { DeletedRuns } from './replica/deleted-runs.ts';
+import { DeletedRanges } from './replica/deleted-ranges.ts';
 import { DotFloor } from './replica/dot-floor.ts';
 import { FailureDetector } from './replica/failure-detector.ts';
 import { HintTable } from './replica/hint-table.ts';
@@ -317,7 +317,7 @@ export function createReplicaParts(
   });
   const copies = memory?.copies ?? null;
   const { siblingCountMax, spentCountMax } = limits;
-  const runs = new DeletedRuns(store);
+  const runs = new DeletedRanges(store);
   const records = new OwnRecords({ store, copies, trees, count, search, runs, spentCountMax });
   const collected = new CollectedRecords();
   const removal = new RecordRemoval({ store, records, hints, notes, floor, collected });

@@ -10,7 +10,7 @@ import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { isLastingValue } from '../../lib/core/clock/version-set.ts';
 import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
-import type { DeletedRuns } from './deleted-runs.ts';
+import type { DeletedRanges } from './deleted-ranges.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
@@ -22,7 +22,7 @@ interface OwnRecordsOptions {
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
-  readonly runs: Pick<DeletedRuns, 'onChange'>;
+  readonly runs: Pick<DeletedRanges, 'onChange'>;
   /** Unused entries that a version vector may have before they are collected. */
   readonly spentCountMax: number;
 }

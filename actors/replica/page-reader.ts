@@ -10,7 +10,7 @@
  *    were removed.
  * 3. A node's page includes deleted keys, because another node may still have the deleted value.
  *    Only those before `begin` are left out. If another node has a value there, the owners are asked
- *    for all that they have from that key on: see {@link PageReader.firstLeftOut}.
+ *    for all that they have from that key on: see {@link PageReader.firstOmitted}.
  * 4. Both what a page reads and what it sends are limited. If only keys are wanted, it sends much
  *    less than it reads.
  */
@@ -26,7 +26,7 @@ import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts
 import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
-import { type DeletedRuns, KEPT_COUNT, placeAfter } from './deleted-runs.ts';
+import { type DeletedRanges, KEPT_COUNT, positionAfter } from './deleted-ranges.ts';
 import type { HintTable } from './hint-table.ts';
 import { type RecordSource, RecordWalk } from './record-walk.ts';
 import type { Replica } from './replica.ts';
@@ -45,7 +45,7 @@ export interface OwnerPage {
 interface PageReaderOptions {
   readonly replica: Pick<Replica, 'read' | 'entries'>;
   readonly hints: HintTable;
-  readonly runs: DeletedRuns;
+  readonly runs: DeletedRanges;
   readonly search: Pick<TombstoneSearch, 'expiredByAllMs'>;
 }
 
@@ -81,33 +81,33 @@ export class PageReader {
       return { begin: null, page: mergePages(pages, wanted.order) };
     }
     if (!passesDeleted) return { begin: null, page: readPage(this.own, wanted) };
-    return this.readPassing(context, wanted);
+    return this.readSkippingDeleted(context, wanted);
   }
 
   /** Reads a page that begins shortly before the first value, and remembers what comes before it. */
-  private readPassing(context: Context, wanted: PageRequest): OwnerPage {
+  private readSkippingDeleted(context: Context, wanted: PageRequest): OwnerPage {
     const { runs, search } = this.options;
     const { partition, order } = wanted;
     const expiredMs = search.expiredByAllMs(context);
     const keptCount = context.probe.buggify('scan: leave out all deleted keys') ? 0 : KEPT_COUNT;
     const start = startOf(wanted);
-    let begin = runs.pass(partition, start, order);
+    let begin = runs.skip(partition, start, order);
     let page = readPage(this.own, beginningAt(wanted, begin), keptCount);
-    let goneCount = countGone(page, expiredMs);
-    let passedCount = 0;
-    if (goneCount === page.keys.length && page.through !== null) {
+    let deletedCount = countLeadingDeleted(page, expiredMs);
+    let skippedCount = 0;
+    if (deletedCount === page.keys.length && page.through !== null) {
       // Deleted keys alone: the page is read again from where they end.
-      const passed = runs.readOn(beginningAt(wanted, begin), keptCount, expiredMs);
-      begin = passed.place;
-      passedCount = passed.count;
+      const skipped = runs.readPastDeleted(beginningAt(wanted, begin), keptCount, expiredMs);
+      begin = skipped.place;
+      skippedCount = skipped.count;
       page = readPage(this.own, beginningAt(wanted, begin), keptCount);
-      goneCount = countGone(page, expiredMs);
-    } else if (goneCount > keptCount) {
-      passedCount = goneCount - keptCount;
-      begin = placeAfter(page.keys[passedCount - 1]!, order);
-      page = withoutFirst(page, passedCount);
+      deletedCount = countLeadingDeleted(page, expiredMs);
+    } else if (deletedCount > keptCount) {
+      skippedCount = deletedCount - keptCount;
+      begin = positionAfter(page.keys[skippedCount - 1]!, order);
+      page = withoutFirst(page, skippedCount);
     }
-    this.remember(wanted, page, begin, passedCount);
+    this.remember(wanted, page, begin, skippedCount);
     return { begin: begin === start ? null : begin, page };
   }
 
@@ -116,27 +116,27 @@ export class PageReader {
     { partition, from, to, order }: PageRequest,
     { keys, through }: RecordPage,
     begin: RecordKey,
-    passedCount: number,
+    skippedCount: number,
   ): void {
     const { runs } = this.options;
     const first = keys[0];
-    if (first === undefined && through === null) runs.add(partition, from, to, passedCount);
-    else if (order === 'ascending') runs.add(partition, from, first ?? begin, passedCount);
-    else runs.add(partition, first === undefined ? begin : keyAfter(first), to, passedCount);
+    if (first === undefined && through === null) runs.add(partition, from, to, skippedCount);
+    else if (order === 'ascending') runs.add(partition, from, first ?? begin, skippedCount);
+    else runs.add(partition, first === undefined ? begin : keyAfter(first), to, skippedCount);
   }
 
   /**
    * The first key of which one owner has a value, and which another has left out because it was
    * deleted there. The value may be older than the delete, or newer. `null`: there is none.
    */
-  firstLeftOut(context: Context, pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
+  firstOmitted(context: Context, pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
     const expiredMs = this.options.search.expiredByAllMs(context);
     const begins = pages.map(({ begin }) => begin).filter((begin) => begin !== null);
     if (begins.length === 0) return null;
     let first: RecordKey | null = null;
     for (const { page } of pages) {
-      const key = page.keys[countGone(page, expiredMs)];
-      if (key === undefined || !begins.some((begin) => isLeftOut(key, begin, order))) continue;
+      const key = page.keys[countLeadingDeleted(page, expiredMs)];
+      if (key === undefined || !begins.some((begin) => isOmitted(key, begin, order))) continue;
       if (first === null || isBefore(key, first, order)) first = key;
     }
     return first;
@@ -152,7 +152,7 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   const records: (Uint8Array | null)[] = [];
   let readBytes = 0;
   let sentBytes = 0;
-  let goneCount = 0;
+  let deletedCount = 0;
   let isComplete = false;
   const visit = ({ key, record }: StoreEntry) => {
     isComplete = isAscending ? key >= to : key < from;
@@ -161,12 +161,12 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
     // A deleted item of a map is told by its value.
     const hasValue = record === CORRUPT || !isGone(key, record, 0);
     const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
-    if (!hasValue && goneCount === keys.length - 1 && goneCount < keptCount) goneCount++;
+    if (!hasValue && deletedCount === keys.length - 1 && deletedCount < keptCount) deletedCount++;
     const isFit = sent !== CORRUPT && sent.length <= bytesMax;
     records.push(isFit ? sent : null);
     sentBytes += key.length + (isFit ? sent.length : 0);
     readBytes += record === CORRUPT ? 0 : record.length;
-    const isFull = keys.length - goneCount >= countMax;
+    const isFull = keys.length - deletedCount >= countMax;
     return !isFull && sentBytes < bytesMax && readBytes < READ_BYTES_MAX;
   };
   let after = to;
@@ -200,7 +200,7 @@ function withoutFirst({ through, keys, records }: RecordPage, count: number): Re
 }
 
 /** The number of records at the beginning of a page that have no value. */
-function countGone({ keys, records }: RecordPage, expiredMs: number): number {
+function countLeadingDeleted({ keys, records }: RecordPage, expiredMs: number): number {
   const count = records.findIndex(
     (record, index) => record === null || !isGone(keys[index]!, record, expiredMs),
   );
@@ -208,7 +208,7 @@ function countGone({ keys, records }: RecordPage, expiredMs: number): number {
 }
 
 /** @param begin Where the page begins that may lack the key. */
-function isLeftOut(key: RecordKey, begin: RecordKey, order: KeyOrder): boolean {
+function isOmitted(key: RecordKey, begin: RecordKey, order: KeyOrder): boolean {
   return order === 'ascending' ? key < begin : key >= begin;
 }
 

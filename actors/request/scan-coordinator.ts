@@ -254,7 +254,7 @@ export class ScanCoordinator {
    */
   private restartForValue(context: Context, scan: ScanRequest): boolean {
     const { wanted } = scan;
-    const key = this.shared.pages.firstLeftOut(context, scan.pages, wanted.order);
+    const key = this.shared.pages.firstOmitted(context, scan.pages, wanted.order);
     context.probe.sometimes(
       'coordinator: a scan finds a value that an owner left out',
       key !== null,

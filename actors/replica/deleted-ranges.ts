@@ -25,7 +25,7 @@ import type { PageRequest } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 
 /** The keys from `from` to the last one before `to`. */
-interface Run {
+interface DeletedRange {
   readonly from: RecordKey;
   readonly to: RecordKey;
   /** Deleted records that were read when the run was found. */
@@ -35,7 +35,7 @@ interface Run {
 }
 
 /** With more runs all are forgotten. The next scans find again what they need. */
-const RUN_COUNT_MAX = 4096;
+const RANGE_COUNT_MAX = 4096;
 
 /**
  * So many of the deleted keys before a value are in no run. The last copy of a write comes some
@@ -53,27 +53,27 @@ const DELETED_COUNT_MAX = 96;
 const REST_COUNT_MIN = 64;
 
 /** Deleted records that are passed at once, and those that are read together. */
-const PASSED_COUNT_MAX = 4096;
+const SKIP_COUNT_MAX = 4096;
 const SLICE_COUNT = 32;
 
-export class DeletedRuns {
+export class DeletedRanges {
   private readonly store: Pick<PartitionStore, 'get' | 'entries'>;
-  private readonly partitions = new Map<PartitionId, Run[]>();
-  private runCount = 0;
+  private readonly partitions = new Map<PartitionId, DeletedRange[]>();
+  private rangeCount = 0;
 
   constructor(store: Pick<PartitionStore, 'get' | 'entries'>) {
     this.store = store;
   }
 
   /** Where a scan can go on that has come to `place`: there, or at the end of the run that has it. */
-  pass(partition: PartitionId, place: RecordKey, order: KeyOrder): RecordKey {
-    const runs = this.partitions.get(partition);
-    if (runs === undefined) return place;
-    const index = order === 'ascending' ? indexAfter(runs, place) - 1 : indexOfEnd(runs, place);
-    const run = runs[index];
-    if (run === undefined) return place;
-    if (order === 'ascending') return place < run.to ? run.to : place;
-    return run.from < place ? run.from : place;
+  skip(partition: PartitionId, place: RecordKey, order: KeyOrder): RecordKey {
+    const ranges = this.partitions.get(partition);
+    if (ranges === undefined) return place;
+    const index = order === 'ascending' ? indexAfter(ranges, place) - 1 : indexOfEnd(ranges, place);
+    const range = ranges[index];
+    if (range === undefined) return place;
+    if (order === 'ascending') return place < range.to ? range.to : place;
+    return range.from < place ? range.from : place;
   }
 
   /**
@@ -82,7 +82,7 @@ export class DeletedRuns {
    * @param keptCount So many keys before a value are not passed.
    * @returns where a scan can go on, and the number of deleted keys before that
    */
-  readOn(
+  readPastDeleted(
     wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,
     keptCount: number,
     expiredMs: number,
@@ -91,7 +91,7 @@ export class DeletedRuns {
     const isAscending = order === 'ascending';
     const start = isAscending ? from : to;
     const keys: RecordKey[] = [];
-    const isPassed = (key: RecordKey, record: StoredRecord) => {
+    const isSkipped = (key: RecordKey, record: StoredRecord) => {
       const isBeyond = isAscending ? key >= to : key < from;
       if (isBeyond || !(record instanceof Uint8Array) || !isGone(key, record, expiredMs))
         return false;
@@ -102,76 +102,76 @@ export class DeletedRuns {
     let last = start;
     if (isAscending) {
       const first = this.store.get(partition, start);
-      if (first !== null && !isPassed(start, first)) return { place: start, count: 0 };
+      if (first !== null && !isSkipped(start, first)) return { place: start, count: 0 };
     }
-    while (keys.length < PASSED_COUNT_MAX) {
+    while (keys.length < SKIP_COUNT_MAX) {
       const entries = this.store.entries(partition, last, SLICE_COUNT, order);
-      if (!entries.every(({ key, record }) => isPassed(key, record))) break;
+      if (!entries.every(({ key, record }) => isSkipped(key, record))) break;
       if (entries.length < SLICE_COUNT) break;
       last = keys.at(-1)!;
-      const next = placeAfter(last, order);
-      const place = this.pass(partition, next, order);
+      const next = positionAfter(last, order);
+      const place = this.skip(partition, next, order);
       if (place !== next) return { place, count: keys.length };
     }
     const count = Math.max(0, keys.length - keptCount);
-    return { place: count === 0 ? start : placeAfter(keys[count - 1]!, order), count };
+    return { place: count === 0 ? start : positionAfter(keys[count - 1]!, order), count };
   }
 
   /** Notes that the node has no value from `from` to `to`, and joins this with the runs that it touches. */
   add(partition: PartitionId, from: RecordKey, to: RecordKey, readCount: number): void {
     if (from >= to) return;
-    if (this.runCount >= RUN_COUNT_MAX) this.clear();
-    const runs = this.partitions.get(partition) ?? [];
-    const index = indexOfEnd(runs, from);
-    const joined = runs.slice(index, indexAfter(runs, to));
+    if (this.rangeCount >= RANGE_COUNT_MAX) this.clear();
+    const ranges = this.partitions.get(partition) ?? [];
+    const index = indexOfEnd(ranges, from);
+    const joined = ranges.slice(index, indexAfter(ranges, to));
     const first = joined[0];
     const last = joined.at(-1);
-    const run = {
+    const range = {
       from: first !== undefined && first.from < from ? first.from : from,
       to: last !== undefined && last.to > to ? last.to : to,
       readCount: joined.reduce((sum, other) => sum + other.readCount, readCount),
       deletedCount: 0,
     };
-    this.replace(partition, runs, index, joined.length, [run]);
+    this.replace(partition, ranges, index, joined.length, [range]);
   }
 
   /** A record of this node has changed. */
   onChange(partition: PartitionId, key: RecordKey, after: Uint8Array): void {
-    const runs = this.partitions.get(partition);
-    if (runs === undefined) return;
-    const index = indexAfter(runs, key) - 1;
-    const run = runs[index];
-    if (run === undefined) return;
+    const ranges = this.partitions.get(partition);
+    if (ranges === undefined) return;
+    const index = indexAfter(ranges, key) - 1;
+    const range = ranges[index];
+    if (range === undefined) return;
     const hasValue = !isGone(key, after, 0);
-    if (key >= run.to) {
-      if (!hasValue && ++run.deletedCount >= DELETED_COUNT_MAX) this.extend(partition, run);
-    } else if (hasValue) this.replace(partition, runs, index, 1, partsOf(run, key));
+    if (key >= range.to) {
+      if (!hasValue && ++range.deletedCount >= DELETED_COUNT_MAX) this.extend(partition, range);
+    } else if (hasValue) this.replace(partition, ranges, index, 1, splitAt(range, key));
   }
 
-  private extend(partition: PartitionId, run: Run): void {
-    const { from, to } = run;
-    run.deletedCount = 0;
+  private extend(partition: PartitionId, range: DeletedRange): void {
+    const { from, to } = range;
+    range.deletedCount = 0;
     const rest = { partition, from: to, to: LAST_KEY, order: 'ascending' } as const;
-    const { place, count } = this.readOn(rest, KEPT_COUNT, 0);
+    const { place, count } = this.readPastDeleted(rest, KEPT_COUNT, 0);
     this.add(partition, from, place, count);
   }
 
   private replace(
     partition: PartitionId,
-    runs: Run[],
+    ranges: DeletedRange[],
     index: number,
     count: number,
-    by: readonly Run[],
+    by: readonly DeletedRange[],
   ): void {
-    runs.splice(index, count, ...by);
-    this.runCount += by.length - count;
-    if (runs.length === 0) this.partitions.delete(partition);
-    else this.partitions.set(partition, runs);
+    ranges.splice(index, count, ...by);
+    this.rangeCount += by.length - count;
+    if (ranges.length === 0) this.partitions.delete(partition);
+    else this.partitions.set(partition, ranges);
   }
 
   private clear(): void {
     this.partitions.clear();
-    this.runCount = 0;
+    this.rangeCount = 0;
   }
 }
 
@@ -179,26 +179,26 @@ export class DeletedRuns {
 const LAST_KEY = '\uffff' as RecordKey;
 
 /** Where a scan goes on that has come to `key`: a page excludes `to`. */
-export function placeAfter(key: RecordKey, order: KeyOrder): RecordKey {
+export function positionAfter(key: RecordKey, order: KeyOrder): RecordKey {
   return order === 'ascending' ? keyAfter(key) : key;
 }
 
 /** Cuts a run at a key that has got a value. */
-function partsOf(run: Run, key: RecordKey): Run[] {
-  const readCount = Math.floor(run.readCount / 2);
-  const before = { from: run.from, to: key, readCount, deletedCount: 0 };
-  const behind = { from: keyAfter(key), to: run.to, readCount, deletedCount: 0 };
+function splitAt(range: DeletedRange, key: RecordKey): DeletedRange[] {
+  const readCount = Math.floor(range.readCount / 2);
+  const before = { from: range.from, to: key, readCount, deletedCount: 0 };
+  const behind = { from: keyAfter(key), to: range.to, readCount, deletedCount: 0 };
   const parts = before.from < before.to ? [before] : [];
   if (readCount >= REST_COUNT_MIN && behind.from < behind.to) parts.push(behind);
   return parts;
 }
 
 /** The index of the first run that begins after `key`. */
-function indexAfter(runs: readonly Run[], key: RecordKey): number {
-  return firstIndexOf(runs, ({ from }) => from > key);
+function indexAfter(ranges: readonly DeletedRange[], key: RecordKey): number {
+  return firstIndexOf(ranges, ({ from }) => from > key);
 }
 
 /** The index of the first run that ends at `key` or later. */
-function indexOfEnd(runs: readonly Run[], key: RecordKey): number {
-  return firstIndexOf(runs, ({ to }) => to >= key);
+function indexOfEnd(ranges: readonly DeletedRange[], key: RecordKey): number {
+  return firstIndexOf(ranges, ({ to }) => to >= key);
 }

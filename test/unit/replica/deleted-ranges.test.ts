@@ -1,6 +1,6 @@
 /** Pages of a node that passes runs of deleted keys, against all that its store has. */
 import test from 'ava';
-import { DeletedRuns } from '../../../actors/replica/deleted-runs.ts';
+import { DeletedRanges } from '../../../actors/replica/deleted-ranges.ts';
 import type { HintTable } from '../../../actors/replica/hint-table.ts';
 import { PageReader } from '../../../actors/replica/page-reader.ts';
 import {
@@ -25,7 +25,7 @@ const keyOf = (index: number) => `\x01b${String(index).padStart(4, '0')}` as Rec
 /** A node with the records of one partition. */
 class Machine {
   readonly store = openMemoryStore({ incarnation: 1, image: createMemoryImage() });
-  readonly runs = new DeletedRuns(this.store);
+  readonly runs = new DeletedRanges(this.store);
   readonly values = new Set<RecordKey>();
   /** Records that were read one after another. */
   readCount = 0;
