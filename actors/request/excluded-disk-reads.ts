@@ -5,7 +5,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { RingDisks } from '../../lib/core/ring/disks.ts';
-import { isWholeQuorum, ReplyState, type Tally } from './quorum.ts';
+import { isReliableQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**
  * True if the replies may lack what was written while a disk was excused: they are no whole quorum, and
@@ -19,7 +19,7 @@ export function mayMissSoleReplicas(
   tally: Tally,
   behind: readonly number[],
 ): boolean {
-  if (disks?.count !== 2 || isWholeQuorum(tally, behind.length)) return false;
+  if (disks?.count !== 2 || isReliableQuorum(tally, behind.length)) return false;
   const lacking = owners.filter(
     (_, slot) => tally.states[slot] !== ReplyState.succeeded || behind.includes(slot),
   );

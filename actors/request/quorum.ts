@@ -19,8 +19,8 @@ const OWNER_COUNT_MAX = 2 * REPLICATION_FACTOR_MAX;
 
 /** The state of one node's reply. */
 export const ReplyState = {
-  unasked: 0,
-  asked: 1,
+  unsent: 0,
+  inFlight: 1,
   /** The node was found to be down, so its reply is no longer expected. */
   abandoned: 2,
   succeeded: 3,
@@ -52,7 +52,7 @@ export function createTally(primaryCount: number, needed: number, primariesNeede
     primaryCount,
     needed,
     primariesNeeded,
-    states: new Array<ReplyState>(primaryCount).fill(ReplyState.unasked),
+    states: new Array<ReplyState>(primaryCount).fill(ReplyState.unsent),
     outstanding: 0,
     primariesOutstanding: 0,
     succeeded: 0,
@@ -63,25 +63,25 @@ export function createTally(primaryCount: number, needed: number, primariesNeede
 
 /** Adds a fallback. @returns its slot */
 export function addFallback(tally: Tally): number {
-  return tally.states.push(ReplyState.unasked) - 1;
+  return tally.states.push(ReplyState.unsent) - 1;
 }
 
 /** The node is asked now. */
-export function ask(tally: Tally, slot: number): void {
-  assert(tally.states[slot] === ReplyState.unasked, 'a node is asked once');
-  tally.states[slot] = ReplyState.asked;
-  wait(tally, slot, 1);
+export function markSent(tally: Tally, slot: number): void {
+  assert(tally.states[slot] === ReplyState.unsent, 'a node is asked once');
+  tally.states[slot] = ReplyState.inFlight;
+  addOutstanding(tally, slot, 1);
 }
 
 /**
  * The node's reply is no longer expected, or the node is not asked at all. @returns `false` if that
  * changes nothing
  */
-export function giveUp(tally: Tally, slot: number): boolean {
+export function abandon(tally: Tally, slot: number): boolean {
   const state = tally.states[slot];
   assert(state !== undefined, 'the slot of a node');
-  if (state !== ReplyState.unasked && state !== ReplyState.asked) return false;
-  if (state === ReplyState.asked) wait(tally, slot, -1);
+  if (state !== ReplyState.unsent && state !== ReplyState.inFlight) return false;
+  if (state === ReplyState.inFlight) addOutstanding(tally, slot, -1);
   tally.states[slot] = ReplyState.abandoned;
   tally.failed++;
   return true;
@@ -92,7 +92,7 @@ export function countReply(tally: Tally, slot: number, hasSucceeded: boolean): b
   const state = tally.states[slot];
   assert(state !== undefined, 'the slot of a node');
   if (state === ReplyState.succeeded || state === ReplyState.failed) return false;
-  if (state === ReplyState.asked) wait(tally, slot, -1);
+  if (state === ReplyState.inFlight) addOutstanding(tally, slot, -1);
   if (state === ReplyState.abandoned) tally.failed--;
   tally.states[slot] = hasSucceeded ? ReplyState.succeeded : ReplyState.failed;
   if (!hasSucceeded) tally.failed++;
@@ -103,7 +103,7 @@ export function countReply(tally: Tally, slot: number, hasSucceeded: boolean): b
   return true;
 }
 
-function wait(tally: Tally, slot: number, change: 1 | -1): void {
+function addOutstanding(tally: Tally, slot: number, change: 1 | -1): void {
   tally.outstanding += change;
   if (slot < tally.primaryCount) tally.primariesOutstanding += change;
 }
@@ -128,7 +128,7 @@ export function quorumOutcome(tally: Tally): QuorumOutcome {
  *
  * @param behindCount Successes of nodes that may have lost records.
  */
-export function isWholeQuorum(
+export function isReliableQuorum(
   { needed, succeeded, primaryCount }: Tally,
   behindCount: number,
 ): boolean {

@@ -147,7 +147,7 @@ export function isStalled(
   let primariesMissing = tally.primariesNeeded - tally.primariesSucceeded;
   for (let slot = 0; slot < tally.states.length; slot++) {
     if (
-      tally.states[slot] !== ReplyState.asked ||
+      tally.states[slot] !== ReplyState.inFlight ||
       peers.isUnresponsive(nodeAt(nodes, slot), nowMs)
     ) {
       continue;
@@ -192,7 +192,8 @@ export function awaitsOwner(
 ): boolean {
   if (nowMs - startedMs >= 2 * repeatDelayMs(message)) return false;
   return owners.some(
-    (owner, slot) => tally.states[slot] === ReplyState.asked && !peers.isUnresponsive(owner, nowMs),
+    (owner, slot) =>
+      tally.states[slot] === ReplyState.inFlight && !peers.isUnresponsive(owner, nowMs),
   );
 }
 
@@ -216,7 +217,7 @@ export function unaskedOwners(
   const slow: ActorAddress[] = [];
   for (let owner = 0; owner < owners.length; owner++) {
     const node = owners[owner]!;
-    if (states[owner] !== ReplyState.unasked || node === self) continue;
+    if (states[owner] !== ReplyState.unsent || node === self) continue;
     const health = peers.healthOf(node);
     if (health === 'up') up.push(node);
     else if (health === 'slow') slow.push(node);

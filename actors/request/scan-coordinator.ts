@@ -41,11 +41,11 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
 import {
-  ask,
+  abandon,
   countReply,
   createTally,
-  giveUp,
-  isWholeQuorum,
+  isReliableQuorum,
+  markSent,
   quorumOutcome,
   ReplyState,
   type Tally,
@@ -159,7 +159,7 @@ export class ScanCoordinator {
     scan.epochMax = scan.epoch;
     const slot = scan.owners.indexOf(context.self);
     if (slot >= 0) {
-      ask(scan.tally, slot);
+      markSent(scan.tally, slot);
       countReply(scan.tally, slot, true);
       scan.pages.push(pages.read(context, wanted, scan.passesDeleted));
       if (notes.isBehind(wanted.partition)) scan.behind.push(slot);
@@ -191,8 +191,8 @@ export class ScanCoordinator {
   onPeerDown(context: Context, peer: ActorAddress): void {
     for (const scan of [...this.scans.values()]) {
       const slot = scan.owners.indexOf(peer);
-      if (slot < 0 || scan.tally.states[slot] !== ReplyState.asked) continue;
-      giveUp(scan.tally, slot);
+      if (slot < 0 || scan.tally.states[slot] !== ReplyState.inFlight) continue;
+      abandon(scan.tally, slot);
       this.advance(context, scan);
     }
   }
@@ -223,7 +223,7 @@ export class ScanCoordinator {
 
   /** Asks all owners if nodes that answered have lost records. @returns `false` if that is not necessary */
   private awaitsOwners(context: Context, scan: ScanRequest): boolean {
-    if (isWholeQuorum(scan.tally, scan.behind.length)) return false;
+    if (isReliableQuorum(scan.tally, scan.behind.length)) return false;
     while (this.askNext(context, scan));
     const isAwaited = awaitsOwner(this.shared, context, scan);
     context.probe.sometimes('coordinator: a scan waits for an owner that lost nothing', isAwaited);
@@ -298,7 +298,7 @@ export class ScanCoordinator {
     const candidates = unaskedOwners(this.shared, scan.owners, scan.tally);
     if (candidates.length === 0) return false;
     const node = load.choose(candidates, context.random, needsOtherThread);
-    ask(scan.tally, scan.owners.indexOf(node));
+    markSent(scan.tally, scan.owners.indexOf(node));
     this.send(context, scan, node);
     return true;
   }
@@ -349,7 +349,7 @@ export class ScanCoordinator {
   private repeat(context: Context, scan: ScanRequest): void {
     context.probe.sometimes('coordinator: a scan asks the same owner once more', true);
     for (const [slot, state] of scan.tally.states.entries()) {
-      if (state === ReplyState.asked) this.send(context, scan, scan.owners[slot]!);
+      if (state === ReplyState.inFlight) this.send(context, scan, scan.owners[slot]!);
     }
   }
 

@@ -74,7 +74,8 @@ export function mayAskFallback({ message, owners, fallbacks, core }: Coordinated
   // If members were removed there may be fewer owners than copies, until the ring changes.
   let absentCount = Math.max(0, needed - owners.length);
   for (let owner = 0; owner < owners.length; owner++) {
-    const isPresent = states[owner] === ReplyState.asked || states[owner] === ReplyState.succeeded;
+    const isPresent =
+      states[owner] === ReplyState.inFlight || states[owner] === ReplyState.succeeded;
     if (!isPresent && core.records[owner] !== CORRUPT) absentCount++;
   }
   return fallbacks.length < absentCount;

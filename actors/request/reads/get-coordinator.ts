@@ -42,7 +42,7 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
-import { giveUp, quorumOutcome, ReplyState } from '../quorum.ts';
+import { abandon, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   awaitsOwner,
@@ -227,8 +227,8 @@ export class GetCoordinator {
     for (const request of [...this.answered.all(), ...this.unanswered.all()]) {
       if (request.state === 'ended') continue;
       const slot = slotOf(request, peer);
-      if (slot < 0 || request.core.tally.states[slot] !== ReplyState.asked) continue;
-      giveUp(request.core.tally, slot);
+      if (slot < 0 || request.core.tally.states[slot] !== ReplyState.inFlight) continue;
+      abandon(request.core.tally, slot);
       context.probe.sometimes('coordinator: a read goes on without a member that stopped', true);
       this.advance(context, request);
     }

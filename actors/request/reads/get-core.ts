@@ -19,7 +19,7 @@ import {
   addFallback,
   countReply,
   createTally,
-  isWholeQuorum,
+  isReliableQuorum,
   quorumOutcome,
   type Tally,
 } from '../quorum.ts';
@@ -152,9 +152,9 @@ export function mergedRecord(core: GetCore): Uint8Array | null {
   return merged;
 }
 
-/** See {@link isWholeQuorum}. */
+/** See {@link isReliableQuorum}. */
 export function isWhole({ tally, behind }: GetCore): boolean {
-  return isWholeQuorum(tally, behind.length);
+  return isReliableQuorum(tally, behind.length);
 }
 
 /**

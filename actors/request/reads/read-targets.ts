@@ -3,7 +3,7 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
-import { ask, quorumOutcome, ReplyState } from '../quorum.ts';
+import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import { nextFallback, nodeAt, type RequestServices, unaskedOwners } from '../request-services.ts';
 import { type CoordinatedGet, mayAskFallback } from './coordinated-get.ts';
@@ -49,7 +49,7 @@ export class ReadTargets {
     const { partition } = request.message;
     const isBehind = notes.isBehind(partition);
     request.hasLoss ||= isBehind;
-    ask(request.core.tally, slot);
+    markSent(request.core.tally, slot);
     if (record === CORRUPT) {
       addGetFailure(request.core, slot, 'corrupt');
       return;
@@ -109,8 +109,7 @@ export class ReadTargets {
     const { disks } = ring;
     if (disks === null || !message.isStrict) return candidates;
     const isAsked = owners.some(
-      (owner, slot) =>
-        disks.areApart(self, owner) && core.tally.states[slot] !== ReplyState.unasked,
+      (owner, slot) => disks.areApart(self, owner) && core.tally.states[slot] !== ReplyState.unsent,
     );
     const apart = isAsked ? [] : candidates.filter((node) => disks.areApart(self, node));
     return apart.length > 0 ? apart : candidates;
@@ -143,7 +142,7 @@ export class ReadTargets {
     const { message, owners, fallbacks, core, isSearching } = request;
     if (message.isStrict || isSearching) return false;
     const isMute = (owner: ActorAddress, slot: number) =>
-      core.tally.states[slot] === ReplyState.asked &&
+      core.tally.states[slot] === ReplyState.inFlight &&
       this.shared.peers.isUnresponsive(owner, context.nowMs);
     if (owners.filter(isMute).length <= fallbacks.length) return false;
     return this.askFallback(context, request);
@@ -152,14 +151,14 @@ export class ReadTargets {
   /** Asks the nodes again that have not replied: the question or the reply may be lost. */
   repeat(context: Context, request: CoordinatedGet): void {
     for (const [slot, state] of request.core.tally.states.entries()) {
-      if (state !== ReplyState.asked) continue;
+      if (state !== ReplyState.inFlight) continue;
       context.probe.sometimes('coordinator: a read asks the same node once more', true);
       this.question(context, request, slot, nodeAt(request, slot));
     }
   }
 
   private send(context: Context, request: CoordinatedGet, slot: number, node: ActorAddress): void {
-    ask(request.core.tally, slot);
+    markSent(request.core.tally, slot);
     this.question(context, request, slot, node);
   }
 

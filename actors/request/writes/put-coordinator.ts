@@ -41,7 +41,7 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
-import { ask, giveUp } from '../quorum.ts';
+import { abandon, markSent } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   countUp,
@@ -189,12 +189,12 @@ export class PutCoordinator {
       if (node === context.self) continue;
       const isApart = ring.disks !== null && this.isApart(node);
       if (isApart ? peers.isConfirmedDown(node, context.nowMs) : peers.isDown(node)) {
-        giveUp(core.tally, owner);
+        abandon(core.tally, owner);
         const isTaken = this.targets.handOff(context, request, owner, own);
         context.probe.sometimes('coordinator: a fallback stands in for a dead owner', isTaken);
         continue;
       }
-      ask(core.tally, owner);
+      markSent(core.tally, owner);
       let answer: CopyAnswer = !isApart && earlyLeft-- > 0 ? 'early' : 'synced';
       if (mayBeLate && node !== partner && !(this.isNear(node) && awaitedLeft-- > 0))
         answer = 'late';
@@ -445,7 +445,7 @@ export class PutCoordinator {
     for (const request of [...this.answered.all(), ...this.unanswered.all()]) {
       if (request.state === 'ended') continue;
       const slot = slotOf(request, peer);
-      if (slot < 0 || !giveUp(request.core.tally, slot)) continue;
+      if (slot < 0 || !abandon(request.core.tally, slot)) continue;
       context.probe.sometimes('coordinator: a write goes on without a member that stopped', true);
       this.targets.replace(context, request, slot);
       this.advance(context, request);

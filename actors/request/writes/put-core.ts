@@ -11,9 +11,9 @@
 import type { ClientPut, PutStatus } from '../../../lib/core/protocol/messages.ts';
 import {
   addFallback,
-  ask,
   countReply,
   createTally,
+  markSent,
   quorumOutcome,
   ReplyState,
   type Tally,
@@ -67,7 +67,7 @@ export function createPutCore(ownerCount: number, quorum: PutQuorum): PutCore {
 export function addStandIn(core: PutCore, owner: number): number {
   const slot = addFallback(core.tally);
   core.ownerSlots.push(owner);
-  ask(core.tally, slot);
+  markSent(core.tally, slot);
   return slot;
 }
 
@@ -97,7 +97,7 @@ export function isEveryCopySafe({ tally, safeMask }: PutCore): boolean {
 export function hasStandInUnderWay({ tally, ownerSlots }: PutCore, owner: number): boolean {
   return ownerSlots.some(
     (other, index) =>
-      other === owner && tally.states[tally.primaryCount + index] === ReplyState.asked,
+      other === owner && tally.states[tally.primaryCount + index] === ReplyState.inFlight,
   );
 }
 

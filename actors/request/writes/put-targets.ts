@@ -110,7 +110,7 @@ export class PutTargets {
     const { replica } = this.shared;
     const { partition, core, resent } = request;
     const node = nodeAt(request, slot);
-    if (core.tally.states[slot] !== ReplyState.asked) return false;
+    if (core.tally.states[slot] !== ReplyState.inFlight) return false;
     if (resent.filter((other) => other === node).length >= RESEND_COUNT_MAX) return false;
     if (!replica.observeEpoch(context, partition, epoch)) return false;
     const sent = this.currentRecord(context, request);
@@ -126,7 +126,7 @@ export class PutTargets {
     const sent = this.currentRecord(context, request);
     if (sent === null) return;
     for (const [slot, state] of request.core.tally.states.entries()) {
-      if (state !== ReplyState.asked) continue;
+      if (state !== ReplyState.inFlight) continue;
       context.probe.sometimes('coordinator: an owner is sent a copy once more', true);
       this.send(context, request, slot, sent);
     }

@@ -30,7 +30,7 @@ export function secondDiskOf(
   // Each disk must have the write by both rings. The ring seldom changes, so all owners are waited for.
   if (request.view.planned !== null) {
     const isAwaited = (owner: ActorAddress, slot: number) =>
-      states[slot] === ReplyState.asked && !peers.isConfirmedDown(owner, nowMs);
+      states[slot] === ReplyState.inFlight && !peers.isConfirmedDown(owner, nowMs);
     if (request.owners.some(isAwaited)) return 'awaited';
   }
   let found: SecondDisk = 'none';
@@ -40,7 +40,8 @@ export function secondDiskOf(
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';
-    if (states[slot] === ReplyState.asked && !peers.isConfirmedDown(node, nowMs)) found = 'awaited';
+    if (states[slot] === ReplyState.inFlight && !peers.isConfirmedDown(node, nowMs))
+      found = 'awaited';
   }
   return found;
 }

@@ -31,7 +31,7 @@ const twoDisks: Partial<Plan> = {
 
 const readsWithoutWholeDisk: Change = {
   file: 'actors/request/excluded-disk-reads.ts',
-  replace: 'if (disks?.count !== 2 || isWholeQuorum(tally, behind.length)) return false;',
+  replace: 'if (disks?.count !== 2 || isReliableQuorum(tally, behind.length)) return false;',
   by: 'if (disks?.count !== 0) return false;',
 };
 

@@ -64,7 +64,7 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: scanCoordinator,
-        replace: 'if (isWholeQuorum(scan.tally, scan.behind.length)) return false;',
+        replace: 'if (isReliableQuorum(scan.tally, scan.behind.length)) return false;',
         by: 'return false;',
       },
     ],

@@ -5,11 +5,11 @@
 import { fc, testProp } from '@fast-check/ava';
 import test, { type ExecutionContext } from 'ava';
 import {
+  abandon,
   addFallback,
-  ask,
   countReply,
   createTally,
-  giveUp,
+  markSent,
   quorumOutcome,
   type Tally,
 } from '../../../actors/request/quorum.ts';
@@ -97,9 +97,9 @@ function sensible(steps: readonly Step[]): Step[] {
 
 /** Applies a step. @returns whether it counted */
 function take(tally: Tally, { slot, act }: Step): boolean {
-  if (act === 'give up') return giveUp(tally, slot);
+  if (act === 'give up') return abandon(tally, slot);
   if (act !== 'ask') return countReply(tally, slot, act === 'succeed');
-  ask(tally, slot);
+  markSent(tally, slot);
   return true;
 }
 
@@ -200,10 +200,10 @@ test('a quorum larger than the number of replicas is a bug', (t) => {
   const tally = createTally(3, 2, 0);
   for (const slot of [-1, 3]) {
     t.throws(() => countReply(tally, slot, true), { instanceOf: AssertionError });
-    t.throws(() => giveUp(tally, slot), { instanceOf: AssertionError });
+    t.throws(() => abandon(tally, slot), { instanceOf: AssertionError });
   }
-  ask(tally, 0);
-  t.throws(() => ask(tally, 0), { instanceOf: AssertionError });
+  markSent(tally, 0);
+  t.throws(() => markSent(tally, 0), { instanceOf: AssertionError });
 });
 
 // ------------------------------------------------------------------------------------------- writes
@@ -241,7 +241,7 @@ testProp(
     const { replicationFactor, writeQuorum: w, primaryQuorum: pw, isStrict } = asked;
     const n = replicationFactor + extra;
     const core = createPutCore(n, putQuorum(asked, n));
-    for (let owner = 0; owner < n; owner++) ask(core.tally, owner);
+    for (let owner = 0; owner < n; owner++) markSent(core.tally, owner);
     for (const owner of standsFor) addStandIn(core, owner);
     const first = new Map<number, boolean>();
     for (const { slot, isStored } of answers) {
@@ -363,7 +363,7 @@ testProp(
     const { held, needed, primariesNeeded, answers } = input;
     const core = createGetCore(N, needed, primariesNeeded);
     for (let slot = N; slot < NODE_COUNT; slot++) t.is(addReader(core), slot);
-    for (let slot = 0; slot < NODE_COUNT; slot++) ask(core.tally, slot);
+    for (let slot = 0; slot < NODE_COUNT; slot++) markSent(core.tally, slot);
     const first = new Map<number, Answer>();
     let epoch = Number.MAX_SAFE_INTEGER;
     for (const { slot, answer, epoch: own } of answers) {
@@ -371,7 +371,7 @@ testProp(
       if (answer === 'down' && first.has(slot)) continue;
       if (isFirst) first.set(slot, answer);
       if (isFirst && typeof answer === 'number') epoch = Math.min(epoch, own);
-      if (answer === 'down') t.true(giveUp(core.tally, slot));
+      if (answer === 'down') t.true(abandon(core.tally, slot));
       else if (first.get(slot) !== 'down') t.is(reply(core, held, slot, answer, own), isFirst);
     }
     const came = [...first.values()].filter((answer) => typeof answer === 'number');
