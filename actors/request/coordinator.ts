@@ -24,7 +24,7 @@ import { PutCoordinator } from './writes/put-coordinator.ts';
 export type { CoordinatorCounters, CoordinatorOptions } from './request-services.ts';
 
 /** How often deadlines are checked. A reply may be late by this much. */
-const SWEEP_MS = 20;
+const TIMEOUT_CHECK_MS = 20;
 
 export class Coordinator {
   private readonly load = new LoadEstimates();
@@ -37,7 +37,7 @@ export class Coordinator {
   private timer: TimerId | null = null;
   /** When the timer is due; Infinity if it is not set. */
   private timerMs = Number.POSITIVE_INFINITY;
-  private nextSweepMs = 0;
+  private nextCheckMs = 0;
   readonly counters: CoordinatorCounters = {
     getCount: 0,
     putCount: 0,
@@ -71,26 +71,26 @@ export class Coordinator {
   onClientPut(context: Context, client: ActorAddress, message: ClientPut): void {
     this.ownLoad.add(context.nowMs, COORDINATOR_WORK);
     this.puts.onClientPut(context, client, message);
-    this.setTimer(context, SWEEP_MS);
+    this.setTimer(context, TIMEOUT_CHECK_MS);
   }
 
   onClientScan(context: Context, client: ActorAddress, message: ClientScan): void {
     this.ownLoad.add(context.nowMs, COORDINATOR_WORK);
     this.scans.onClientScan(context, client, message);
-    this.setTimer(context, SWEEP_MS);
+    this.setTimer(context, TIMEOUT_CHECK_MS);
   }
 
   /** Sends the questions of the turn's reads, and the copies of its writes. */
   endTurn(context: Context): void {
-    if (this.gets.batches.isFilled) this.gets.batches.flush(context);
-    if (this.puts.batches.isFilled) this.puts.batches.flush(context);
+    if (this.gets.batches.hasPending) this.gets.batches.flush(context);
+    if (this.puts.batches.hasPending) this.puts.batches.flush(context);
   }
 
   // ------------------------------------------------------------------------------------- the clock
 
   /** Has the timer fire after this time at the latest, unless no request is under way. */
   private setTimer(context: Context, delayMs: number): void {
-    const dueMs = context.nowMs + Math.min(SWEEP_MS, delayMs);
+    const dueMs = context.nowMs + Math.min(TIMEOUT_CHECK_MS, delayMs);
     if (this.timerMs <= dueMs || this.isIdle) return;
     if (this.timer !== null) context.cancel(this.timer);
     this.timer = context.schedule(dueMs - context.nowMs, coordinatorTimeout());
@@ -102,14 +102,14 @@ export class Coordinator {
     this.timer = null;
     this.timerMs = Number.POSITIVE_INFINITY;
     if (gets.unanswered.count > 0) gets.hedge(context);
-    if (context.nowMs >= this.nextSweepMs) {
-      this.nextSweepMs = context.nowMs + SWEEP_MS;
-      gets.sweep(context);
-      this.puts.sweep(context);
-      this.scans.sweep(context);
+    if (context.nowMs >= this.nextCheckMs) {
+      this.nextCheckMs = context.nowMs + TIMEOUT_CHECK_MS;
+      gets.checkTimeouts(context);
+      this.puts.checkTimeouts(context);
+      this.scans.checkTimeouts(context);
     }
     // Only reads need the timer more often than the sweeps.
-    this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeAfterMs : SWEEP_MS);
+    this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeAfterMs : TIMEOUT_CHECK_MS);
   }
 
   /**

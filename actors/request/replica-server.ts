@@ -36,7 +36,7 @@ import type { Gossip } from '../ring/gossip.ts';
  * After this many bytes of records the other answers go in a message of their own. A mailbox that is
  * nearly full takes smaller messages, and one that is lost costs fewer reads their answer.
  */
-const ANSWER_BYTES_MAX = 256 * 1024;
+const REPLY_BYTES_MAX = 256 * 1024;
 
 interface ReplicaServerOptions {
   readonly ring: RingView;
@@ -72,7 +72,7 @@ export class ReplicaServer {
     let first = 0;
     let answers: RecordAnswer[] = [];
     let bytes = 0;
-    const bytesMax = context.probe.buggify('node: answer reads one by one') ? 1 : ANSWER_BYTES_MAX;
+    const bytesMax = context.probe.buggify('node: answer reads one by one') ? 1 : REPLY_BYTES_MAX;
     for (const question of questions) {
       if (bytes >= bytesMax) {
         context.probe.sometimes('node: answers to reads take several messages', true);

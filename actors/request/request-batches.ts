@@ -20,7 +20,7 @@ import type { RequestServices } from './request-services.ts';
 const MESSAGE_BYTES_MAX = 256 * 1024;
 
 /** Twice as many messages as a node mostly has under way. */
-const PLACE_COUNT_MIN = 64;
+const TABLE_SIZE_MIN = 64;
 
 type Sender = Pick<Context, 'nowMs' | 'send'>;
 
@@ -36,7 +36,7 @@ interface Waiting {
 }
 
 /** A request that waits for a node's answer. */
-interface Asker<Request extends Waiting> {
+interface Waiter<Request extends Waiting> {
   readonly request: Request;
   readonly core: Request['core'];
   /** The node's slot in the request. */
@@ -49,14 +49,14 @@ interface Draft<Item, Request extends Waiting, Group> {
   readonly group: Group;
   readonly items: Item[];
   /** In the order of the items. */
-  readonly askers: Asker<Request>[];
+  readonly waiters: Waiter<Request>[];
   bytes: number;
 }
 
 interface SentMessage<Request extends Waiting> {
   readonly requestId: RequestId;
   readonly target: ActorAddress;
-  readonly askers: readonly Asker<Request>[];
+  readonly waiters: readonly Waiter<Request>[];
   readonly sentMs: number;
 }
 
@@ -71,10 +71,10 @@ type CreateMessage<Item, Request, Group> = (
 export class RequestBatches<Item, Request extends Waiting, Group = number> {
   private readonly shared: BatchServices;
   private readonly createMessage: CreateMessage<Item, Request, Group>;
-  private readonly sent = new RequestTable<SentMessage<Request>>(PLACE_COUNT_MIN);
+  private readonly sent = new RequestTable<SentMessage<Request>>(TABLE_SIZE_MIN);
   private drafts: Draft<Item, Request, Group>[] = [];
   /** {@link flush} has something to send. */
-  isFilled = false;
+  hasPending = false;
 
   constructor(shared: BatchServices, createMessage: CreateMessage<Item, Request, Group>) {
     this.shared = shared;
@@ -98,39 +98,39 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
     const { load, peers } = this.shared;
     load.onSent(target);
     peers.onSent(target, context.nowMs);
-    const asker = { request, core: request.core, slot };
+    const waiter = { request, core: request.core, slot };
     if (request.id >= TRACED_MIN) {
       // The trace finds the message by its id, which holds the trace id of this request.
-      this.send(context, { target, group, items: [item], askers: [asker], bytes });
+      this.send(context, { target, group, items: [item], waiters: [waiter], bytes });
       return;
     }
     for (const draft of this.drafts) {
       if (draft.target !== target || draft.group !== group) continue;
       if (draft.bytes >= MESSAGE_BYTES_MAX) continue;
       draft.items.push(item);
-      draft.askers.push(asker);
+      draft.waiters.push(waiter);
       draft.bytes += bytes;
       return;
     }
-    this.drafts.push({ target, group, items: [item], askers: [asker], bytes });
-    this.isFilled = true;
+    this.drafts.push({ target, group, items: [item], waiters: [waiter], bytes });
+    this.hasPending = true;
   }
 
   /** Sends all that was added. Call this at the end of a turn that added something. */
   flush(context: Sender): void {
     const { drafts } = this;
     this.drafts = [];
-    this.isFilled = false;
+    this.hasPending = false;
     for (const draft of drafts) this.send(context, draft);
   }
 
   private send(
     context: Sender,
-    { target, group, items, askers }: Draft<Item, Request, Group>,
+    { target, group, items, waiters }: Draft<Item, Request, Group>,
   ): void {
-    const last = askers.at(-1)!.request;
+    const last = waiters.at(-1)!.request;
     const requestId = this.sent.takeId(() => this.shared.ids.takeAfter(last.id));
-    this.sent.add({ requestId, target, askers, sentMs: context.nowMs });
+    this.sent.add({ requestId, target, waiters, sentMs: context.nowMs });
     context.send(target, this.createMessage(requestId, group, items, last));
   }
 
@@ -141,7 +141,7 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
    * is kept until its requests have ended.
    * @param hasWaited The answer waited for others, so the time that it took says nothing about the node.
    */
-  takeAnswered(
+  matchReply(
     context: Sender,
     source: ActorAddress,
     { requestId, load }: Pick<ReplicaPutReply, 'requestId' | 'load'>,
@@ -157,12 +157,12 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
     }
     const tookMs = hasWaited ? null : context.nowMs - message.sentMs;
     shared.peers.onReply(source, context.nowMs, tookMs);
-    if (answerCount === 0 || answerCount === message.askers.length) sent.remove(message);
+    if (answerCount === 0 || answerCount === message.waiters.length) sent.remove(message);
     return message;
   }
 
   /** Forgets messages whose requests have all ended without their answer. */
   forgetEnded(): void {
-    this.sent.removeIf(({ askers }) => askers.every(({ request }) => request.state === 'ended'));
+    this.sent.removeIf(({ waiters }) => waiters.every(({ request }) => request.state === 'ended'));
   }
 }

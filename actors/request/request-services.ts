@@ -102,7 +102,7 @@ export interface RequestServices extends CoordinatorOptions {
  *
  * @param needed Nodes that must answer, and how many of them must be owners.
  */
-export function refusalReason(
+export function rejectionReason(
   context: Context,
   { peers, ring, ownLoad, coordinatorCountMax }: RequestServices,
   message: ClientGet | ClientPut | ClientScan,
@@ -159,18 +159,18 @@ export function isStalled(
 }
 
 /** The longest time until a node that has not replied gets the same message again. */
-const REPEAT_MS_MAX = 1000;
+const RESEND_MS_MAX = 1000;
 /**
  * The message is sent again after this share of the timeout at the latest, so that the node can
  * still answer.
  */
-const REPEAT_SHARE_MAX = 1 / 3;
+const RESEND_FRACTION_MAX = 1 / 3;
 
 /** After this time without a reply a message counts as lost. */
-export function repeatDelayMs({
+export function resendDelayMs({
   timeoutMs,
 }: Pick<ClientGet | ClientPut | ClientScan, 'timeoutMs'>): number {
-  return Math.min(REPEAT_MS_MAX, timeoutMs * REPEAT_SHARE_MAX);
+  return Math.min(RESEND_MS_MAX, timeoutMs * RESEND_FRACTION_MAX);
 }
 
 interface WaitingRead {
@@ -190,7 +190,7 @@ export function awaitsOwner(
   { nowMs }: Context,
   { owners, tally, startedMs, message }: WaitingRead,
 ): boolean {
-  if (nowMs - startedMs >= 2 * repeatDelayMs(message)) return false;
+  if (nowMs - startedMs >= 2 * resendDelayMs(message)) return false;
   return owners.some(
     (owner, slot) =>
       tally.states[slot] === ReplyState.inFlight && !peers.isUnresponsive(owner, nowMs),
@@ -208,7 +208,7 @@ export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]):
  * The owners that may be asked next: those that are up and were not asked yet. If there are none,
  * those that are slow.
  */
-export function unaskedOwners(
+export function unqueriedOwners(
   { self, peers }: RequestServices,
   owners: readonly ActorAddress[],
   { states }: Tally,
@@ -261,7 +261,7 @@ export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress):
  * The size of a step as a part of the estimate. Larger steps make the estimate restless; with
  * smaller ones it follows a change only after many hundred samples.
  */
-const STEP_SHARE = 0.02;
+const STEP_FRACTION = 0.02;
 const MS_MIN = 0.05;
 
 /**
@@ -284,7 +284,7 @@ export class LatencyQuantile {
   }
 
   add(sampleMs: number): void {
-    const step = Math.max(MS_MIN, this.value) * STEP_SHARE;
+    const step = Math.max(MS_MIN, this.value) * STEP_FRACTION;
     if (sampleMs > this.value) this.value += step * this.quantile;
     else this.value = Math.max(MS_MIN, this.value - step * (1 - this.quantile));
   }

@@ -54,8 +54,8 @@ import {
   awaitsOwner,
   isStalled,
   type RequestServices,
-  refusalReason,
-  unaskedOwners,
+  rejectionReason,
+  unqueriedOwners,
 } from './request-services.ts';
 
 interface ScanRequest {
@@ -118,11 +118,11 @@ export class ScanCoordinator {
     counters.scanCount++;
     const { wanted, replicationFactor, readQuorum: needed, timeoutMs } = message;
     const owners = ring.readers(wanted.partition, replicationFactor);
-    const refusal = refusalReason(context, this.shared, message, owners, needed, 0);
-    if (refusal !== null) {
+    const rejection = rejectionReason(context, this.shared, message, owners, needed, 0);
+    if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
-      context.send(client, refusalOfRequest(message, refusal, context.self, load));
+      context.send(client, refusalOfRequest(message, rejection, context.self, load));
       return;
     }
     const scan: ScanRequest = {
@@ -295,7 +295,7 @@ export class ScanCoordinator {
   /** @returns `false` if all owners that are up were asked */
   private askNext(context: Context, scan: ScanRequest): boolean {
     const { load, needsOtherThread } = this.shared;
-    const candidates = unaskedOwners(this.shared, scan.owners, scan.tally);
+    const candidates = unqueriedOwners(this.shared, scan.owners, scan.tally);
     if (candidates.length === 0) return false;
     const node = load.choose(candidates, context.random, needsOtherThread);
     markSent(scan.tally, scan.owners.indexOf(node));
@@ -316,7 +316,7 @@ export class ScanCoordinator {
    * Asks one more owner for scans that have waited too long, and ends those whose deadline has
    * passed.
    */
-  sweep(context: Context): void {
+  checkTimeouts(context: Context): void {
     for (const scan of [...this.scans.values()]) {
       // It may wait for an owner that has fallen silent.
       if (quorumOutcome(scan.tally) === 'met') this.advance(context, scan);
@@ -326,17 +326,17 @@ export class ScanCoordinator {
         this.finish(context, scan, 'timeout');
         continue;
       }
-      this.passOnStalled(context, scan);
+      this.reportIfStalled(context, scan);
       if (context.nowMs >= scan.nextAskMs) {
         scan.askDelayMs *= 2;
         scan.nextAskMs = context.nowMs + scan.askDelayMs;
-        if (!this.askNext(context, scan)) this.repeat(context, scan);
+        if (!this.askNext(context, scan)) this.resend(context, scan);
       }
     }
   }
 
   /** Tells the client if too few owners answer: another coordinator may reach them. */
-  private passOnStalled(context: Context, scan: ScanRequest): void {
+  private reportIfStalled(context: Context, scan: ScanRequest): void {
     const nodes = { owners: scan.owners, fallbacks: [] };
     if (scan.isStalled || !isStalled(this.shared, context, nodes, scan.tally)) return;
     scan.isStalled = true;
@@ -346,7 +346,7 @@ export class ScanCoordinator {
   }
 
   /** Asks the owners again that have not replied: the question or the reply may be lost. */
-  private repeat(context: Context, scan: ScanRequest): void {
+  private resend(context: Context, scan: ScanRequest): void {
     context.probe.sometimes('coordinator: a scan asks the same owner once more', true);
     for (const [slot, state] of scan.tally.states.entries()) {
       if (state === ReplyState.inFlight) this.send(context, scan, scan.owners[slot]!);

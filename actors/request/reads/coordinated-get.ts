@@ -41,7 +41,7 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   /** When a node was last asked. */
   askedMs: number;
   /** After this long without an answer the nodes are asked again, and then after twice as long. */
-  repeatDelayMs: number;
+  resendDelayMs: number;
   /** Until the answer, the client's deadline. After it, the end of the wait for late replies. */
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';

@@ -49,8 +49,8 @@ import {
   isStalled,
   LatencyQuantile,
   type RequestServices,
-  refusalReason,
-  repeatDelayMs,
+  rejectionReason,
+  resendDelayMs,
   slotOf,
 } from '../request-services.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
@@ -121,11 +121,11 @@ export class GetCoordinator {
 
     // 1. What cannot succeed is refused at once.
     const owners = ring.readers(partition, replicationFactor);
-    const refusal = refusalReason(context, shared, message, owners, readQuorum, primaryQuorum);
-    if (refusal !== null) {
+    const rejection = rejectionReason(context, shared, message, owners, readQuorum, primaryQuorum);
+    if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
-      context.send(client, refusalOfRequest(message, refusal, context.self, load));
+      context.send(client, refusalOfRequest(message, rejection, context.self, load));
       return;
     }
 
@@ -175,7 +175,7 @@ export class GetCoordinator {
       deadlineMs: context.nowMs + message.timeoutMs,
       state: 'unanswered',
       fastest: null,
-      repeatDelayMs: repeatDelayMs(message),
+      resendDelayMs: resendDelayMs(message),
       isHedged: false,
       isStalled: false,
       isSearching: false,
@@ -189,13 +189,13 @@ export class GetCoordinator {
   onReplicaGetReply(context: Context, source: ActorAddress, reply: ReplicaGetReply): void {
     const { status, first, answers } = reply;
     const isRefused = status !== 'read';
-    const message = this.batches.takeAnswered(context, source, reply, answers.length);
+    const message = this.batches.matchReply(context, source, reply, answers.length);
     context.probe.sometimes('coordinator: a reply to a read came twice', message === null);
     if (message === null) return;
-    const { askers } = message;
-    const end = isRefused ? askers.length : first + answers.length;
+    const { waiters } = message;
+    const end = isRefused ? waiters.length : first + answers.length;
     for (let index = first; index < end; index++) {
-      const { request, core, slot } = askers[index]!;
+      const { request, core, slot } = waiters[index]!;
       // The answer may be for a read that has ended or started again.
       if (request.state === 'ended' || request.core !== core) continue;
       if (status === 'moved') request.awaitsRing = true;
@@ -482,7 +482,7 @@ export class GetCoordinator {
    * Asks a fallback for an owner that does not answer. If too few nodes do, tells the clients of the
    * read: another coordinator may reach them.
    */
-  private passOnStalled(context: Context, request: CoordinatedGet): void {
+  private reportIfStalled(context: Context, request: CoordinatedGet): void {
     const { client, message, joined, isSearching, core } = request;
     const missingCount = isSearching ? 1 : 0;
     if (request.isStalled) return;
@@ -497,7 +497,7 @@ export class GetCoordinator {
   }
 
   /** Ends the reads whose deadline has passed. */
-  sweep(context: Context): void {
+  checkTimeouts(context: Context): void {
     const { answered } = this;
     while (answered.first !== null && context.nowMs >= answered.first.deadlineMs) {
       this.end(context, answered.first);
@@ -507,11 +507,11 @@ export class GetCoordinator {
       if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {
-        if (context.nowMs - request.askedMs >= request.repeatDelayMs) {
-          request.repeatDelayMs *= 2;
-          this.targets.repeat(context, request);
+        if (context.nowMs - request.askedMs >= request.resendDelayMs) {
+          request.resendDelayMs *= 2;
+          this.targets.resend(context, request);
         }
-        this.passOnStalled(context, request);
+        this.reportIfStalled(context, request);
         continue;
       }
       this.shared.counters.timeoutCount++;

@@ -5,7 +5,12 @@ import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
 import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
-import { nextFallback, nodeAt, type RequestServices, unaskedOwners } from '../request-services.ts';
+import {
+  nextFallback,
+  nodeAt,
+  type RequestServices,
+  unqueriedOwners,
+} from '../request-services.ts';
 import { type CoordinatedGet, mayAskFallback } from './coordinated-get.ts';
 import { addGetFailure, addReader, addRecord } from './get-core.ts';
 
@@ -90,7 +95,7 @@ export class ReadTargets {
    * @returns `false` if there is none
    */
   askOwner(context: Context, request: CoordinatedGet): boolean {
-    const unasked = unaskedOwners(this.shared, request.owners, request.core.tally);
+    const unasked = unqueriedOwners(this.shared, request.owners, request.core.tally);
     const candidates = this.preferSecondDisk(request, unasked);
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
@@ -149,7 +154,7 @@ export class ReadTargets {
   }
 
   /** Asks the nodes again that have not replied: the question or the reply may be lost. */
-  repeat(context: Context, request: CoordinatedGet): void {
+  resend(context: Context, request: CoordinatedGet): void {
     for (const [slot, state] of request.core.tally.states.entries()) {
       if (state !== ReplyState.inFlight) continue;
       context.probe.sometimes('coordinator: a read asks the same node once more', true);

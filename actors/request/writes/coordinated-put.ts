@@ -55,8 +55,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   /** The client was told that too few nodes answer. */
   isStalled: boolean;
   /** When copies that were not answered are sent again, and how long after that once more. */
-  repeatMs: number;
-  repeatDelayMs: number;
+  resendMs: number;
+  resendDelayMs: number;
   /** Nodes that were sent the record again in a later collection epoch, once for each time. */
   resent: readonly ActorAddress[];
 }

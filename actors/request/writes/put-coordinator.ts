@@ -48,8 +48,8 @@ import {
   isStalled,
   LatencyQuantile,
   type RequestServices,
-  refusalReason,
-  repeatDelayMs,
+  rejectionReason,
+  resendDelayMs,
   slotOf,
 } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
@@ -130,9 +130,9 @@ export class PutCoordinator {
     const isOwner = ownSlot >= 0;
 
     // 1. What cannot succeed is refused before anything is stored or sent.
-    const refusal = this.refusalOf(context, message, owners, quorum, isOwner);
-    if (refusal !== null) {
-      context.send(client, refusalOfPut(message, refusal, ownLoad.report(context.nowMs)));
+    const rejection = this.rejectionOf(context, message, owners, quorum, isOwner);
+    if (rejection !== null) {
+      context.send(client, refusalOfPut(message, rejection, ownLoad.report(context.nowMs)));
       return;
     }
 
@@ -250,7 +250,7 @@ export class PutCoordinator {
   /** A node has stored the copies of a message, or refuses some of them. */
   onReplicaPutReply(context: Context, source: ActorAddress, reply: ReplicaPutReply): void {
     const isLate = reply.answer === 'late';
-    const message = this.batches.takeAnswered(context, source, reply, 0, isLate);
+    const message = this.batches.matchReply(context, source, reply, 0, isLate);
     context.probe.sometimes('coordinator: a reply to a write came twice', message === null);
     context.probe.sometimes(
       'coordinator: a copy counts before it is synced',
@@ -258,10 +258,10 @@ export class PutCoordinator {
     );
     if (message === null) return;
     if (!isLate) this.latency.add(context.nowMs - message.sentMs);
-    const { askers } = message;
+    const { waiters } = message;
     const { disks } = this.shared.ring;
-    for (let index = 0; index < askers.length; index++) {
-      const { request, slot } = askers[index]!;
+    for (let index = 0; index < waiters.length; index++) {
+      const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfCopy(reply, index);
       // If a collection has begun since the record was read, the node gets the present record.
@@ -296,7 +296,7 @@ export class PutCoordinator {
     if (status === 'stored' || staysFull || !this.isApart(owner)) return false;
     if (request.state !== 'unanswered') return false;
     if (secondDiskOf(context, disks, this.shared.peers, request) === 'stored') return false;
-    request.repeatMs = Math.min(request.repeatMs, context.nowMs + INSIST_MS);
+    request.resendMs = Math.min(request.resendMs, context.nowMs + INSIST_MS);
     return true;
   }
 
@@ -368,7 +368,7 @@ export class PutCoordinator {
   // ------------------------------------------------------------------------------------- refusals
 
   /** The reason to refuse a write before anything is stored or sent; `null` if it can begin. */
-  private refusalOf(
+  private rejectionOf(
     context: Context,
     message: ClientPut,
     owners: readonly ActorAddress[],
@@ -383,7 +383,7 @@ export class PutCoordinator {
     const reason =
       message.isStrict && !isOwner
         ? 'unavailable'
-        : refusalReason(context, this.shared, message, owners, leastNeeded, leastPrimaries);
+        : rejectionReason(context, this.shared, message, owners, leastNeeded, leastPrimaries);
     if (reason !== null) counters.refusedCount++;
     return reason;
   }
@@ -405,9 +405,9 @@ export class PutCoordinator {
   ): CoordinatedPut {
     const { ring, ids, progress } = this.shared;
     const { nowMs } = context;
-    const repeatMs = repeatDelayMs(message);
+    const resendMs = resendDelayMs(message);
     const silenceMs = Math.max(HANDOFF_MS_MIN, this.latency.value * HANDOFF_FACTOR);
-    const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, repeatMs);
+    const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);
     return {
       id: ids.take(),
       client,
@@ -430,8 +430,8 @@ export class PutCoordinator {
       handOffDelayMs: handOffMs,
       hasSilent: false,
       isStalled: false,
-      repeatMs: nowMs + repeatMs,
-      repeatDelayMs: repeatMs,
+      resendMs: nowMs + resendMs,
+      resendDelayMs: resendMs,
       resent: NOT_RESENT,
       previous: null,
       next: null,
@@ -453,7 +453,7 @@ export class PutCoordinator {
   }
 
   /** Ends writes whose deadline has passed, and finds other ways for copies that are late. */
-  sweep(context: Context): void {
+  checkTimeouts(context: Context): void {
     for (const request of this.answered.all()) {
       if (request.state === 'ended') continue;
       if (context.nowMs >= request.deadlineMs) this.end(context, request);
@@ -477,12 +477,12 @@ export class PutCoordinator {
       this.handOffSilent(context, request);
       // The copies of fallbacks may have been enough.
       if (request.state !== 'unanswered') continue;
-      this.passOnStalled(context, request);
-      if (context.nowMs < request.repeatMs) continue;
+      this.reportIfStalled(context, request);
+      if (context.nowMs < request.resendMs) continue;
       // A node that is slow, and not cut off, should not get ever more to do.
-      request.repeatDelayMs *= 2;
-      request.repeatMs = context.nowMs + request.repeatDelayMs;
-      this.targets.repeat(context, request);
+      request.resendDelayMs *= 2;
+      request.resendMs = context.nowMs + request.resendDelayMs;
+      this.targets.resend(context, request);
     }
     this.batches.forgetEnded();
   }
@@ -510,7 +510,7 @@ export class PutCoordinator {
    * Gives a write to its client if too few nodes answer: another coordinator may reach them. The
    * write keeps its dot, so it takes effect once, however many nodes bring it to the others.
    */
-  private passOnStalled(context: Context, request: CoordinatedPut): void {
+  private reportIfStalled(context: Context, request: CoordinatedPut): void {
     const { client, clientRequestId: requestId, core, dot, after } = request;
     if (request.isStalled || !isStalled(this.shared, context, request, core.tally)) return;
     request.isStalled = true;

@@ -122,7 +122,7 @@ export class PutTargets {
   }
 
   /** Sends the record again to nodes that have not replied: it or the reply may be lost. */
-  repeat(context: Context, request: CoordinatedPut): void {
+  resend(context: Context, request: CoordinatedPut): void {
     const sent = this.currentRecord(context, request);
     if (sent === null) return;
     for (const [slot, state] of request.core.tally.states.entries()) {

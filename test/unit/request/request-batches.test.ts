@@ -62,23 +62,23 @@ class Fixture {
 
   /** Ends the turn. @returns the items of each message that it sent */
   endTurn(): (readonly string[])[] {
-    if (this.batches.isFilled) this.batches.flush(this);
+    if (this.batches.hasPending) this.batches.flush(this);
     return this.sent.splice(0).map(({ items }) => items);
   }
 }
 
 test('what a turn has for a node travels in one message for each group', (t) => {
   const fixture = new Fixture();
-  t.false(fixture.batches.isFilled);
+  t.false(fixture.batches.hasPending);
   fixture.add(a, '1');
   fixture.add(b, '2');
   fixture.add(a, '3');
   fixture.add(a, '4', fixture.request(), 1);
   fixture.add(a, '5');
-  t.true(fixture.batches.isFilled);
+  t.true(fixture.batches.hasPending);
   t.deepEqual(fixture.sent, [], 'nothing leaves before the turn ends');
   t.deepEqual(fixture.endTurn(), [['1', '3', '5'], ['2'], ['4']]);
-  t.false(fixture.batches.isFilled);
+  t.false(fixture.batches.hasPending);
   fixture.add(a, '6');
   t.deepEqual(fixture.endTurn(), [['6']]);
 });
@@ -112,15 +112,15 @@ test('an answer counts once, and only from the node that was asked', (t) => {
   fixture.batches.flush(fixture);
   const reply = { requestId: fixture.sent[0]!.requestId, load: 160 };
   fixture.nowMs = 5;
-  t.is(fixture.batches.takeAnswered(fixture, b, reply), null);
-  const message = fixture.batches.takeAnswered(fixture, a, reply);
+  t.is(fixture.batches.matchReply(fixture, b, reply), null);
+  const message = fixture.batches.matchReply(fixture, a, reply);
   t.deepEqual(
-    message?.askers.map(({ request }) => request),
+    message?.waiters.map(({ request }) => request),
     requests,
   );
   t.is(message?.sentMs, 0);
   t.is(fixture.load.of(a), 160, 'the load in the reply is known');
-  t.is(fixture.batches.takeAnswered(fixture, a, reply), null);
+  t.is(fixture.batches.matchReply(fixture, a, reply), null);
 });
 
 test('a message that is answered in parts is known until its requests have ended', (t) => {
@@ -129,11 +129,11 @@ test('a message that is answered in parts is known until its requests have ended
   for (const request of requests) fixture.add(a, 'x', request);
   fixture.batches.flush(fixture);
   const reply = { requestId: fixture.sent[0]!.requestId, load: 0 };
-  t.truthy(fixture.batches.takeAnswered(fixture, a, reply, 2));
+  t.truthy(fixture.batches.matchReply(fixture, a, reply, 2));
   requests[0]!.state = 'ended';
   fixture.batches.forgetEnded();
-  t.truthy(fixture.batches.takeAnswered(fixture, a, reply, 1));
+  t.truthy(fixture.batches.matchReply(fixture, a, reply, 1));
   for (const request of requests) request.state = 'ended';
   fixture.batches.forgetEnded();
-  t.is(fixture.batches.takeAnswered(fixture, a, reply, 1), null);
+  t.is(fixture.batches.matchReply(fixture, a, reply, 1), null);
 });
