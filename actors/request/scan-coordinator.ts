@@ -70,8 +70,8 @@ interface ScanRequest {
   readonly startedMs: number;
   readonly deadlineMs: number;
   /** When one more owner is asked, and the delay that led there. */
-  nextAskMs: number;
-  askDelayMs: number;
+  nextHedgeMs: number;
+  hedgeDelayMs: number;
   /** The client was told that too few owners answer. */
   isStalled: boolean;
   /** The view of the ring from which the owners were taken. */
@@ -94,7 +94,7 @@ interface ScanRequest {
  * After this time one more owner is asked, then after twice as long, and so on. It is longer than
  * for single reads, because a page takes longer.
  */
-const ASK_DELAY_MS = 100;
+const HEDGE_DELAY_MS = 100;
 
 export class ScanCoordinator {
   private readonly shared: RequestServices;
@@ -133,8 +133,8 @@ export class ScanCoordinator {
       message,
       startedMs: context.nowMs,
       deadlineMs: context.nowMs + timeoutMs,
-      nextAskMs: context.nowMs + ASK_DELAY_MS,
-      askDelayMs: ASK_DELAY_MS,
+      nextHedgeMs: context.nowMs + HEDGE_DELAY_MS,
+      hedgeDelayMs: HEDGE_DELAY_MS,
       isStalled: false,
       view: ring.present,
       awaitsRing: false,
@@ -200,7 +200,7 @@ export class ScanCoordinator {
   /** Asks more owners until there are enough replies, or no owner is left. */
   private advance(context: Context, scan: ScanRequest): void {
     const { tally, awaitsRing } = scan;
-    while (quorumOutcome(tally) === 'short' && this.askNext(context, scan));
+    while (quorumOutcome(tally) === 'short' && this.queryNext(context, scan));
     const outcome = quorumOutcome(tally);
     // The owners of an outdated ring may lack the latest writes. The present ones are asked as soon
     // as this node hears of their ring.
@@ -224,7 +224,7 @@ export class ScanCoordinator {
   /** Asks all owners if nodes that answered have lost records. @returns `false` if that is not necessary */
   private awaitsOwners(context: Context, scan: ScanRequest): boolean {
     if (isReliableQuorum(scan.tally, scan.behind.length)) return false;
-    while (this.askNext(context, scan));
+    while (this.queryNext(context, scan));
     const isAwaited = awaitsOwner(this.shared, context, scan);
     context.probe.sometimes('coordinator: a scan waits for an owner that lost nothing', isAwaited);
     return isAwaited;
@@ -293,7 +293,7 @@ export class ScanCoordinator {
   }
 
   /** @returns `false` if all owners that are up were asked */
-  private askNext(context: Context, scan: ScanRequest): boolean {
+  private queryNext(context: Context, scan: ScanRequest): boolean {
     const { load, needsOtherThread } = this.shared;
     const candidates = unqueriedOwners(this.shared, scan.owners, scan.tally);
     if (candidates.length === 0) return false;
@@ -327,10 +327,10 @@ export class ScanCoordinator {
         continue;
       }
       this.reportIfStalled(context, scan);
-      if (context.nowMs >= scan.nextAskMs) {
-        scan.askDelayMs *= 2;
-        scan.nextAskMs = context.nowMs + scan.askDelayMs;
-        if (!this.askNext(context, scan)) this.resend(context, scan);
+      if (context.nowMs >= scan.nextHedgeMs) {
+        scan.hedgeDelayMs *= 2;
+        scan.nextHedgeMs = context.nowMs + scan.hedgeDelayMs;
+        if (!this.queryNext(context, scan)) this.resend(context, scan);
       }
     }
   }

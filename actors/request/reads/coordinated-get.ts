@@ -39,7 +39,7 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   core: GetCore;
   readonly startedMs: number;
   /** When a node was last asked. */
-  askedMs: number;
+  sentMs: number;
   /** After this long without an answer the nodes are asked again, and then after twice as long. */
   resendDelayMs: number;
   /** Until the answer, the client's deadline. After it, the end of the wait for late replies. */
@@ -68,7 +68,7 @@ export const NO_FALLBACKS: readonly ActorAddress[] = Object.freeze([]);
  * True if a fallback may stand in for an owner that is down or has failed. No fallback makes up for
  * a damaged record.
  */
-export function mayAskFallback({ message, owners, fallbacks, core }: CoordinatedGet): boolean {
+export function mayQueryFallback({ message, owners, fallbacks, core }: CoordinatedGet): boolean {
   if (message.isStrict) return false;
   const { states, needed } = core.tally;
   // If members were removed there may be fewer owners than copies, until the ring changes.

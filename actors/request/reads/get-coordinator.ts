@@ -53,19 +53,19 @@ import {
   resendDelayMs,
   slotOf,
 } from '../request-services.ts';
+import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {
-  addAnswer,
+  addResponse,
   agrees,
   createGetCore,
   type GetCore,
   getStatus,
   hasOldRecord,
-  isAgreed,
-  isWhole,
+  isOnQuorum,
+  isReliable,
   mergedRecord,
 } from './get-core.ts';
-import { JoinedReads } from './joined-reads.ts';
 import { ReadTargets } from './read-targets.ts';
 
 /**
@@ -87,7 +87,7 @@ export class GetCoordinator {
   private readonly answered = new RequestList<CoordinatedGet>();
   private readonly latency = new LatencyQuantile(0.95, 5);
   private readonly targets: ReadTargets;
-  private readonly joined = new JoinedReads();
+  private readonly joined = new CoalescedReads();
 
   constructor(shared: RequestServices) {
     this.shared = shared;
@@ -141,7 +141,7 @@ export class GetCoordinator {
     this.targets.readLocally(context, request);
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const asksAll = fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
-    if (asksAll) this.targets.askAll(context, request);
+    if (asksAll) this.targets.queryAll(context, request);
 
     // 4. Other reads ask as many nodes as the quorum lacks. The questions leave when the turn ends.
     this.unanswered.add(request);
@@ -171,7 +171,7 @@ export class GetCoordinator {
       fallbacks: NO_FALLBACKS,
       core: createGetCore(owners.length, readQuorum, primaryQuorum),
       startedMs: context.nowMs,
-      askedMs: context.nowMs,
+      sentMs: context.nowMs,
       deadlineMs: context.nowMs + message.timeoutMs,
       state: 'unanswered',
       fastest: null,
@@ -200,19 +200,19 @@ export class GetCoordinator {
       if (request.state === 'ended' || request.core !== core) continue;
       if (status === 'moved') request.awaitsRing = true;
       const answer = isRefused ? null : answers[index - first]!;
-      this.onAnswer(context, source, request, slot, answer);
+      this.onResponse(context, source, request, slot, answer);
     }
   }
 
   /** @param answer `null` if the node refuses to answer. */
-  private onAnswer(
+  private onResponse(
     context: Context,
     source: ActorAddress,
     request: CoordinatedGet,
     slot: number,
     answer: RecordAnswer | null,
   ): void {
-    if (!addAnswer(request.core, slot, answer)) return;
+    if (!addResponse(request.core, slot, answer)) return;
     context.probe.sometimes('coordinator: a reply came late', request.state === 'answered');
     if (answer !== null) {
       request.hasLoss ||= answer.isBehind;
@@ -242,7 +242,7 @@ export class GetCoordinator {
    */
   private advance(context: Context, request: CoordinatedGet): void {
     if (request.state === 'unanswered') {
-      this.targets.askForQuorum(context, request);
+      this.targets.queryForQuorum(context, request);
       if (this.restartForGc(context, request)) return;
       const status = this.statusOf(context, request);
       if (status === 'pending') return;
@@ -269,7 +269,7 @@ export class GetCoordinator {
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
     if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
     context.probe.sometimes('coordinator: a read begins anew for a collection', true);
-    this.beginAnew(context, request);
+    this.startOver(context, request);
     return true;
   }
 
@@ -283,11 +283,11 @@ export class GetCoordinator {
       request.owners = ring.readers(partition, replicationFactor);
       request.view = ring.present;
       request.awaitsRing = false;
-      this.beginAnew(context, request);
+      this.startOver(context, request);
     }
   }
 
-  private beginAnew(context: Context, request: CoordinatedGet): void {
+  private startOver(context: Context, request: CoordinatedGet): void {
     const { message, owners } = request;
     const { readQuorum, primaryQuorum } = message;
     request.epoch = this.shared.replica.epochOf(message.partition);
@@ -303,14 +303,14 @@ export class GetCoordinator {
     request.core = core;
     request.fallbacks = NO_FALLBACKS;
     this.targets.readLocally(context, request);
-    this.targets.askForQuorum(context, request);
+    this.targets.queryForQuorum(context, request);
   }
 
   private statusOf(context: Context, request: CoordinatedGet): GetStatus | 'pending' {
     const { required } = request.message;
     const status = getStatus(request.core);
     const isMet = status === 'found' || status === 'missing';
-    if (isMet && !isWhole(request.core) && this.awaitsOwners(context, request)) return 'pending';
+    if (isMet && !isReliable(request.core) && this.awaitsOwners(context, request)) return 'pending';
     if (isMet && this.mayMissWrites(request)) return 'quorum-unmet';
     if (required.length === 0 || status === 'pending') return status;
     const record = mergedOf(request);
@@ -332,7 +332,7 @@ export class GetCoordinator {
 
   /** Asks all owners, because nodes that answered have lost records. @returns `false` if none is left */
   private awaitsOwners(context: Context, request: CoordinatedGet): boolean {
-    while (this.targets.askOwner(context, request));
+    while (this.targets.queryOwner(context, request));
     const { owners, startedMs, message, core } = request;
     const { tally } = core;
     const isAwaited = awaitsOwner(this.shared, context, { owners, tally, startedMs, message });
@@ -357,7 +357,7 @@ export class GetCoordinator {
     }
     context.probe.sometimes('coordinator: a read asks on for its session', true);
     if (core.tally.outstanding > 0) return 'pending';
-    if (this.targets.askOwner(context, request) || this.targets.askFallback(context, request)) {
+    if (this.targets.queryOwner(context, request) || this.targets.queryFallback(context, request)) {
       return this.statusOf(context, request);
     }
     const fallbackCount = ring.readFallbacks(partition, replicationFactor).length;
@@ -365,7 +365,7 @@ export class GetCoordinator {
     context.probe.sometimes('coordinator: a read is behind its session', !isEveryoneHeard);
     if (!isEveryoneHeard) return 'behind';
     if (fallbackCount === 0) return mayBeCollected(request) ? status : 'behind';
-    return this.askOwnersAgain(context, request);
+    return this.queryOwnersAgain(context, request);
   }
 
   /**
@@ -373,7 +373,7 @@ export class GetCoordinator {
    * the read missed a hint on its way: an owner answered, then a fallback handed its hint over to
    * that owner, then the fallback answered. So all owners are asked once more.
    */
-  private askOwnersAgain(context: Context, request: CoordinatedGet): 'pending' {
+  private queryOwnersAgain(context: Context, request: CoordinatedGet): 'pending' {
     context.probe.sometimes('coordinator: a read asks the owners once more', true);
     const { length: count } = request.owners;
     request.firstRound = { record: mergedRecord(request.core) };
@@ -399,8 +399,8 @@ export class GetCoordinator {
       needed: core.tally.needed,
       received: core.tally.succeeded,
       fastest: request.fastest ?? context.self,
-      isWhole: isWhole(core),
-      isAgreed: isAgreed(core, record) && this.isOnTwoDisks(context, request, record),
+      isWhole: isReliable(core),
+      isAgreed: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
       load: ownLoad.report(context.nowMs),
       record,
     });
@@ -468,9 +468,9 @@ export class GetCoordinator {
       const request = following;
       // This is read first, because the read may be answered here.
       following = request.next;
-      if (request.isSearching ? request.askedMs > beforeMs : request.isHedged) continue;
+      if (request.isSearching ? request.sentMs > beforeMs : request.isHedged) continue;
       request.isHedged = true;
-      const isAsked = this.targets.askOneMore(context, request);
+      const isAsked = this.targets.queryOneMore(context, request);
       context.probe.sometimes('coordinator: a read is hedged', isAsked);
       if (!isAsked) continue;
       this.shared.counters.hedgeCount++;
@@ -487,7 +487,7 @@ export class GetCoordinator {
     const missingCount = isSearching ? 1 : 0;
     if (request.isStalled) return;
     if (!isStalled(this.shared, context, request, core.tally, missingCount)) return;
-    if (this.targets.askForMute(context, request)) return;
+    if (this.targets.queryForUnresponsive(context, request)) return;
     request.isStalled = true;
     context.probe.sometimes('coordinator: a read is passed on', true);
     const { requestId } = message;
@@ -507,7 +507,7 @@ export class GetCoordinator {
       if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {
-        if (context.nowMs - request.askedMs >= request.resendDelayMs) {
+        if (context.nowMs - request.sentMs >= request.resendDelayMs) {
           request.resendDelayMs *= 2;
           this.targets.resend(context, request);
         }

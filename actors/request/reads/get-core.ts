@@ -62,7 +62,7 @@ export function addReader(core: GetCore): number {
  * Adds a node's answer, `null` if the node refuses to answer. @returns `false` if it had replied
  * before
  */
-export function addAnswer(core: GetCore, slot: number, answer: RecordAnswer | null): boolean {
+export function addResponse(core: GetCore, slot: number, answer: RecordAnswer | null): boolean {
   if (answer === null) return addGetFailure(core, slot, 'overloaded');
   if (answer.isCorrupt) return addGetFailure(core, slot, 'corrupt');
   if (answer.isBehind) core.behind.push(slot);
@@ -153,7 +153,7 @@ export function mergedRecord(core: GetCore): Uint8Array | null {
 }
 
 /** See {@link isReliableQuorum}. */
-export function isWhole({ tally, behind }: GetCore): boolean {
+export function isReliable({ tally, behind }: GetCore): boolean {
   return isReliableQuorum(tally, behind.length);
 }
 
@@ -161,7 +161,7 @@ export function isWhole({ tally, behind }: GetCore): boolean {
  * True if as many nodes as the read needs hold exactly this, and have lost nothing. `null` stands for
  * no record.
  */
-export function isAgreed(core: GetCore, merged: Uint8Array | null): boolean {
+export function isOnQuorum(core: GetCore, merged: Uint8Array | null): boolean {
   let count = 0;
   for (let slot = 0; slot < core.records.length; slot++) if (agrees(core, slot, merged)) count++;
   return count >= core.tally.needed;

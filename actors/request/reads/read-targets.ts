@@ -11,7 +11,7 @@ import {
   type RequestServices,
   unqueriedOwners,
 } from '../request-services.ts';
-import { type CoordinatedGet, mayAskFallback } from './coordinated-get.ts';
+import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';
 import { addGetFailure, addReader, addRecord } from './get-core.ts';
 
 export class ReadTargets {
@@ -65,27 +65,27 @@ export class ReadTargets {
   }
 
   /** Asks all owners, and a fallback for each owner that is down. */
-  askAll(context: Context, request: CoordinatedGet): void {
-    while (this.askNext(context, request));
+  queryAll(context: Context, request: CoordinatedGet): void {
+    while (this.queryNext(context, request));
   }
 
   /** Asks nodes until the quorum can be reached, or no node is left. */
-  askForQuorum(context: Context, request: CoordinatedGet): void {
+  queryForQuorum(context: Context, request: CoordinatedGet): void {
     const { tally } = request.core;
     while (quorumOutcome(tally) === 'short') {
       const ownersLeft = tally.primariesSucceeded + tally.primariesOutstanding;
       const isAsked =
         ownersLeft < tally.primariesNeeded
-          ? this.askOwner(context, request)
-          : this.askNext(context, request);
+          ? this.queryOwner(context, request)
+          : this.queryNext(context, request);
       if (!isAsked) return;
     }
   }
 
   /** Asks the best remaining node. @returns `false` if there is none */
-  private askNext(context: Context, request: CoordinatedGet): boolean {
-    if (this.askOwner(context, request)) return true;
-    return mayAskFallback(request) && this.askFallback(context, request);
+  private queryNext(context: Context, request: CoordinatedGet): boolean {
+    if (this.queryOwner(context, request)) return true;
+    return mayQueryFallback(request) && this.queryFallback(context, request);
   }
 
   /**
@@ -94,7 +94,7 @@ export class ReadTargets {
    *
    * @returns `false` if there is none
    */
-  askOwner(context: Context, request: CoordinatedGet): boolean {
+  queryOwner(context: Context, request: CoordinatedGet): boolean {
     const unasked = unqueriedOwners(this.shared, request.owners, request.core.tally);
     const candidates = this.preferSecondDisk(request, unasked);
     if (candidates.length === 0) return false;
@@ -120,7 +120,7 @@ export class ReadTargets {
     return apart.length > 0 ? apart : candidates;
   }
 
-  askFallback(context: Context, request: CoordinatedGet): boolean {
+  queryFallback(context: Context, request: CoordinatedGet): boolean {
     const { peers, ring, replica } = this.shared;
     const { message, owners, fallbacks } = request;
     const { partition, key, replicationFactor } = message;
@@ -143,14 +143,14 @@ export class ReadTargets {
    *
    * @returns `false` if that is not allowed, or no fallback is left
    */
-  askForMute(context: Context, request: CoordinatedGet): boolean {
+  queryForUnresponsive(context: Context, request: CoordinatedGet): boolean {
     const { message, owners, fallbacks, core, isSearching } = request;
     if (message.isStrict || isSearching) return false;
-    const isMute = (owner: ActorAddress, slot: number) =>
+    const isUnresponsive = (owner: ActorAddress, slot: number) =>
       core.tally.states[slot] === ReplyState.inFlight &&
       this.shared.peers.isUnresponsive(owner, context.nowMs);
-    if (owners.filter(isMute).length <= fallbacks.length) return false;
-    return this.askFallback(context, request);
+    if (owners.filter(isUnresponsive).length <= fallbacks.length) return false;
+    return this.queryFallback(context, request);
   }
 
   /** Asks the nodes again that have not replied: the question or the reply may be lost. */
@@ -158,16 +158,16 @@ export class ReadTargets {
     for (const [slot, state] of request.core.tally.states.entries()) {
       if (state !== ReplyState.inFlight) continue;
       context.probe.sometimes('coordinator: a read asks the same node once more', true);
-      this.question(context, request, slot, nodeAt(request, slot));
+      this.enqueue(context, request, slot, nodeAt(request, slot));
     }
   }
 
   private send(context: Context, request: CoordinatedGet, slot: number, node: ActorAddress): void {
     markSent(request.core.tally, slot);
-    this.question(context, request, slot, node);
+    this.enqueue(context, request, slot, node);
   }
 
-  private question(
+  private enqueue(
     context: Context,
     request: CoordinatedGet,
     slot: number,
@@ -175,16 +175,16 @@ export class ReadTargets {
   ): void {
     const { replica, ring } = this.shared;
     const { partition, key } = request.message;
-    request.askedMs = context.nowMs;
-    const question = { partition, key, epoch: replica.epochOf(partition) };
+    request.sentMs = context.nowMs;
+    const enqueue = { partition, key, epoch: replica.epochOf(partition) };
     // A node answers by the ring from which it was chosen, or says that it has a later one.
-    this.batches.add(context, node, request, slot, ring.ring.epoch, question, key.length);
+    this.batches.add(context, node, request, slot, ring.ring.epoch, enqueue, key.length);
   }
 
-  askOneMore(context: Context, request: CoordinatedGet): boolean {
-    if (this.askOwner(context, request)) return true;
+  queryOneMore(context: Context, request: CoordinatedGet): boolean {
+    if (this.queryOwner(context, request)) return true;
     if (request.firstRound !== null) return false;
-    const isOpenToAll = request.isSearching || mayAskFallback(request);
-    return isOpenToAll && this.askFallback(context, request);
+    const isOpenToAll = request.isSearching || mayQueryFallback(request);
+    return isOpenToAll && this.queryFallback(context, request);
   }
 }

@@ -292,7 +292,7 @@ export class PutCoordinator {
   ): boolean {
     const owner = request.owners[slot];
     if (owner === undefined) return false;
-    const staysFull = this.fullNodes.onAnswer(owner, status, context.nowMs);
+    const staysFull = this.fullNodes.onResponse(owner, status, context.nowMs);
     if (status === 'stored' || staysFull || !this.isApart(owner)) return false;
     if (request.state !== 'unanswered') return false;
     if (secondDiskOf(context, disks, this.shared.peers, request) === 'stored') return false;

@@ -64,7 +64,7 @@ export class FullNodes {
   private readonly sinceMs = new Map<ActorAddress, number>();
 
   /** Notes a node's answer. @returns `true` if it has been full for so long that the host knows */
-  onAnswer(node: ActorAddress, status: CopyStatus, nowMs: number): boolean {
+  onResponse(node: ActorAddress, status: CopyStatus, nowMs: number): boolean {
     if (status === 'stored' && this.sinceMs.size > 0) this.sinceMs.delete(node);
     if (status !== 'disk-full') return false;
     const sinceMs = this.sinceMs.get(node) ?? nowMs;

@@ -50,7 +50,7 @@ export const quorumMutants: readonly Mutant[] = [
       {
         file: getCoordinator,
         replace:
-          'if (isMet && !isWhole(request.core) && this.awaitsOwners(context, request)) return',
+          'if (isMet && !isReliable(request.core) && this.awaitsOwners(context, request)) return',
         by: 'if (false) return',
       },
     ],

@@ -13,7 +13,7 @@ import type { CoordinatedGet } from './coordinated-get.ts';
 /** This many reads can be joined at a time. */
 const JOINABLE_COUNT = 256;
 
-export class JoinedReads {
+export class CoalescedReads {
   /** The latest read of each index, until it is answered. */
   private readonly latest = new Array<CoordinatedGet | null>(JOINABLE_COUNT).fill(null);
 
