@@ -9,7 +9,7 @@ import type { VersionVector, VersionVectorEntry } from '../../../lib/core/clock/
 import type { StoreProgress } from '../../../lib/core/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Linked } from '../../../lib/core/runtime/request-list.ts';
-import { addStandIn, type PutCore } from './put-core.ts';
+import { addFallbackSlot, type PutCore } from './put-core.ts';
 
 /**
  * It outlives its answer for a while if copies are still under way. The client's message is not kept,
@@ -51,7 +51,7 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   handOffMs: number;
   handOffDelayMs: number;
   /** A node has been silent for so long that a fallback was asked. */
-  hasSilent: boolean;
+  hasUnresponsive: boolean;
   /** The client was told that too few nodes answer. */
   isStalled: boolean;
   /** When copies that were not answered are sent again, and how long after that once more. */
@@ -68,5 +68,5 @@ export function addFallbackFor(
   owner: number,
 ): number {
   fallbacks.push(fallback);
-  return addStandIn(core, owner);
+  return addFallbackSlot(core, owner);
 }

@@ -53,18 +53,18 @@ import {
   slotOf,
 } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
-import { takeMadeWrite } from './made-write.ts';
+import { adoptForwardedWrite } from './forwarded-write.ts';
 import {
   addAcknowledgement,
   createPutCore,
-  isEveryCopySafe,
+  isEveryReplicaSafe,
   isSafe,
   type PutCore,
   type PutQuorum,
   putQuorum,
   putStatus,
 } from './put-core.ts';
-import { type CopyBatches, PutTargets } from './put-targets.ts';
+import { PutTargets, type ReplicaBatches } from './put-targets.ts';
 import { FullNodes, secondDiskOf } from './second-disk.ts';
 
 /**
@@ -77,13 +77,13 @@ const HANDOFF_MS_MAX = 1000;
 /**
  * After a pause of this length no copy is late: nothing may follow with which it could leave or be synced.
  */
-const PAUSE_MS = 20;
+const IDLE_GAP_MS = 20;
 /** Late copies may take this much longer until they are acknowledged. */
-const LATE_COPY_MS = 15;
+const DEFERRED_WRITE_MS = 15;
 /** An answered write waits this long for the copies that are still under way. */
 const LATE_PUT_MS = 3000;
 /** An owner that has refused the copy for a second disk is asked again after this time. */
-const INSIST_MS = 250;
+const REJECTED_RETRY_MS = 250;
 /** The value of {@link CoordinatedPut.resent} at first. */
 const NOT_RESENT: readonly ActorAddress[] = Object.freeze([]);
 
@@ -93,7 +93,7 @@ type StoredWrite = Extract<CoordinateResult, { readonly status: 'stored' }>;
 export class PutCoordinator {
   private readonly shared: RequestServices;
   /** Copies for other nodes. */
-  readonly batches: CopyBatches;
+  readonly batches: ReplicaBatches;
   private readonly targets: PutTargets;
   private readonly unanswered = new RequestList<CoordinatedPut>();
   /** Answered writes whose copies are under way. The oldest answer comes first. */
@@ -105,8 +105,8 @@ export class PutCoordinator {
 
   constructor(shared: RequestServices) {
     this.shared = shared;
-    this.batches = new RequestBatches(shared, (requestId, answer, copies, { progress }) =>
-      replicaPut({ requestId, progress, answer, copies }),
+    this.batches = new RequestBatches(shared, (requestId, respond, copies, { progress }) =>
+      replicaPut({ requestId, progress, answer: respond, copies }),
     );
     this.targets = new PutTargets(shared, this.batches);
   }
@@ -143,7 +143,7 @@ export class PutCoordinator {
     const own =
       message.made === null
         ? replica.coordinate(context, message, hintFor)
-        : takeMadeWrite(context, replica, message, message.made, hintFor);
+        : adoptForwardedWrite(context, replica, message, message.made, hintFor);
     if (own.status !== 'stored') {
       context.send(client, refusalOfPut(message, own.status, ownLoad.report(context.nowMs)));
       return;
@@ -156,7 +156,7 @@ export class PutCoordinator {
     addAcknowledgement(core, slot, true);
 
     // 3. The other owners get copies, which leave when the turn ends.
-    this.sendCopies(context, request, own, message);
+    this.replicate(context, request, own, message);
 
     // 4. The node's own copy is the first that counts, and may be all that the write needs. Otherwise
     //    the client is answered once enough owners have replied.
@@ -166,7 +166,7 @@ export class PutCoordinator {
   }
 
   /** Sends the record to all other owners. A fallback gets the copy of one that is down. */
-  private sendCopies(
+  private replicate(
     context: Context,
     request: CoordinatedPut,
     own: StoredWrite,
@@ -178,31 +178,31 @@ export class PutCoordinator {
     // are there first, DW of them are then synced. For DW=1 the coordinator's own copy is enough.
     const earlyCount = writeQuorum - durableQuorum;
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
-    const mayBeLate = earlyCount === 0 && this.mayBeLate(context, request);
-    if (mayBeLate) request.handOffMs += LATE_COPY_MS;
+    const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
+    if (mayDefer) request.handOffMs += DEFERRED_WRITE_MS;
     // The owner on another disk has to be awaited anyway, so one of the others may be late instead.
     const { peers, ring } = this.shared;
-    const partner = mayBeLate && ring.disks !== null ? this.partnerOf(owners) : null;
-    let awaitedLeft = core.quorum.needed - (partner === null ? 1 : 2);
+    const secondDiskOwner = mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(owners) : null;
+    let awaitedLeft = core.quorum.needed - (secondDiskOwner === null ? 1 : 2);
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
       if (node === context.self) continue;
-      const isApart = ring.disks !== null && this.isApart(node);
-      if (isApart ? peers.isConfirmedDown(node, context.nowMs) : peers.isDown(node)) {
+      const isOnOtherDisk = ring.disks !== null && this.isOnOtherDisk(node);
+      if (isOnOtherDisk ? peers.isConfirmedDown(node, context.nowMs) : peers.isDown(node)) {
         abandon(core.tally, owner);
         const isTaken = this.targets.handOff(context, request, owner, own);
         context.probe.sometimes('coordinator: a fallback stands in for a dead owner', isTaken);
         continue;
       }
       markSent(core.tally, owner);
-      let answer: CopyAnswer = !isApart && earlyLeft-- > 0 ? 'early' : 'synced';
-      if (mayBeLate && node !== partner && !(this.isNear(node) && awaitedLeft-- > 0))
-        answer = 'late';
+      let respond: CopyAnswer = !isOnOtherDisk && earlyLeft-- > 0 ? 'early' : 'synced';
+      if (mayDefer && node !== secondDiskOwner && !(this.isLocalAndUp(node) && awaitedLeft-- > 0))
+        respond = 'late';
       const copy = { partition, key, epoch, hintFor: null, record };
-      this.batches.add(context, node, request, owner, answer, copy, record.length);
+      this.batches.add(context, node, request, owner, respond, copy, record.length);
     }
     if (!isStrict && owners.length < writeQuorum) {
-      this.targets.makeUpForRemoved(context, request, own);
+      this.targets.replaceRemovedMembers(context, request, own);
     }
   }
 
@@ -211,40 +211,40 @@ export class PutCoordinator {
    * Then the copies for the others can leave together, and be synced together. Not if nodes lose
    * everything with their thread: the copies on other threads are all that is left then.
    */
-  private mayBeLate(context: Context, { owners, core }: CoordinatedPut): boolean {
-    const pauseMs = context.nowMs - this.lastMs;
+  private mayDefer(context: Context, { owners, core }: CoordinatedPut): boolean {
+    const gapMs = context.nowMs - this.lastMs;
     this.lastMs = context.nowMs;
-    if (pauseMs >= PAUSE_MS || !this.shared.isDurable) return false;
+    if (gapMs >= IDLE_GAP_MS || !this.shared.isDurable) return false;
     let nearCount = 1;
     for (const node of owners) {
-      if (node !== context.self && this.isNear(node)) nearCount++;
+      if (node !== context.self && this.isLocalAndUp(node)) nearCount++;
     }
-    const mayBeLate = nearCount >= core.quorum.needed;
-    context.probe.sometimes('coordinator: copies are late', mayBeLate);
-    return mayBeLate;
+    const mayDefer = nearCount >= core.quorum.needed;
+    context.probe.sometimes('coordinator: copies are late', mayDefer);
+    return mayDefer;
   }
 
   /** True if a node of this thread should answer soon. */
-  private isNear(node: ActorAddress): boolean {
+  private isLocalAndUp(node: ActorAddress): boolean {
     return !this.shared.needsOtherThread(node) && this.shared.peers.healthOf(node) === 'up';
   }
 
   /** True if the ring is on several disks, and a node is on another one than this node. */
-  private isApart(node: ActorAddress): boolean {
+  private isOnOtherDisk(node: ActorAddress): boolean {
     const { ring, self } = this.shared;
     return ring.disks?.areApart(self, node) === true;
   }
 
   /** The owner on another disk that should answer first; `null` if all of them are down. */
-  private partnerOf(owners: readonly ActorAddress[]): ActorAddress | null {
-    let partner: ActorAddress | null = null;
+  private secondDiskOwnerOf(owners: readonly ActorAddress[]): ActorAddress | null {
+    let secondDiskOwner: ActorAddress | null = null;
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
-      if (!this.isApart(node) || this.shared.peers.isDown(node)) continue;
-      if (this.isNear(node)) return node;
-      partner ??= node;
+      if (!this.isOnOtherDisk(node) || this.shared.peers.isDown(node)) continue;
+      if (this.isLocalAndUp(node)) return node;
+      secondDiskOwner ??= node;
     }
-    return partner;
+    return secondDiskOwner;
   }
 
   /** A node has stored the copies of a message, or refuses some of them. */
@@ -265,8 +265,9 @@ export class PutCoordinator {
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfCopy(reply, index);
       // If a collection has begun since the record was read, the node gets the present record.
-      if (status === 'stale' && this.targets.sendAgain(context, request, slot, epoch)) continue;
-      if (disks !== null && this.insistsOn(context, disks, request, slot, status)) continue;
+      if (status === 'stale' && this.targets.resendInNewEpoch(context, request, slot, epoch))
+        continue;
+      if (disks !== null && this.retriesRejection(context, disks, request, slot, status)) continue;
       // Each node counts once, although it may have been sent its copy again.
       if (!addAcknowledgement(request.core, slot, status === 'stored')) continue;
       if (status !== 'stored') {
@@ -283,7 +284,7 @@ export class PutCoordinator {
    *
    * @returns `true` if the owner will be sent its copy again
    */
-  private insistsOn(
+  private retriesRejection(
     context: Context,
     disks: RingDisks,
     request: CoordinatedPut,
@@ -293,10 +294,10 @@ export class PutCoordinator {
     const owner = request.owners[slot];
     if (owner === undefined) return false;
     const staysFull = this.fullNodes.onResponse(owner, status, context.nowMs);
-    if (status === 'stored' || staysFull || !this.isApart(owner)) return false;
+    if (status === 'stored' || staysFull || !this.isOnOtherDisk(owner)) return false;
     if (request.state !== 'unanswered') return false;
     if (secondDiskOf(context, disks, this.shared.peers, request) === 'stored') return false;
-    request.resendMs = Math.min(request.resendMs, context.nowMs + INSIST_MS);
+    request.resendMs = Math.min(request.resendMs, context.nowMs + REJECTED_RETRY_MS);
     return true;
   }
 
@@ -306,7 +307,7 @@ export class PutCoordinator {
     if (ring.disks === null) return false;
     const second = secondDiskOf(context, ring.disks, peers, request);
     if (second !== 'none') return second === 'awaited';
-    return this.targets.handOffApart(context, request, ring.disks);
+    return this.targets.handOffToOtherDisk(context, request, ring.disks);
   }
 
   /**
@@ -316,19 +317,19 @@ export class PutCoordinator {
   private advance(context: Context, request: CoordinatedPut): void {
     const { core } = request;
     if (request.state === 'unanswered') {
-      const status = putStatus(core, request.hasSilent);
+      const status = putStatus(core, request.hasUnresponsive);
       if (status === 'pending') return;
       if (status === 'stored' && this.awaitsSecondDisk(context, request)) return;
-      this.answer(context, request, status);
+      this.respond(context, request, status);
     }
-    if (isEveryCopySafe(core) || core.tally.outstanding === 0) this.end(context, request);
+    if (isEveryReplicaSafe(core) || core.tally.outstanding === 0) this.end(context, request);
     else if (this.answered.count > this.shared.coordinatorCountMax) {
       context.probe.sometimes('coordinator: the oldest late write gives way', true);
       this.end(context, this.answered.first!);
     }
   }
 
-  private answer(context: Context, request: CoordinatedPut, status: PutStatus): void {
+  private respond(context: Context, request: CoordinatedPut, status: PutStatus): void {
     const { ownLoad, admission, peers } = this.shared;
     const { client, clientRequestId: requestId, owners, core, after, dot } = request;
     const { needed, succeeded } = core.tally;
@@ -362,7 +363,7 @@ export class PutCoordinator {
     if (request.state === 'ended') return;
     request.state = 'ended';
     this.answered.remove(request);
-    if (!isEveryCopySafe(request.core)) this.targets.ensureCopies(context, request);
+    if (!isEveryReplicaSafe(request.core)) this.targets.scheduleRepair(context, request);
   }
 
   // ------------------------------------------------------------------------------------- refusals
@@ -428,7 +429,7 @@ export class PutCoordinator {
       state: 'unanswered',
       handOffMs: nowMs + handOffMs,
       handOffDelayMs: handOffMs,
-      hasSilent: false,
+      hasUnresponsive: false,
       isStalled: false,
       resendMs: nowMs + resendMs,
       resendDelayMs: resendMs,
@@ -457,7 +458,7 @@ export class PutCoordinator {
     for (const request of this.answered.all()) {
       if (request.state === 'ended') continue;
       if (context.nowMs >= request.deadlineMs) this.end(context, request);
-      else this.handOffSilent(context, request);
+      else this.handOffUnacknowledged(context, request);
     }
     for (const request of this.unanswered.all()) {
       if (request.state !== 'unanswered') continue;
@@ -467,14 +468,14 @@ export class PutCoordinator {
         context.probe.sometimes('coordinator: a write is overdue', isOverdue);
         const hasQuorum = putStatus(request.core, true) === 'stored';
         const isStored = hasQuorum && !this.awaitsSecondDisk(context, request);
-        this.answer(context, request, isStored ? 'stored' : 'timeout');
+        this.respond(context, request, isStored ? 'stored' : 'timeout');
         this.advance(context, request);
         continue;
       }
       // The nodes of the second disk may be away by now.
       if (this.shared.ring.disks !== null) this.advance(context, request);
       if (request.state !== 'unanswered') continue;
-      this.handOffSilent(context, request);
+      this.handOffUnacknowledged(context, request);
       // The copies of fallbacks may have been enough.
       if (request.state !== 'unanswered') continue;
       this.reportIfStalled(context, request);
@@ -491,11 +492,11 @@ export class PutCoordinator {
    * Sends copies that nobody has acknowledged for too long to fallbacks as well. If those are
    * silent too, the next ones follow.
    */
-  private handOffSilent(context: Context, request: CoordinatedPut): void {
+  private handOffUnacknowledged(context: Context, request: CoordinatedPut): void {
     if (request.isStrict) return;
     const isEarly = context.probe.buggify('coordinator: hand off at once');
     if (context.nowMs < request.handOffMs && !isEarly) return;
-    request.hasSilent = true;
+    request.hasUnresponsive = true;
     request.handOffDelayMs *= 2;
     request.handOffMs = context.nowMs + request.handOffDelayMs;
     for (let owner = 0; owner < request.owners.length; owner++) {

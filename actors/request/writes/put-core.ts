@@ -64,7 +64,7 @@ export function createPutCore(ownerCount: number, quorum: PutQuorum): PutCore {
 }
 
 /** Another fallback is asked to stand in for an owner. @returns the fallback's slot */
-export function addStandIn(core: PutCore, owner: number): number {
+export function addFallbackSlot(core: PutCore, owner: number): number {
   const slot = addFallback(core.tally);
   core.ownerSlots.push(owner);
   markSent(core.tally, slot);
@@ -89,12 +89,12 @@ export function isSafe(core: PutCore, owner: number): boolean {
 }
 
 /** The copies of all owners are safe. */
-export function isEveryCopySafe({ tally, safeMask }: PutCore): boolean {
+export function isEveryReplicaSafe({ tally, safeMask }: PutCore): boolean {
   return safeMask >>> 0 === 2 ** tally.primaryCount - 1;
 }
 
 /** True while a fallback that stands in for this owner has not answered. */
-export function hasStandInUnderWay({ tally, ownerSlots }: PutCore, owner: number): boolean {
+export function hasFallbackInFlight({ tally, ownerSlots }: PutCore, owner: number): boolean {
   return ownerSlots.some(
     (other, index) =>
       other === owner && tally.states[tally.primaryCount + index] === ReplyState.inFlight,
@@ -105,12 +105,12 @@ export function hasStandInUnderWay({ tally, ownerSlots }: PutCore, owner: number
  * The outcome of the write, if no more nodes can be asked. `quorum-unmet` is indefinite: at least the
  * coordinator holds the write, and it spreads.
  *
- * @param hasSilent A node has been silent for long, so the write ends as soon as it may.
+ * @param hasUnresponsive A node has been silent for long, so the write ends as soon as it may.
  */
-export function putStatus(core: PutCore, hasSilent: boolean): PutStatus | 'pending' {
+export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 'pending' {
   const outcome = quorumOutcome(core.tally);
   if (outcome === 'met') return 'stored';
-  if (outcome === 'pending' && !hasSilent) return 'pending';
+  if (outcome === 'pending' && !hasUnresponsive) return 'pending';
   if (hasEnough(core, 0, 0)) return 'stored';
   const { outstanding, primariesOutstanding } = core.tally;
   return hasEnough(core, outstanding, primariesOutstanding) ? 'pending' : 'quorum-unmet';

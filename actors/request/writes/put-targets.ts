@@ -16,7 +16,7 @@ import { ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import { nextFallback, nodeAt, type RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
-import { hasStandInUnderWay, isSafe, ownerOf } from './put-core.ts';
+import { hasFallbackInFlight, isSafe, ownerOf } from './put-core.ts';
 import { preferEmptyDisks } from './second-disk.ts';
 
 /** A record as it goes to other nodes. */
@@ -26,22 +26,22 @@ interface SentRecord {
 }
 
 /** A node answers a message as a whole, so copies share one only if they are answered alike. */
-export type CopyBatches = RequestBatches<RecordCopy, CoordinatedPut, CopyAnswer>;
+export type ReplicaBatches = RequestBatches<RecordCopy, CoordinatedPut, CopyAnswer>;
 
 /** A node is sent a record again this often because a collection has begun since it was read. */
 const RESEND_COUNT_MAX = 2;
 
 export class PutTargets {
   private readonly shared: RequestServices;
-  private readonly batches: CopyBatches;
+  private readonly batches: ReplicaBatches;
 
-  constructor(shared: RequestServices, batches: CopyBatches) {
+  constructor(shared: RequestServices, batches: ReplicaBatches) {
     this.shared = shared;
     this.batches = batches;
   }
 
   /** Members that are gone for good leave fewer owners than copies until there is another ring. */
-  makeUpForRemoved(context: Context, request: CoordinatedPut, sent: SentRecord): void {
+  replaceRemovedMembers(context: Context, request: CoordinatedPut, sent: SentRecord): void {
     const { core, fallbacks } = request;
     while (core.tally.succeeded + core.tally.outstanding < core.quorum.leastNeeded) {
       const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks);
@@ -68,13 +68,17 @@ export class PutTargets {
    *
    * @returns `false` if there is no such owner or fallback
    */
-  handOffApart(context: Context, request: CoordinatedPut, disks: RingDisks): boolean {
+  handOffToOtherDisk(context: Context, request: CoordinatedPut, disks: RingDisks): boolean {
     const { self, peers, counters } = this.shared;
     if (request.isStrict) return false;
-    const isApart = (node: ActorAddress) => disks.areApart(self, node);
-    const owner = request.owners.findIndex(isApart);
+    const isOnOtherDisk = (node: ActorAddress) => disks.areApart(self, node);
+    const owner = request.owners.findIndex(isOnOtherDisk);
     if (owner < 0) return false;
-    const node = nextFallback(peers, this.fallbacksOf(request).filter(isApart), request.fallbacks);
+    const node = nextFallback(
+      peers,
+      this.fallbacksOf(request).filter(isOnOtherDisk),
+      request.fallbacks,
+    );
     const sent = node === null ? null : this.currentRecord(context, request);
     if (node === null || sent === null) return false;
     counters.fallbackCount++;
@@ -101,7 +105,7 @@ export class PutTargets {
    *
    * @returns `false` if that would not help
    */
-  sendAgain(
+  resendInNewEpoch(
     context: Context,
     request: CoordinatedPut,
     slot: number,
@@ -154,7 +158,7 @@ export class PutTargets {
    */
   replace(context: Context, request: CoordinatedPut, slot: number): boolean {
     const owner = ownerOf(request.core, slot);
-    return !hasStandInUnderWay(request.core, owner) && this.handOff(context, request, owner);
+    return !hasFallbackInFlight(request.core, owner) && this.handOff(context, request, owner);
   }
 
   /**
@@ -186,7 +190,7 @@ export class PutTargets {
    * Makes sure that owners get their copies at some time: by anti-entropy, or from a hint of this
    * node if it is no owner.
    */
-  ensureCopies(context: Context, request: CoordinatedPut): void {
+  scheduleRepair(context: Context, request: CoordinatedPut): void {
     const { self, notes, replica } = this.shared;
     const { partition, key, owners, core } = request;
     context.probe.sometimes('coordinator: a copy is owed', true);

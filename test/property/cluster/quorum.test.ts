@@ -25,10 +25,10 @@ import {
 } from '../../../actors/request/reads/get-core.ts';
 import {
   addAcknowledgement,
-  addStandIn,
+  addFallbackSlot,
   createPutCore,
-  hasStandInUnderWay,
-  isEveryCopySafe,
+  hasFallbackInFlight,
+  isEveryReplicaSafe,
   isSafe,
   ownerOf,
   putQuorum,
@@ -242,7 +242,7 @@ testProp(
     const n = replicationFactor + extra;
     const core = createPutCore(n, putQuorum(asked, n));
     for (let owner = 0; owner < n; owner++) markSent(core.tally, owner);
-    for (const owner of standsFor) addStandIn(core, owner);
+    for (const owner of standsFor) addFallbackSlot(core, owner);
     const first = new Map<number, boolean>();
     for (const { slot, isStored } of answers) {
       if (slot >= n + standsFor.length) continue;
@@ -265,11 +265,11 @@ testProp(
 
       const copyOf = (index: number) => (index < n ? index : standsFor[index - n]!);
       const safe = new Set(stored.map(copyOf));
-      t.is(isEveryCopySafe(core), safe.size === n);
+      t.is(isEveryReplicaSafe(core), safe.size === n);
       for (let owner = 0; owner < n; owner++) {
         t.is(isSafe(core, owner), safe.has(owner));
         const isAsked = standsFor.some((other, index) => other === owner && !first.has(n + index));
-        t.is(hasStandInUnderWay(core, owner), isAsked);
+        t.is(hasFallbackInFlight(core, owner), isAsked);
       }
     }
     t.is(ownerOf(core, n - 1), n - 1);

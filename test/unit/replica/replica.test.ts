@@ -4,7 +4,7 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import { KEEP_MS } from '../../../actors/replica/collected-records.ts';
-import { takeMadeWrite } from '../../../actors/request/writes/made-write.ts';
+import { adoptForwardedWrite } from '../../../actors/request/writes/forwarded-write.ts';
 import {
   bucketPrefix,
   mapPrefix,
@@ -322,7 +322,7 @@ test('a write that another coordinator passes on is there, also if a collection 
   const take = (key: RecordKey) =>
     machine.turn(({ replica }, context) => {
       const made = { record, epoch: 0, dot, context: [] };
-      return takeMadeWrite(context, replica, putOf(P, key, null), made, null).status;
+      return adoptForwardedWrite(context, replica, putOf(P, key, null), made, null).status;
     });
   t.is(take(k), 'stored');
   t.is(take(l), 'unavailable');

@@ -12,7 +12,7 @@ import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinateResult, Replica } from '../../replica/replica.ts';
 
 /** Stores the record of a write that was made elsewhere. @param hintFor as for `Replica.coordinate` */
-export function takeMadeWrite(
+export function adoptForwardedWrite(
   context: Context,
   replica: Replica,
   { partition, key }: ClientPut,
