@@ -57,7 +57,7 @@ interface GossipOptions {
  * Milliseconds in which news is gathered before it is sent. Without that the steward would send to
  * all members each time that one of them reports.
  */
-const SPREAD_MS = 50;
+const BROADCAST_MS = 50;
 
 export class Gossip {
   /** Where this node's requests go. */
@@ -74,9 +74,9 @@ export class Gossip {
    * This node has news that the steward does not know; or it is the steward, and has not told the
    * others.
    */
-  private hasNews = false;
+  private hasUpdates = false;
   /** News is gathered until this time. */
-  private spreadMs = 0;
+  private nextBroadcastMs = 0;
   private random: Prng | null = null;
 
   constructor(options: GossipOptions) {
@@ -123,7 +123,7 @@ export class Gossip {
       this.nextMs = context.nowMs + gossipMs;
       this.compare(context, this.random);
     }
-    this.spreadNews(context);
+    this.broadcastUpdates(context);
   }
 
   /** A node that is leaving asks to depart when it holds nothing any more. */
@@ -160,10 +160,10 @@ export class Gossip {
     return stewardOf(this.ring.members, steward, isUp);
   }
 
-  private spreadNews(context: Context): void {
-    if (!this.hasNews || !this.known.isSaved || context.nowMs < this.spreadMs) return;
-    this.hasNews = false;
-    this.spreadMs = context.nowMs + SPREAD_MS;
+  private broadcastUpdates(context: Context): void {
+    if (!this.hasUpdates || !this.known.isSaved || context.nowMs < this.nextBroadcastMs) return;
+    this.hasUpdates = false;
+    this.nextBroadcastMs = context.nowMs + BROADCAST_MS;
     const { steward } = this;
     if (steward === null) return;
     const targets = steward === context.self ? this.others : [steward];
@@ -183,25 +183,25 @@ export class Gossip {
 
   onGossipState(context: Context, source: ActorAddress, message: GossipState): void {
     const state = decodeMembershipState(message.state);
-    const isNews = this.merge(state);
-    context.probe.sometimes('gossip: a member knew more', isNews);
+    const isChanged = this.merge(state);
+    context.probe.sometimes('gossip: a member knew more', isChanged);
     const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(state);
     this.advance(context);
     if (needsAnswer && this.known.isSaved) {
       context.send(source, this.stateMessage(false));
     }
-    this.spreadNews(context);
+    this.broadcastUpdates(context);
   }
 
   private merge(state: MembershipState): boolean {
-    const isNews = this.membership.merge(state);
-    if (isNews) this.noteNews();
-    return isNews;
+    const isChanged = this.membership.merge(state);
+    if (isChanged) this.markChanged();
+    return isChanged;
   }
 
   /** The state of the ring has changed: it must be stored before others are told. */
-  private noteNews(): void {
-    this.hasNews = true;
+  private markChanged(): void {
+    this.hasUpdates = true;
     this.isDeparting = this.membership.isDeparting;
     this.known.isSaved = false;
   }
@@ -221,8 +221,8 @@ export class Gossip {
 
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
     const { requestId, changes, heard } = message;
-    const isNews = heard !== null && this.merge(decodeMembershipState(heard));
-    context.probe.sometimes('gossip: a client knew more than a member', isNews);
+    const isChanged = heard !== null && this.merge(decodeMembershipState(heard));
+    context.probe.sometimes('gossip: a client knew more than a member', isChanged);
     const { state } = this.membership;
     const hasRoom = state.changes.length + changes.length <= CHANGE_COUNT_MAX;
     if (hasRoom) for (const { id, request } of changes) this.add(context, id, request);
@@ -230,7 +230,7 @@ export class Gossip {
     const status = hasRoom && this.known.isSaved ? 'taken' : 'overloaded';
     const known = encodeMembershipState(this.membership.state);
     context.send(client, changeRingReply({ requestId, status, state: known }));
-    this.spreadNews(context);
+    this.broadcastUpdates(context);
   }
 
   /**
@@ -242,7 +242,7 @@ export class Gossip {
     const lastMs = Math.max(0, ...[...changes, ...history].map(({ issuedMs }) => issuedMs));
     const issuedMs = Math.max(context.wallMs, lastMs + 1);
     this.membership.add({ id, issuer: context.self, issuedMs, request });
-    this.noteNews();
+    this.markChanged();
   }
 
   /**
@@ -256,7 +256,7 @@ export class Gossip {
       hasAll: () => membership.view === ring.present && options.hasAll(context),
     };
     for (;;) {
-      if (membership.advance(local)) this.noteNews();
+      if (membership.advance(local)) this.markChanged();
       this.isDeparting = membership.isDeparting;
       if (membership.view === ring.present) break;
       ring.update(membership.view);

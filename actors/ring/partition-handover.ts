@@ -84,18 +84,18 @@ interface Offer {
   /** Owners that have not said yet which records they lack. */
   readonly unanswered: Map<RequestId, ActorAddress>;
   /** Indexes of keys whose records an owner did not take. They stay. */
-  readonly refused: Set<number>;
+  readonly rejected: Set<number>;
   readonly deadlineMs: number;
 }
 
 /** The keys are offered again if an owner has not answered after this time. */
-const ANSWER_MS_MAX = 2000;
+const REPLY_TIMEOUT_MS = 2000;
 /**
  * Milliseconds until the next call: while there is work, while it is paused, and after an offer
  * that failed.
  */
 const WORK_MS = 10;
-const PAUSE_MS = 200;
+const PAUSED_POLL_MS = 200;
 const RETRY_MS = 500;
 /** Records that are read at most for each key that an offer may name. */
 const READS_PER_KEY = 4;
@@ -155,7 +155,7 @@ export class PartitionHandover {
     }
     this.position ??= this.firstPosition();
     if (this.position === null) return Number.POSITIVE_INFINITY;
-    if (this.isPaused) return PAUSE_MS;
+    if (this.isPaused) return PAUSED_POLL_MS;
     if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return WORK_MS;
     return this.makeOffer(context, this.position) ? WORK_MS : RETRY_MS;
   }
@@ -206,9 +206,9 @@ export class PartitionHandover {
     const { ids, replica } = this.options;
     const unanswered = new Map(owners.map((owner) => [ids.take(), owner]));
     const offered = digests.slice(0, keys.length * DIGEST_BYTES);
-    const deadlineMs = context.nowMs + ANSWER_MS_MAX;
-    const refused = new Set<number>();
-    this.offer = { partition, keys, digests: offered, unanswered, refused, deadlineMs };
+    const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;
+    const rejected = new Set<number>();
+    this.offer = { partition, keys, digests: offered, unanswered, rejected, deadlineMs };
     const epoch = replica.epochOf(partition);
     for (const [requestId, owner] of unanswered) {
       context.send(owner, transferOffer({ requestId, partition, epoch, keys, digests: offered }));
@@ -266,7 +266,7 @@ export class PartitionHandover {
       if ((message.wanted[index >> 3]! & (1 << (index & 7))) === 0) continue;
       const record = replica.read(partition, key);
       if (!(record instanceof Uint8Array)) {
-        offer.refused.add(index);
+        offer.rejected.add(index);
         continue;
       }
       context.probe.sometimes('release: an owner lacks a record', true);
@@ -287,7 +287,7 @@ export class PartitionHandover {
     if (offer === null || sent?.owner !== source) return;
     this.sent.delete(message.requestId);
     const { status, epoch } = statusOfCopy(message, 0);
-    if (status !== 'stored') offer.refused.add(sent.index);
+    if (status !== 'stored') offer.rejected.add(sent.index);
     this.options.replica.observeEpoch(context, offer.partition, epoch);
     this.endIfDone(context, offer);
   }
@@ -296,10 +296,10 @@ export class PartitionHandover {
     if (offer.unanswered.size > 0 || this.sent.size > 0) return;
     this.offer = null;
     const { replica, removal } = this.options;
-    const { partition, keys, digests, refused } = offer;
+    const { partition, keys, digests, rejected } = offer;
     for (const [index, key] of keys.entries()) {
       const record = replica.read(partition, key);
-      if (refused.has(index) || !(record instanceof Uint8Array)) continue;
+      if (rejected.has(index) || !(record instanceof Uint8Array)) continue;
       const isSame = isDigestOf(digests, index * DIGEST_BYTES, key, record);
       context.probe.sometimes('release: a record changed after it was offered', !isSame);
       if (isSame && removal.release(partition, key)) this.counters.releasedCount++;

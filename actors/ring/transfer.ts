@@ -106,7 +106,7 @@ interface Transfer {
   /**
    * Questions in a row without an answer. Each makes the next batch smaller and gives it more time.
    */
-  silenceCount: number;
+  timeoutCount: number;
 }
 
 /** A batch that has arrived, and is merged in the next turn. */
@@ -125,7 +125,7 @@ const BATCH_BYTES_MAX = 256 * 1024;
  */
 const BATCH_BYTES_MIN = 4 * 1024;
 /** A batch takes at most this share of the mailbox, so that all batches fit. */
-const MAILBOX_SHARE = 1 / 8;
+const MAILBOX_FRACTION = 1 / 8;
 /** Records that are read for a batch at most. */
 const BATCH_COUNT_MAX = 4096;
 /** Records in a batch that count as one unit of background work: batches are cheap for each record. */
@@ -133,8 +133,8 @@ const RECORDS_PER_UNIT = 16;
 /**
  * The time for an answer, and what is added to it for each question before that was not answered.
  */
-const ANSWER_MS_MAX = 2000;
-const SILENCE_COUNT_MAX = 8;
+const REPLY_TIMEOUT_MS = 2000;
+const TIMEOUT_COUNT_MAX = 8;
 const RETRY_MS = 50;
 /** Milliseconds until the next call while there are transfers under way. */
 const WORK_MS = 10;
@@ -199,7 +199,7 @@ export class Transfers {
     if (action === 'switch' && transfer.source !== null) transfer.avoided.add(transfer.source);
     if (action === 'resume' && transfer.state !== 'paused') return true;
     const isPaused = action === 'pause' || (action === 'switch' && transfer.state === 'paused');
-    this.forget(transfer);
+    this.cancelRead(transfer);
     transfer.dueMs = 0;
     transfer.state = action === 'cancel' ? 'canceled' : isPaused ? 'paused' : 'waiting';
     return true;
@@ -249,7 +249,7 @@ export class Transfers {
   }
 
   /** Ignores the answer to the question under way. */
-  private forget(transfer: Transfer): void {
+  private cancelRead(transfer: Transfer): void {
     for (const [requestId, other] of this.reads) {
       if (other === transfer) this.reads.delete(requestId);
     }
@@ -271,7 +271,7 @@ export class Transfers {
       context.probe.sometimes('transfer: an owner does not answer', true);
       this.reads.delete(requestId);
       transfer.avoided.add(transfer.source!);
-      transfer.silenceCount = Math.min(SILENCE_COUNT_MAX, transfer.silenceCount + 1);
+      transfer.timeoutCount = Math.min(TIMEOUT_COUNT_MAX, transfer.timeoutCount + 1);
       this.fail(context, transfer);
     }
     this.advance(context);
@@ -289,7 +289,7 @@ export class Transfers {
       if (this.sourcesOf(transfer).length === 0) transfer.state = 'canceled';
       if (source === null) continue;
       if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return;
-      this.ask(context, transfer, source);
+      this.requestBatch(context, transfer, source);
       if (this.reads.size >= READ_COUNT_MAX) return;
     }
   }
@@ -323,14 +323,14 @@ export class Transfers {
     return owners.filter((owner) => owner !== self);
   }
 
-  private ask(context: Context, transfer: Transfer, source: ActorAddress): void {
+  private requestBatch(context: Context, transfer: Transfer, source: ActorAddress): void {
     const { ids, replica } = this.options;
-    const { partition, factorMin, factorMax, after, silenceCount } = transfer;
+    const { partition, factorMin, factorMax, after, timeoutCount } = transfer;
     transfer.state = 'reading';
     transfer.source = source;
-    transfer.dueMs = context.nowMs + ANSWER_MS_MAX * (1 + silenceCount);
+    transfer.dueMs = context.nowMs + REPLY_TIMEOUT_MS * (1 + timeoutCount);
     const epoch = replica.epochOf(partition);
-    const bytesMax = Math.ceil(this.batchBytes(context) / 2 ** silenceCount);
+    const bytesMax = Math.ceil(this.batchBytes(context) / 2 ** timeoutCount);
     const requestId = ids.take();
     this.reads.set(requestId, transfer);
     context.send(
@@ -342,7 +342,7 @@ export class Transfers {
   private batchBytes(context: Context): number {
     const { admission, limits } = this.options;
     const bytes = Math.max(BATCH_BYTES_MIN, BATCH_BYTES_MAX * admission.fraction(context.nowMs));
-    return Math.floor(Math.min(bytes, limits.mailboxBytesMax * MAILBOX_SHARE));
+    return Math.floor(Math.min(bytes, limits.mailboxBytesMax * MAILBOX_FRACTION));
   }
 
   private fail(context: Context, transfer: Transfer): void {
@@ -361,7 +361,7 @@ export class Transfers {
     context.probe.sometimes('transfer: a batch comes late', isLate);
     if (isLate) return false;
     this.reads.delete(message.requestId);
-    transfer.silenceCount = 0;
+    transfer.timeoutCount = 0;
     const { status, sharePercent, page } = message;
     this.options.admission.follow(sharePercent / 100, context.nowMs);
     if (status !== 'read') {
@@ -399,7 +399,7 @@ export class Transfers {
     if (!replica.repairAll(context, partition, after, keys, records, content.epoch)) {
       context.probe.sometimes('transfer: a batch is refused', true);
       if (hasEnded(transfer)) return;
-      this.forget(transfer);
+      this.cancelRead(transfer);
       this.batches = this.batches.filter((batch) => batch.transfer !== transfer);
       transfer.after = after;
       if (transfer.state !== 'paused') this.fail(context, transfer);
@@ -420,13 +420,13 @@ export class Transfers {
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
     const { replica, notes, admission, ring, self } = this.options;
     const { requestId, partition } = message;
-    const isHeard = replica.observeEpoch(context, partition, message.epoch);
+    const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
     // This node may own the partition only since N has grown. Then it lacks only keys of the new N,
     // and can still give away the others.
     const isBehind = notes.isBehind(partition) && !ring.isNewOwner(partition, self);
-    if (isBehind || !isHeard || !admission.admit('transfer', this.units, context.nowMs)) {
+    if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
       const status = isBehind ? 'behind' : 'busy';
       context.send(
         source,
@@ -490,7 +490,7 @@ function createTransfer(partition: PartitionId, factorMin: number, factorMax: nu
     recordCount: 0,
     bytes: 0,
     avoided: new Set(),
-    silenceCount: 0,
+    timeoutCount: 0,
   };
 }
 
