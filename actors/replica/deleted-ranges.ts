@@ -20,7 +20,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { firstIndexOf } from '../../lib/core/base/search.ts';
-import { isGone } from '../../lib/core/clock/item-mark.ts';
+import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import type { PageRequest } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 
@@ -93,7 +93,7 @@ export class DeletedRanges {
     const keys: RecordKey[] = [];
     const isSkipped = (key: RecordKey, record: StoredRecord) => {
       const isBeyond = isAscending ? key >= to : key < from;
-      if (isBeyond || !(record instanceof Uint8Array) || !isGone(key, record, expiredMs))
+      if (isBeyond || !(record instanceof Uint8Array) || !hasNoValue(key, record, expiredMs))
         return false;
       keys.push(key);
       return true;
@@ -142,7 +142,7 @@ export class DeletedRanges {
     const index = indexAfter(ranges, key) - 1;
     const range = ranges[index];
     if (range === undefined) return;
-    const hasValue = !isGone(key, after, 0);
+    const hasValue = !hasNoValue(key, after, 0);
     if (key >= range.to) {
       if (!hasValue && ++range.deletedCount >= DELETED_COUNT_MAX) this.extend(partition, range);
     } else if (hasValue) this.replace(partition, ranges, index, 1, splitAt(range, key));

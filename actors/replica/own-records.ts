@@ -7,7 +7,7 @@
  * the end of each turn.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { isLastingValue } from '../../lib/core/clock/version-set.ts';
+import { isPermanentValue } from '../../lib/core/clock/version-set.ts';
 import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
@@ -57,7 +57,7 @@ export class OwnRecords {
     if (after === null) return true;
     runs.onChange(partition, key, after);
     // Deletes, and values that expire, are work for the collector.
-    if (!isLastingValue(after, spentCountMax)) search.onChange(partition, after);
+    if (!isPermanentValue(after, spentCountMax)) search.onChange(partition, after);
     return true;
   }
 }

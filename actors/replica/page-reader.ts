@@ -21,7 +21,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
-import { isGone } from '../../lib/core/clock/item-mark.ts';
+import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
 import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -159,7 +159,7 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
     if (isComplete) return false;
     keys.push(key);
     // A deleted item of a map is told by its value.
-    const hasValue = record === CORRUPT || !isGone(key, record, 0);
+    const hasValue = record === CORRUPT || !hasNoValue(key, record, 0);
     const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
     if (!hasValue && deletedCount === keys.length - 1 && deletedCount < keptCount) deletedCount++;
     const isFit = sent !== CORRUPT && sent.length <= bytesMax;
@@ -202,7 +202,7 @@ function withoutFirst({ through, keys, records }: RecordPage, count: number): Re
 /** The number of records at the beginning of a page that have no value. */
 function countLeadingDeleted({ keys, records }: RecordPage, expiredMs: number): number {
   const count = records.findIndex(
-    (record, index) => record === null || !isGone(keys[index]!, record, expiredMs),
+    (record, index) => record === null || !hasNoValue(keys[index]!, record, expiredMs),
   );
   return count < 0 ? records.length : count;
 }
@@ -254,7 +254,7 @@ function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null
 /** The page without its deleted keys. */
 export function withoutDeleted({ through, keys, records }: RecordPage): RecordPage {
   const isLeft = records.map(
-    (record, index) => record === null || !isGone(keys[index]!, record, 0),
+    (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),
   );
   return {
     through,

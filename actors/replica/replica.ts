@@ -46,10 +46,10 @@ import {
   encodeVersionSet,
   expiryOf,
   greatestCounter,
-  isAlone,
+  isOnlyValue,
   mergeRecords,
+  mergeVersionSets,
   siblingCount,
-  syncVersionSets,
   timestampOf,
   updateVersionSet,
   type VersionSet,
@@ -326,7 +326,7 @@ export class Replica {
     // 3. The writer gets the context of the whole record only if no other value is left. Otherwise
     //    its next write would replace values that it has not seen.
     const dot = { actor, counter: counterOf(vector, actor) };
-    const seen = isAlone(updated, dot) ? vector : [];
+    const seen = isOnlyValue(updated, dot) ? vector : [];
     const record = encodeVersionSet(updated);
     const result = this.storeWrite(context, put, stored, hintFor, { record, vector, dot }, seen);
     if (result.status === 'stored') this.trackSiblingCount(count);
@@ -415,7 +415,7 @@ export class Replica {
     if (!this.checkForAmnesia(context, partition, key, current, incoming, hintFor))
       return 'disk-full';
     if (incoming.lastWriterWins) this.observeTimestamp(context, incoming);
-    const merged = current === null ? incoming : syncVersionSets(current, incoming);
+    const merged = current === null ? incoming : mergeVersionSets(current, incoming);
     const hasNewData = merged !== current;
     if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';
@@ -666,7 +666,7 @@ function joinRecords(one: StoredRecord, other: StoredRecord): VersionSet | null 
   const set = one instanceof Uint8Array ? decodeVersionSet(one) : null;
   if (!(other instanceof Uint8Array)) return set;
   const otherSet = decodeVersionSet(other);
-  return set === null ? otherSet : syncVersionSets(set, otherSet);
+  return set === null ? otherSet : mergeVersionSets(set, otherSet);
 }
 
 /** Gives a set the kind and the N that its bucket has now. They may have changed since the last write. */
@@ -679,5 +679,5 @@ function forBucket(
   if (set === null) return empty;
   const isSame =
     set.lastWriterWins === lastWriterWins && set.replicationFactor === replicationFactor;
-  return isSame ? set : syncVersionSets(set, empty);
+  return isSame ? set : mergeVersionSets(set, empty);
 }

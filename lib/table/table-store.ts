@@ -26,7 +26,7 @@ import { publicKey } from '../core/base/key.ts';
 import { checkEach } from '../core/base/lists.ts';
 import { inParallel } from '../core/base/parallel.ts';
 import { Prng } from '../core/base/prng.ts';
-import { NOTHING } from '../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
 import { checkTimeout } from '../core/config/durations.ts';
 import { defaultLimits } from '../core/config/limits.ts';
 import { defaultReplication } from '../core/config/replication.ts';
@@ -343,7 +343,7 @@ export class TableStore extends MapAccess implements MapStore {
 }
 
 function settingsOf({ requestTimeoutMs: timeoutMs }: TableConfig): RequestSettings {
-  return { replication: defaultReplication(1), timeoutMs, signal: null, required: NOTHING };
+  return { replication: defaultReplication(1), timeoutMs, signal: null, required: EMPTY_VECTOR };
 }
 
 /**

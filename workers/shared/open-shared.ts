@@ -30,7 +30,7 @@ import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
 import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
-import { NOTHING } from '../../lib/core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
@@ -555,7 +555,7 @@ class SharedDirectory implements ItemSource {
     // This first request lets the host calibrate its estimate of the transit time, which it uses to
     // reject requests that arrive too late.
     const { replication, requestTimeoutMs: timeoutMs } = config;
-    const settings = { replication, timeoutMs, required: NOTHING, signal: null };
+    const settings = { replication, timeoutMs, required: EMPTY_VECTOR, signal: null };
     items.ready({ ...settings, coordinatorId: undefined }).catch(() => {});
     // The connection must not keep an idle client process alive, because the nodes run elsewhere.
     client.unref();

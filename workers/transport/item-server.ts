@@ -14,7 +14,7 @@ import type { Decide, NewValue } from '../../lib/api/map/sequencer.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
-import { NOTHING } from '../../lib/core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
 import { type CallMessage, CallPort } from './call-port.ts';
@@ -177,5 +177,5 @@ function settingsOf(
   { replication, timeoutMs, coordinator }: ItemRequest,
   signal: AbortSignal | null,
 ): RequestSettings {
-  return { replication, timeoutMs, coordinatorId: coordinator, required: NOTHING, signal };
+  return { replication, timeoutMs, coordinatorId: coordinator, required: EMPTY_VECTOR, signal };
 }

@@ -12,7 +12,7 @@
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
-import { withCopies } from '../../../lib/core/clock/version-set.ts';
+import { withReplicationFactor } from '../../../lib/core/clock/version-set.ts';
 import { replicaPut } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -41,7 +41,7 @@ export class ReadRepair {
     if (isOld) return;
     const found = mergedRecord(core);
     if (found === null) return;
-    const merged = withCopies(found, replicationFactor);
+    const merged = withReplicationFactor(found, replicationFactor);
     context.probe.sometimes('read repair: a key gets more copies', merged !== found);
     const stale = staleSlots(core, merged);
     if (stale.length === 0) return;

@@ -23,7 +23,7 @@
  * 6. In a ring on several disks a write also waits for a second disk: see `second-disk.ts`.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
-import { NOTHING } from '../../../lib/core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import {
   type ClientPut,
   type CopyAnswer,
@@ -350,7 +350,7 @@ export class PutCoordinator {
         status,
         needed,
         received: succeeded,
-        context: isStored ? after : NOTHING,
+        context: isStored ? after : EMPTY_VECTOR,
         dot: isStored && after.length === 0 ? dot : null,
         load: ownLoad.report(context.nowMs),
       }),

@@ -27,7 +27,7 @@ import {
   siblingsOf,
   withoutExpired,
 } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import {
@@ -174,7 +174,7 @@ export class Bucket<T> {
       timeoutMs: environment.requestTimeoutMs,
       countsWaiting: false,
       signal: null,
-      required: NOTHING,
+      required: EMPTY_VECTOR,
       session: null,
       coordinatorId: undefined,
     });

@@ -5,7 +5,7 @@
 import { checkSignal, invalidOption } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import type { Key } from '../../core/base/key.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
@@ -247,7 +247,7 @@ export function requestSettings(given: RequestOptions, defaults: Settings, ring:
     timeoutMs: timeoutMs === undefined ? defaults.timeoutMs : checkTimeout('timeoutMs', timeoutMs),
     countsWaiting: timeoutMs !== undefined,
     signal: checkSignal(signal),
-    required: NOTHING,
+    required: EMPTY_VECTOR,
     session: session ?? null,
     coordinatorId: checkCoordinator(coordinator),
   };

@@ -22,7 +22,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
-import { descends, NOTHING, type VersionVector } from '../../core/clock/version-vector.ts';
+import { descends, EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
 import { RingletError, withCaller } from '../../core/errors.ts';
 import type { Client, ClientPutResult, ClientWrite, GetResult } from '../client/client.ts';
 import { type Session, type SessionKey, sessionContext } from '../client/session.ts';
@@ -65,7 +65,7 @@ export interface CheckedWrite extends KeyWrite {
   readonly isConditional: boolean;
 }
 
-const NO_CONTEXT: SeenContext = Object.freeze({ vector: NOTHING, preferred: null });
+const NO_CONTEXT: SeenContext = Object.freeze({ vector: EMPTY_VECTOR, preferred: null });
 
 export class BucketRequests {
   private readonly environment: RequestEnvironment;

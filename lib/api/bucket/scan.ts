@@ -25,7 +25,7 @@ import { binaryKey, type Key } from '../../core/base/key.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
@@ -203,7 +203,7 @@ export function readAllBucketsSettings(
     replication: resolveReplication({ r, pr: 0, strict: true }, replication),
     timeoutMs: checkTimeout('timeoutMs', timeoutMs),
     signal: checkSignal(signal),
-    required: NOTHING,
+    required: EMPTY_VECTOR,
   };
 }
 

@@ -23,8 +23,8 @@ import { inspect } from '../../core/base/console.ts';
 import { hashBytes, hashKey, type KeyHash } from '../../core/base/hash.ts';
 import {
   descends,
+  EMPTY_VECTOR,
   joinVectors,
-  NOTHING,
   readVector,
   VECTOR_COUNT_MAX,
   type VersionVector,
@@ -83,7 +83,7 @@ export class SessionKey {
    * dot.
    */
   onWritten(written: VersionVector, after: VersionVector | null, dot: VersionVectorEntry | null) {
-    const known = after ?? joinVectors(written, dot === null ? NOTHING : [dot]);
+    const known = after ?? joinVectors(written, dot === null ? EMPTY_VECTOR : [dot]);
     this.required = joinVectors(this.required, known);
     this.seen = joinVectors(this.seen, after ?? written);
   }
@@ -245,7 +245,7 @@ export class Session {
         },
       );
     }
-    const added = new SessionKey(NOTHING, NOTHING);
+    const added = new SessionKey(EMPTY_VECTOR, EMPTY_VECTOR);
     this.keys.set(key, added);
     return added;
   }

@@ -21,7 +21,7 @@ import { createHashSeed } from '../../core/base/hash.ts';
 import type { Key } from '../../core/base/key.ts';
 import { Slots } from '../../core/base/semaphore.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { defaultLimits } from '../../core/config/limits.ts';
 import {
@@ -204,7 +204,7 @@ class Importer {
     const settings = { retries: RETRY_COUNT, idempotent: true, timeoutMs, signal };
     try {
       const isNew = await retry(this.environment, settings, (timeoutMs) =>
-        this.replace(write, { ...write, timeoutMs, signal, required: NOTHING }),
+        this.replace(write, { ...write, timeoutMs, signal, required: EMPTY_VECTOR }),
       );
       if (isNew) this.counts.writtenCount++;
       else this.counts.unchangedCount++;

@@ -13,7 +13,7 @@ import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import type {
   Client,
@@ -195,7 +195,7 @@ export class ItemRequests {
     const sent: ClientWrite = {
       head: headOf(write),
       value: value ?? NO_BYTES,
-      context: context ?? NOTHING,
+      context: context ?? EMPTY_VECTOR,
       isReplacing: context === null,
       // The sequence number makes a repeated write harmless. A write without a context is the
       // exception, because a delayed duplicate could replace a newer write.

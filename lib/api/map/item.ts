@@ -7,9 +7,9 @@
  * a sequence number, so a delayed older write cannot override it.
  */
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../core/base/bytes.ts';
-import { ItemMark } from '../../core/clock/item-mark.ts';
+import { ItemTag } from '../../core/clock/item-tag.ts';
 import { contextOf, decodeVersionSet, siblingsOf } from '../../core/clock/version-set.ts';
-import { NOTHING, type VersionVector } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
 
 export interface ItemValue {
   /** The encoded value, or `null` for a deleted item. */
@@ -58,7 +58,7 @@ const writer = new ByteWriter();
  * number.
  */
 export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
-  writer.uint8(value === null ? ItemMark.deleted : ItemMark.held);
+  writer.uint8(value === null ? ItemTag.deleted : ItemTag.held);
   writer.varint(sequenceNumber);
   return writer.take();
 }
@@ -70,13 +70,13 @@ export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
  */
 export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
   const none = { sequenceNumber: 0, value: null, expiresMs: 0 };
-  if (record === null) return { ...none, context: NOTHING, isOnMajority };
+  if (record === null) return { ...none, context: EMPTY_VECTOR, isOnMajority };
   const set = decodeVersionSet(record);
   let newest: ItemWrite = none;
   for (const { value, expiresMs } of siblingsOf(set)) {
     if (value === null) throw new MalformedError('an item without a ticket');
     const reader = new ByteReader(value);
-    const isHeld = reader.uint8() === ItemMark.held;
+    const isHeld = reader.uint8() === ItemTag.held;
     const sequenceNumber = reader.varint();
     if (sequenceNumber <= newest.sequenceNumber) continue;
     const held = isHeld ? reader.raw(reader.remaining) : null;

@@ -4,7 +4,7 @@ import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../c
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
 import { requestEach } from '../../core/base/lists.ts';
 import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { withCaller } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
@@ -181,7 +181,7 @@ class NodeReads implements ItemReads {
         replication: majorityOf(replication, ring),
         timeoutMs: requestTimeoutMs,
         signal: null,
-        required: NOTHING,
+        required: EMPTY_VECTOR,
         coordinatorId: undefined,
       };
       this.known = { ring, settings };

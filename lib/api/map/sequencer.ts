@@ -35,7 +35,7 @@ import { bytes } from '../../core/base/codecs.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { asDefinite, type ErrorCode, isRingletError, RingletError } from '../../core/errors.ts';
@@ -814,7 +814,7 @@ export class Sequencer {
   backgroundSettings(timeoutMs: number): TimedSettings {
     const { client, replication } = this.environment;
     const quorums = majorityOf(replication, client.ring);
-    const settings = { replication: quorums, timeoutMs, signal: null, required: NOTHING };
+    const settings = { replication: quorums, timeoutMs, signal: null, required: EMPTY_VECTOR };
     return this.withDeadline('maps', settings);
   }
 }

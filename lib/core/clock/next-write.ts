@@ -1,6 +1,6 @@
 /**
  * Records that differ by one write, as nearly all do that follow each other. Both functions work on
- * encoded sets and give what decoding, `updateVersionSet` and `syncVersionSets` would give.
+ * encoded sets and give what decoding, `updateVersionSet` and `mergeVersionSets` would give.
  */
 import { assert } from '../base/assert.ts';
 import { allocateBytes, ByteReader, ByteWriter } from '../base/bytes.ts';
@@ -105,7 +105,7 @@ export function recordAfter(
 
 /**
  * A fast test for the usual copy. True if `next` is `record` after one write by an actor other than
- * `self`, or the first write of all if there is no record. Then `syncVersionSets` of the two gives
+ * `self`, or the first write of all if there is no record. Then `mergeVersionSets` of the two gives
  * `next`, and neither has to be decoded. `false` says nothing: decode and merge.
  */
 export function isNextWrite(record: Uint8Array | null, next: Uint8Array, self: ActorId): boolean {

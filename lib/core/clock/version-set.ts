@@ -41,9 +41,9 @@ import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../base/byte
 import {
   type ActorId,
   counterOf,
+  EMPTY_VECTOR,
   isEqualVector,
   joinVectors,
-  NOTHING,
   raiseCounter,
   readVector,
   type VersionVector,
@@ -116,7 +116,10 @@ export function isDeleted(set: VersionSet): boolean {
 }
 
 /** True if a version has no siblings, except for tombstones. */
-export function isAlone({ siblings }: VersionSet, { actor, counter }: VersionVectorEntry): boolean {
+export function isOnlyValue(
+  { siblings }: VersionSet,
+  { actor, counter }: VersionVectorEntry,
+): boolean {
   return siblings.every(
     (other) => other.value === null || (other.actor === actor && other.counter === counter),
   );
@@ -230,7 +233,7 @@ function compareDots(a: DottedSibling, b: DottedSibling): number {
  *
  * @returns `a` itself if `b` adds nothing, else `b` itself if `a` adds nothing.
  */
-export function syncVersionSets(a: VersionSet, b: VersionSet): VersionSet {
+export function mergeVersionSets(a: VersionSet, b: VersionSet): VersionSet {
   if (a === b) return a;
   const lastWriterWins = a.lastWriterWins || b.lastWriterWins;
   const replicationFactor = Math.max(a.replicationFactor, b.replicationFactor);
@@ -406,7 +409,7 @@ export function replicationFactorOf(bytes: Uint8Array): number {
  * True for an encoded set of one value that does not expire, with no more than this many unused
  * entries. `false` says nothing: decode it.
  */
-export function isLastingValue(bytes: Uint8Array, unusedCountMax: number): boolean {
+export function isPermanentValue(bytes: Uint8Array, unusedCountMax: number): boolean {
   const flags = bytes[0]! - FORMAT;
   if (flags !== 0 && flags !== LAST_WRITER_WINS) return false;
   const reader = new ByteReader(bytes, 2);
@@ -444,7 +447,7 @@ export function everySibling(
 }
 
 /** Raises N of an encoded set to that of a bucket. @returns `bytes` itself if its N is not less */
-export function withCopies(bytes: Uint8Array, replicationFactor: number): Uint8Array {
+export function withReplicationFactor(bytes: Uint8Array, replicationFactor: number): Uint8Array {
   if (replicationFactorOf(bytes) >= replicationFactor) return bytes;
   const raised = bytes.slice();
   raised[1] = replicationFactor;
@@ -473,12 +476,12 @@ export function mergeRecords(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (equalBytes(a, b)) return a;
   const left = decodeVersionSet(a);
   const right = decodeVersionSet(b);
-  const merged = syncVersionSets(left, right);
+  const merged = mergeVersionSets(left, right);
   if (merged === left) return a;
   return merged === right ? b : encodeVersionSet(merged);
 }
 
 /** The context of a client that has read this encoded record; an empty one if there is none. */
 export function vectorOf(record: Uint8Array | null): VersionVector {
-  return record === null ? NOTHING : contextOf(decodeVersionSet(record));
+  return record === null ? EMPTY_VECTOR : contextOf(decodeVersionSet(record));
 }

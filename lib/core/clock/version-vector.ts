@@ -29,7 +29,7 @@ export interface VersionVectorEntry {
 export type VersionVector = readonly VersionVectorEntry[];
 
 /** The context of a client that has read nothing. */
-export const NOTHING: VersionVector = Object.freeze([]);
+export const EMPTY_VECTOR: VersionVector = Object.freeze([]);
 
 /** Entries that a vector on the wire or on the disk can have. */
 export const VECTOR_COUNT_MAX = 512;
@@ -42,12 +42,12 @@ const INCARNATION_LIMIT = 2 ** 37;
  * 2^37.
  */
 export function createActorId(nodeIndex: number, incarnation: number): ActorId {
-  assert(isWholeBelow(nodeIndex, NODE_INDEX_LIMIT), 'node index of an actor');
-  assert(isWholeBelow(incarnation, INCARNATION_LIMIT), 'incarnation of an actor');
+  assert(isIntegerBelow(nodeIndex, NODE_INDEX_LIMIT), 'node index of an actor');
+  assert(isIntegerBelow(incarnation, INCARNATION_LIMIT), 'incarnation of an actor');
   return (nodeIndex * INCARNATION_LIMIT + incarnation) as ActorId;
 }
 
-function isWholeBelow(value: number, limit: number): boolean {
+function isIntegerBelow(value: number, limit: number): boolean {
   return Number.isInteger(value) && value >= 0 && value < limit;
 }
 

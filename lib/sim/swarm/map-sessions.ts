@@ -23,7 +23,7 @@ import {
 } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import { NOTHING } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { isRingletError, problemOf } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
@@ -177,7 +177,7 @@ export class MapSessions {
       replication: majorityOf(world.config.replication, world.clients[0]!.ring),
       timeoutMs: plan.timeoutMs,
       signal: null,
-      required: NOTHING,
+      required: EMPTY_VECTOR,
     };
   }
 

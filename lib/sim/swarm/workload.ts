@@ -30,7 +30,7 @@ import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { decodeContextToken, encodeContextToken } from '../../core/clock/context-token.ts';
 import { contextOf, decodeVersionSet } from '../../core/clock/version-set.ts';
-import { NOTHING, type VersionVector } from '../../core/clock/version-vector.ts';
+import { EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { drawExponential } from '../../core/network/latency.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
@@ -239,7 +239,7 @@ class SwarmSession {
     if (this.states === null) return null;
     let state = this.states.get(located);
     if (state === undefined) {
-      state = { known: new SessionKey(NOTHING, NOTHING), seen: [] };
+      state = { known: new SessionKey(EMPTY_VECTOR, EMPTY_VECTOR), seen: [] };
       this.states.set(located, state);
     }
     return state;
@@ -251,7 +251,7 @@ class SwarmSession {
     const { oracle, world, model } = this.workload.options;
     const { key, partition, bucket } = located;
     const state = this.stateOf(located);
-    const required = state === null ? NOTHING : state.known.required;
+    const required = state === null ? EMPTY_VECTOR : state.known.required;
     const settings = this.drawSettings(located, required);
     const isQuorum = isQuorumRead(bucket, settings.replication.r);
     const isRegular = isQuorum && model.isIntact(partition);
@@ -340,7 +340,7 @@ class SwarmSession {
       return;
     }
     const { context, preferred, seen } = basis;
-    const settings = this.drawSettings(located, NOTHING);
+    const settings = this.drawSettings(located, EMPTY_VECTOR);
     const isInformed = knownContext !== null || seen.length > 0;
     const isDelete = isInformed && this.random.chance(plan.deleteShare);
     const value = isDelete ? null : this.workload.createValue();
@@ -371,7 +371,7 @@ class SwarmSession {
    */
   private basisOf(located: LocatedKey, knownContext: KnownContext | null) {
     const given = knownContext === null ? null : this.throughToken(knownContext);
-    const { context = NOTHING, preferred = null } = given ?? {};
+    const { context = EMPTY_VECTOR, preferred = null } = given ?? {};
     const seen = knownContext?.seen ?? [];
     const state = this.stateOf(located);
     if (state === null) return { context, preferred, seen };

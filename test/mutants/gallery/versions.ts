@@ -72,7 +72,8 @@ export const versionMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'const merged = current === null ? incoming : syncVersionSets(current, incoming);',
+        replace:
+          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
         by: 'const merged = incoming;',
       },
     ],
@@ -145,7 +146,7 @@ export const versionMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'const seen = isAlone(updated, dot) ? vector : [];',
+        replace: 'const seen = isOnlyValue(updated, dot) ? vector : [];',
         by: 'const seen = vector;',
       },
     ],
@@ -159,12 +160,13 @@ export const versionMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'const merged = current === null ? incoming : syncVersionSets(current, incoming);',
+        replace:
+          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
         by: `const [first] = incoming.siblings;
     const held = current ?? emptyVersionSet(incoming.lastWriterWins, incoming.replicationFactor);
     const merged =
       first === undefined || incoming.lastWriterWins
-        ? syncVersionSets(held, incoming)
+        ? mergeVersionSets(held, incoming)
         : updateVersionSet(held, contextOf(incoming), this.options.floor.actor, { ...first, timestamp: 0 });`,
       },
     ],
@@ -182,15 +184,16 @@ export const versionMutants: readonly Mutant[] = [
       },
       {
         file: replica,
-        replace: 'const merged = current === null ? incoming : syncVersionSets(current, incoming);',
+        replace:
+          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
         by: `const [first] = incoming.siblings;
-    const isRepeated = current !== null && syncVersionSets(current, incoming) === current;
+    const isRepeated = current !== null && mergeVersionSets(current, incoming) === current;
     const merged =
       isRepeated && first !== undefined && hintFor === null && !incoming.lastWriterWins
         ? updateVersionSet(current, [], this.options.floor.actor, { ...first, timestamp: 0 })
         : current === null
           ? incoming
-          : syncVersionSets(current, incoming);`,
+          : mergeVersionSets(current, incoming);`,
       },
     ],
     plan: { nodes: 3, n: 3, r: 2, w: 2, faults: [], buggify: false },

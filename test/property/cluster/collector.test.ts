@@ -9,7 +9,7 @@ import {
   decodeVersionSet,
   encodeVersionSet,
   isDeleted,
-  syncVersionSets,
+  mergeVersionSets,
 } from '../../../lib/core/clock/version-set.ts';
 import {
   counterOf,
@@ -140,7 +140,7 @@ class Storm {
     const key = this.random.pick(this.keys);
     const parts = this.random.shuffle(this.reads.filter((read) => read.key === key)).slice(0, 2);
     if (parts.length === 0) return;
-    const merged = parts.map(({ record }) => decodeVersionSet(record)).reduce(syncVersionSets);
+    const merged = parts.map(({ record }) => decodeVersionSet(record)).reduce(mergeVersionSets);
     const epoch = Math.min(...parts.map((part) => part.epoch));
     const record = encodeVersionSet(merged);
     const message = putOfCopy(NO_REPLY, { partition: HOME, key, record, epoch });

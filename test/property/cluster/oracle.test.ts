@@ -9,8 +9,8 @@ import {
   contextOf,
   emptyVersionSet,
   isDeleted,
+  mergeVersionSets,
   NO_EXPIRY,
-  syncVersionSets,
   updateVersionSet,
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
@@ -525,7 +525,7 @@ class ToyStore {
   }
 
   private merged(key: string, replicas: readonly number[]): VersionSet {
-    return replicas.map((replica) => this.at(replica, key)).reduce(syncVersionSets);
+    return replicas.map((replica) => this.at(replica, key)).reduce(mergeVersionSets);
   }
 
   private replace(replica: number, key: string, set: VersionSet): void {
@@ -536,7 +536,7 @@ class ToyStore {
   }
 
   private merge(replica: number, key: string, set: VersionSet): void {
-    this.replace(replica, key, syncVersionSets(this.at(replica, key), set));
+    this.replace(replica, key, mergeVersionSets(this.at(replica, key), set));
   }
 
   private deliverOld(replica: number, choice: number): void {

@@ -42,7 +42,7 @@ import {
   emptyVersionSet,
   encodeVersionSet,
   mergeRecords,
-  syncVersionSets,
+  mergeVersionSets,
   updateVersionSet,
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
@@ -298,18 +298,18 @@ const records: fc.Arbitrary<Uint8Array[]> = fc
     const replicas: VersionSet[] = Array.from({ length: 4 }, () => emptyVersionSet(false, 3));
     for (const [index, { actor, reads, merges }] of steps.entries()) {
       const context = reads.reduce(
-        (set, replica) => syncVersionSets(set, replicas[replica]!),
+        (set, replica) => mergeVersionSets(set, replicas[replica]!),
         emptyVersionSet(false, 3),
       );
       const sibling = { value: new Uint8Array([index]), timestamp: 0 };
-      const known = syncVersionSets(replicas[actor]!, emptyVersionSet(false, 3));
+      const known = mergeVersionSets(replicas[actor]!, emptyVersionSet(false, 3));
       replicas[actor] = updateVersionSet(
         known,
         contextOf(context),
         createActorId(actor, 1),
         sibling,
       );
-      if (merges !== null) replicas[3] = syncVersionSets(replicas[3]!, replicas[merges]!);
+      if (merges !== null) replicas[3] = mergeVersionSets(replicas[3]!, replicas[merges]!);
     }
     return replicas.map(encodeVersionSet);
   });
@@ -318,7 +318,7 @@ const records: fc.Arbitrary<Uint8Array[]> = fc
 function naiveMerge(all: readonly Uint8Array[]): Uint8Array {
   return encodeVersionSet(
     all.reduce(
-      (merged, record) => syncVersionSets(merged, decodeVersionSet(record)),
+      (merged, record) => mergeVersionSets(merged, decodeVersionSet(record)),
       emptyVersionSet(false, 3),
     ),
   );

@@ -25,8 +25,8 @@ import {
   decodeVersionSet,
   isDeleted,
   isEqualVersionSet,
+  mergeVersionSets,
   siblingsOf,
-  syncVersionSets,
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import {
@@ -428,7 +428,7 @@ class Model {
     let union: VersionSet | null = null;
     for (const node of this.nodes) {
       for (const set of this.copiesAt(node, key)) {
-        union = union === null ? set : syncVersionSets(union, set);
+        union = union === null ? set : mergeVersionSets(union, set);
       }
     }
     return union === null ? [] : siblingsOf(union);

@@ -18,11 +18,11 @@ import {
   expiryOf,
   isDeleted,
   isEqualVersionSet,
-  isLastingValue,
+  isPermanentValue,
   mergeRecords,
+  mergeVersionSets,
   NO_EXPIRY,
   siblingsOf,
-  syncVersionSets,
   unusedEntryCount,
   updateVersionSet,
   type VersionSet,
@@ -253,7 +253,7 @@ class Cluster {
 function merge(a: State, b: State): State {
   const seen = union(a.model.seen, b.model.seen);
   const replaced = union(a.model.replaced, b.model.replaced);
-  return { set: syncVersionSets(a.set, b.set), model: { seen, replaced } };
+  return { set: mergeVersionSets(a.set, b.set), model: { seen, replaced } };
 }
 
 function runAll(lastWriterWins: boolean, all: readonly Step[]): Cluster {
@@ -304,11 +304,11 @@ testProp(
   'merging is commutative, associative and idempotent',
   [threeRelatedSets],
   (t, [a, b, c]) => {
-    const ab = syncVersionSets(a, b);
-    t.true(isEqualVersionSet(ab, syncVersionSets(b, a)));
-    t.true(isEqualVersionSet(syncVersionSets(ab, c), syncVersionSets(a, syncVersionSets(b, c))));
-    t.is(syncVersionSets(a, a), a);
-    t.is(syncVersionSets(ab, a), ab);
+    const ab = mergeVersionSets(a, b);
+    t.true(isEqualVersionSet(ab, mergeVersionSets(b, a)));
+    t.true(isEqualVersionSet(mergeVersionSets(ab, c), mergeVersionSets(a, mergeVersionSets(b, c))));
+    t.is(mergeVersionSets(a, a), a);
+    t.is(mergeVersionSets(ab, a), ab);
   },
   { numRuns: 500 },
 );
@@ -317,7 +317,7 @@ testProp(
   'a merge is an argument itself exactly if the other adds nothing',
   [threeRelatedSets],
   (t, [a, b]) => {
-    const merged = syncVersionSets(a, b);
+    const merged = mergeVersionSets(a, b);
     t.is(merged === a, isEqualVersionSet(merged, a));
     t.is(merged === b, isEqualVersionSet(merged, b) && (a === b || !isEqualVersionSet(a, b)));
   },
@@ -341,7 +341,7 @@ testProp(
     }
     for (const [a, b] of [set, other, third].flatMap((a) => [set, other].map((b) => [a, b]))) {
       if (!isNextWrite(encodeVersionSet(a!), encodeVersionSet(b!), self)) continue;
-      t.is(syncVersionSets(a!, b!), b!);
+      t.is(mergeVersionSets(a!, b!), b!);
       t.is(counterOf(contextOf(a!), self), counterOf(contextOf(b!), self));
     }
   },
@@ -390,7 +390,7 @@ testProp(
     for (const set of sets) {
       const isSimple = siblingsOf(set).length === 1 && unusedEntryCount(set) <= unusedCountMax;
       const isExpected = isSimple && expiryOf(set) === NO_EXPIRY;
-      t.is(isLastingValue(encodeVersionSet(set), unusedCountMax), isExpected);
+      t.is(isPermanentValue(encodeVersionSet(set), unusedCountMax), isExpected);
     }
   },
   { numRuns: 500 },
@@ -401,10 +401,10 @@ testProp(
   [threeRelatedSets, fc.constantFrom(0, 1, 2, 2 ** 41)],
   (t, [a, b], nowMs) => {
     if (a.lastWriterWins) return t.pass();
-    const merged = withoutExpired(syncVersionSets(a, b), nowMs);
+    const merged = withoutExpired(mergeVersionSets(a, b), nowMs);
     const [left, right] = [withoutExpired(a, nowMs), withoutExpired(b, nowMs)];
-    t.true(isEqualVersionSet(syncVersionSets(left, right), merged));
-    t.true(isEqualVersionSet(withoutExpired(syncVersionSets(left, b), nowMs), merged));
+    t.true(isEqualVersionSet(mergeVersionSets(left, right), merged));
+    t.true(isEqualVersionSet(withoutExpired(mergeVersionSets(left, b), nowMs), merged));
     return t.is(withoutExpired(merged, nowMs), merged);
   },
 );
@@ -416,7 +416,7 @@ testProp(
     const [left, right] = [encodeVersionSet(a), encodeVersionSet(b)];
     const merged = withoutValues(mergeRecords(left, right));
     t.deepEqual(mergeRecords(withoutValues(left), withoutValues(right)), merged);
-    const [whole, bare] = [syncVersionSets(a, b), decodeVersionSet(merged)];
+    const [whole, bare] = [mergeVersionSets(a, b), decodeVersionSet(merged)];
     t.deepEqual([isDeleted(bare), expiryOf(bare)], [isDeleted(whole), expiryOf(whole)]);
     t.deepEqual(contextOf(bare), contextOf(whole));
   },
@@ -431,8 +431,8 @@ testProp(
     }),
   ],
   (t, [first, second]) => {
-    const left = encodeVersionSet(first.reduce(syncVersionSets));
-    const right = encodeVersionSet(second.reduce(syncVersionSets));
+    const left = encodeVersionSet(first.reduce(mergeVersionSets));
+    const right = encodeVersionSet(second.reduce(mergeVersionSets));
     t.deepEqual(left, right);
   },
 );

@@ -13,16 +13,16 @@ import {
   encodeVersionSet,
   expiryOf,
   isEqualVersionSet,
+  mergeVersionSets,
   NO_EXPIRY,
   type Sibling,
   siblingCount,
   siblingsOf,
-  syncVersionSets,
   timestampOf,
   updateVersionSet,
   type VersionSet,
-  withCopies,
   withoutExpired,
+  withReplicationFactor,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId, type VersionVector } from '../../../lib/core/clock/version-vector.ts';
 
@@ -48,7 +48,7 @@ test('version evolution of an object over time (Dynamo §4.4, Figure 3)', (t) =>
   t.deepEqual(contextOf(d1), [{ actor: x, counter: 1 }]);
   const d2 = updateVersionSet(d1, contextOf(d1), x, written('D2'));
   t.deepEqual(contextOf(d2), [{ actor: x, counter: 2 }]);
-  t.is(syncVersionSets(d1, d2), d2);
+  t.is(mergeVersionSets(d1, d2), d2);
 
   // 2. Two clients read D2 and update it, one through Sy, one through Sz.
   const d3 = updateVersionSet(d2, contextOf(d2), y, written('D3'));
@@ -63,9 +63,9 @@ test('version evolution of an object over time (Dynamo §4.4, Figure 3)', (t) =>
   ]);
 
   // 3. A node that knows D1 or D2 finds that either replaces them; one that has D3 and D4 keeps both.
-  t.is(syncVersionSets(d1, d4), d4);
-  t.is(syncVersionSets(d3, d2), d3);
-  const both = syncVersionSets(d3, d4);
+  t.is(mergeVersionSets(d1, d4), d4);
+  t.is(mergeVersionSets(d3, d2), d3);
+  const both = mergeVersionSets(d3, d4);
   t.deepEqual(valuesOf(both), ['D3', 'D4']);
 
   // 4. A client reads both, reconciles them, and Sx handles the write.
@@ -141,18 +141,18 @@ test('a context may know more than the coordinator', (t) => {
     { actor: x, counter: 2 },
     { actor: y, counter: 1 },
   ]);
-  t.is(syncVersionSets(newer, next), next);
+  t.is(mergeVersionSets(newer, next), next);
 });
 
 test('a tombstone is a sibling, and a later write replaces it', (t) => {
   const value = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('value'));
   const tombstone = { value: null, timestamp: 0 };
   const deleted = updateVersionSet(value, contextOf(value), y, tombstone);
-  t.deepEqual(valuesOf(syncVersionSets(value, deleted)), [null]);
+  t.deepEqual(valuesOf(mergeVersionSets(value, deleted)), [null]);
   const concurrent = updateVersionSet(value, contextOf(value), z, written('kept'));
-  t.deepEqual(valuesOf(syncVersionSets(deleted, concurrent)), ['kept', null]);
+  t.deepEqual(valuesOf(mergeVersionSets(deleted, concurrent)), ['kept', null]);
   const again = updateVersionSet(deleted, contextOf(deleted), x, written('again'));
-  t.deepEqual(valuesOf(syncVersionSets(again, deleted)), ['again']);
+  t.deepEqual(valuesOf(mergeVersionSets(again, deleted)), ['again']);
 });
 
 test('a merge is an argument itself where that is the result', (t) => {
@@ -160,12 +160,12 @@ test('a merge is an argument itself where that is the result', (t) => {
   const one = updateVersionSet(empty, noContext, x, written('one'));
   const same = updateVersionSet(empty, noContext, x, written('one'));
   const two = updateVersionSet(one, contextOf(one), y, written('two'));
-  t.is(syncVersionSets(one, empty), one);
-  t.is(syncVersionSets(empty, one), one);
-  t.is(syncVersionSets(one, same), one);
-  t.is(syncVersionSets(same, one), same);
-  t.is(syncVersionSets(one, two), two);
-  t.is(syncVersionSets(two, one), two);
+  t.is(mergeVersionSets(one, empty), one);
+  t.is(mergeVersionSets(empty, one), one);
+  t.is(mergeVersionSets(one, same), one);
+  t.is(mergeVersionSets(same, one), same);
+  t.is(mergeVersionSets(one, two), two);
+  t.is(mergeVersionSets(two, one), two);
 });
 
 test('the last writer wins, and a slow clock cannot undo what its writer had read', (t) => {
@@ -187,7 +187,7 @@ test('the last writer wins, and a slow clock cannot undo what its writer had rea
     [2, 0, 1],
     [2, 1, 0],
   ] as const) {
-    const merged = syncVersionSets(syncVersionSets(sets[first]!, sets[second]!), sets[third]!);
+    const merged = mergeVersionSets(mergeVersionSets(sets[first]!, sets[second]!), sets[third]!);
     t.deepEqual(valuesOf(merged), ['slow']);
     t.deepEqual(contextOf(merged), [
       { actor: x, counter: 200 },
@@ -201,15 +201,15 @@ test('of equal timestamps the greater actor wins', (t) => {
   const empty = emptyVersionSet(true, 3);
   const lesser = updateVersionSet(empty, noContext, x, written('lesser', 100));
   const greater = updateVersionSet(empty, noContext, y, written('greater', 100));
-  t.deepEqual(valuesOf(syncVersionSets(lesser, greater)), ['greater']);
-  t.deepEqual(valuesOf(syncVersionSets(greater, lesser)), ['greater']);
+  t.deepEqual(valuesOf(mergeVersionSets(lesser, greater)), ['greater']);
+  t.deepEqual(valuesOf(mergeVersionSets(greater, lesser)), ['greater']);
 });
 
 test('a blind write where the last writer wins replaces what its coordinator holds', (t) => {
   const fast = updateVersionSet(emptyVersionSet(true, 3), noContext, x, written('fast', 200));
   const next = updateVersionSet(fast, noContext, y, written('next', 50));
   t.deepEqual(valuesOf(next), ['next']);
-  t.is(syncVersionSets(fast, next), next);
+  t.is(mergeVersionSets(fast, next), next);
   t.is(timestampOf(emptyVersionSet(true, 3)), 0);
 });
 
@@ -217,7 +217,7 @@ test('when a set of each kind meet, the last writer wins', (t) => {
   const plain = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('plain'));
   const siblings = updateVersionSet(plain, noContext, y, written('another'));
   const timed = updateVersionSet(emptyVersionSet(true, 3), noContext, z, written('timed', 100));
-  for (const merged of [syncVersionSets(siblings, timed), syncVersionSets(timed, siblings)]) {
+  for (const merged of [mergeVersionSets(siblings, timed), mergeVersionSets(timed, siblings)]) {
     t.true(merged.lastWriterWins);
     t.deepEqual(valuesOf(merged), ['timed']);
     t.is(contextOf(merged).length, 3);
@@ -259,7 +259,7 @@ test('what has expired is gone as if somebody had replaced it', (t) => {
   t.is(withoutExpired(both, 9), both);
   t.deepEqual(valuesOf(withoutExpired(both, 10)), ['late']);
   t.deepEqual(contextOf(withoutExpired(both, 20)), contextOf(both));
-  t.deepEqual(valuesOf(syncVersionSets(withoutExpired(both, 10), early)), ['late']);
+  t.deepEqual(valuesOf(mergeVersionSets(withoutExpired(both, 10), early)), ['late']);
   const deletion = { value: null, timestamp: 0 };
   const kept = updateVersionSet(both, noContext, z, written('kept'));
   const deleted = updateVersionSet(both, contextOf(both), z, deletion);
@@ -306,10 +306,10 @@ test('an encoded set gets the N of its bucket as a merge would give it, and neve
   const set = updateVersionSet(emptyVersionSet(false, 3), noContext, x, written('v'));
   const bytes = encodeVersionSet(set);
   const before = bytes.slice();
-  for (const n of [1, 3]) t.is(withCopies(bytes, n), bytes);
+  for (const n of [1, 3]) t.is(withReplicationFactor(bytes, n), bytes);
   t.deepEqual(
-    withCopies(bytes, 5),
-    encodeVersionSet(syncVersionSets(set, emptyVersionSet(false, 5))),
+    withReplicationFactor(bytes, 5),
+    encodeVersionSet(mergeVersionSets(set, emptyVersionSet(false, 5))),
   );
   t.deepEqual(bytes, before);
 });

@@ -18,8 +18,8 @@ import {
   decodeVersionSet,
   emptyVersionSet,
   encodeVersionSet,
+  mergeVersionSets,
   siblingsOf,
-  syncVersionSets,
   updateVersionSet,
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
@@ -240,7 +240,7 @@ test('a fallback that handed over what it wrote does not cover it with what it w
   machine.turn(({ hints }, context) => hints.acknowledge(context, P, k, first.record, b));
   machine.restart();
   const second = written(machine, 2, { hintFor: b });
-  const union = syncVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
+  const union = mergeVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
   t.deepEqual(valuesOf(union), [1, 2]);
 });
 
@@ -340,7 +340,7 @@ test('a collected key starts again above all its earlier dots', (t) => {
     const again = written(machine, 2, { lastWriterWins });
     t.is(again.dot.actor, deleted.dot.actor);
     t.is(again.dot.counter, deleted.dot.counter + 1);
-    const met = syncVersionSets(decodeVersionSet(deleted.record), decodeVersionSet(again.record));
+    const met = mergeVersionSets(decodeVersionSet(deleted.record), decodeVersionSet(again.record));
     t.deepEqual(valuesOf(met), [2], 'the tombstone does not cover it');
     t.is(merge(machine, deleted.record), 'stored');
     t.is(write(machine, 3, { context: deleted.after }).status, 'stored', 'an old context');
@@ -415,7 +415,7 @@ test('a copy that was lost and partly repaired repeats no dot', (t) => {
   const again = written(machine, 4);
   const union = [...records, again.record]
     .map((record) => decodeVersionSet(record))
-    .reduce((x, y) => syncVersionSets(x, y));
+    .reduce((x, y) => mergeVersionSets(x, y));
   t.deepEqual(valuesOf(union), [1, 2, 3, 4]);
 });
 
@@ -431,7 +431,7 @@ test('a damaged record is replaced by a write, under a new incarnation', (t) => 
     t.is(machine.parts.replica.counters.replacedCount, 1);
     t.is(machine.parts.replica.counters.amnesiaCount, 0);
     t.deepEqual(valuesOf(hintFor === null ? machine.record(P, k) : machine.hint(P, k)), [2]);
-    const union = syncVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
+    const union = mergeVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
     t.deepEqual(valuesOf(union), [1, 2]);
   }
 });
@@ -650,6 +650,6 @@ test("the next write does not cover the node's own values that were given up", (
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 2));
   t.is(machine.record(P, k), null);
   const second = written(machine, 2);
-  const union = syncVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
+  const union = mergeVersionSets(decodeVersionSet(first.record), decodeVersionSet(second.record));
   t.deepEqual(valuesOf(union), [1, 2]);
 });

@@ -7,7 +7,7 @@ import { isBucketKey, type RecordKey } from '../base/address.ts';
 import { everySibling } from './version-set.ts';
 
 /** The first byte of each value in such a record. */
-export const ItemMark = { deleted: 0, held: 1 } as const;
+export const ItemTag = { deleted: 0, held: 1 } as const;
 
 /**
  * True if a record of a node has no value that a reader could find: the key was deleted, or all its values
@@ -15,13 +15,13 @@ export const ItemMark = { deleted: 0, held: 1 } as const;
  *
  * @param record With its values: see `withoutValues`.
  */
-export function isGone(key: RecordKey, record: Uint8Array, expiredMs: number): boolean {
+export function hasNoValue(key: RecordKey, record: Uint8Array, expiredMs: number): boolean {
   const isOfBucket = isBucketKey(key);
   return everySibling(
     record,
     (firstByte, expiresMs) =>
       firstByte === null ||
       expiresMs <= expiredMs ||
-      (!isOfBucket && firstByte === ItemMark.deleted),
+      (!isOfBucket && firstByte === ItemTag.deleted),
   );
 }
