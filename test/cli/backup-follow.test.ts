@@ -1,4 +1,4 @@
-/** `ringlet backup --follow` in a process of its own. */
+/** Tests `ringlet backup --follow` in a separate process. */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -9,7 +9,7 @@ import { FollowedCluster } from '../helpers/follow/followed-cluster.ts';
 import { FollowerProcess } from '../helpers/follow/follower-process.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
-test('earlier states are saved after changes, a signal ends with a last pass, and the copy is restored', async (t) => {
+test('restore points are saved after changes, a signal triggers a final pass, and the backup can be restored', async (t) => {
   const followed = new FollowedCluster(t);
   const { dataDir, target, latest } = followed;
   const old = '2020-01-01T00-00-00Z';
@@ -49,7 +49,7 @@ test('the command waits if it starts before the application has created the clus
   t.deepEqual(await followed.read(), { green: 1 });
 });
 
-test('the command says why it does not follow', async (t) => {
+test('the command reports why it cannot start the backup', async (t) => {
   const followed = new FollowedCluster(t);
   const { dataDir, target } = followed;
   const run = (...words: string[]) => runBriefly(['backup', dataDir, target, '--follow', ...words]);
@@ -75,7 +75,7 @@ test('the command says why it does not follow', async (t) => {
   );
 });
 
-test('after program and folder are destroyed under load the copy is of one moment [slow]', async (t) => {
+test('the backup is a consistent snapshot after the application and its directory are destroyed under load [slow]', async (t) => {
   const { problems, linkCount } = await destroyOnce(quickFolder(t), new Prng(27));
   // A busy machine decides how old the copy is.
   t.deepEqual(

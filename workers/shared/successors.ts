@@ -53,10 +53,11 @@ export class Successors<Successor> {
   }
 
   /**
-   * How long the successors leave the folder to the replacement of a worker, which may start only after that has ended.
-   * Requests wait meanwhile, so it is half of their time at most.
+   * Returns how long the successors should wait for the host's replacement worker, which may start
+   * only after the host has exited. Requests are stalled during the wait, so it is at most half of
+   * their timeout.
    *
-   * @returns 0 if a new process is there already, or if none can come in time
+   * @returns 0 if a new process is already connected, or if none can start in time
    */
   replacementMs({ nowMs, openedMs, requestTimeoutMs }: LeavingHost): number {
     const youngestMs = Math.max(...this.openedMs.values());

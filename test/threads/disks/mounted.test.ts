@@ -1,4 +1,6 @@
-/** Folders on file systems of their own. Without root these tests are skipped. */
+/**
+ * Tests data directories on separately mounted file systems. These tests are skipped without root.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -40,7 +42,7 @@ function mountTwo(t: ExecutionContext) {
   return { disk, options: { nodes, partitions: 8 } };
 }
 
-mountTest('folders on one device are one disk, and in one rack', async (t) => {
+mountTest('directories on one device count as one disk and one rack', async (t) => {
   const [one, two] = [mount(t), mount(t)];
   const nodes = [...'abc'].map((id) => ({
     id,
@@ -112,30 +114,33 @@ mountTest('`recover` rejects an unmounted disk, unless --folder confirms the pat
   t.regex(confirmed.stderr, /Warning: .*shop": the directory is on the same disk as/);
 });
 
-mountTest('a full disk is named, and the other one takes what does not fit', async (t) => {
-  const { disk, options } = mountTwo(t);
-  await using cluster = await Cluster.open(options);
-  const events = eventsOf(cluster);
-  await setItems(cluster, 1);
-  disk.fill();
-  t.like(await events.next(isNews('folder', 'full')), { folder: disk.path });
-  const large = 'x'.repeat(200_000);
-  const setLarge = () => cluster.map('large').set('key', large);
-  await askUntil(() =>
-    setLarge().then(
-      () => true,
-      () => false,
-    ),
-  );
-  await setInTheEnd(cluster, 2);
-  t.like(await cluster.disks(), { isOnOneDisk: true, folders: [{ status: 'full' }] });
-  disk.makeRoom();
-  await askUntil(() => cluster.nodeIds.every((id) => cluster.node(id).isUp));
-  t.deepEqual(await valuesOf(cluster), [2]);
-});
+mountTest(
+  'a full disk is reported, and the other disk accepts the writes that do not fit',
+  async (t) => {
+    const { disk, options } = mountTwo(t);
+    await using cluster = await Cluster.open(options);
+    const events = eventsOf(cluster);
+    await setItems(cluster, 1);
+    disk.fill();
+    t.like(await events.next(isNews('folder', 'full')), { folder: disk.path });
+    const large = 'x'.repeat(200_000);
+    const setLarge = () => cluster.map('large').set('key', large);
+    await askUntil(() =>
+      setLarge().then(
+        () => true,
+        () => false,
+      ),
+    );
+    await setInTheEnd(cluster, 2);
+    t.like(await cluster.disks(), { isOnOneDisk: true, folders: [{ status: 'full' }] });
+    disk.makeRoom();
+    await askUntil(() => cluster.nodeIds.every((id) => cluster.node(id).isUp));
+    t.deepEqual(await valuesOf(cluster), [2]);
+  },
+);
 
 mountTest(
-  'a cluster opens beside a read-only disk, whose nodes start when it takes writes',
+  'a cluster opens with a read-only disk, whose nodes start once it is writable',
   async (t) => {
     const { disk, options } = mountTwo(t);
     await writeRound(options, 1);
@@ -150,7 +155,7 @@ mountTest(
   },
 );
 
-ext4Test('a frozen file system counts as not answering, although it can be read', async (t) => {
+ext4Test('a frozen file system counts as hanging, although it can be read', async (t) => {
   const disk = mount(t, 'ext4');
   disk.freeze();
   let hasAnswered = false;

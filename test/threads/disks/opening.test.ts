@@ -1,4 +1,7 @@
-/** A cluster in several folders is opened while one of them is missing, foreign, older or given wrongly. */
+/**
+ * Tests opening a cluster with several directories when one is missing, foreign, rolled back or
+ * misconfigured.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
@@ -19,7 +22,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const storesIn = (folder: string) => fs.readdirSync(folder).filter((name) => name.endsWith('.db'));
 
-test('each node has its files in its folder, and the cluster opens by any of them', async (t) => {
+test('each node stores its files in its own directory, and the cluster opens through any directory', async (t) => {
   const { folders, options } = planFolders(t, ['ac', 'b'], false);
   {
     await using cluster = await Cluster.open(options);
@@ -60,7 +63,7 @@ for (const layout of [
   ['ac', 'b'],
 ]) {
   for (const at of [0, 1]) {
-    test(`${layout.join('|')} opens without folder ${at + 1}, which is not made`, async (t) => {
+    test(`${layout.join('|')} opens without directory ${at + 1}, and does not recreate it`, async (t) => {
       const { folders, options } = await fillFolders(t, layout);
       const mount = unmount(folders[at]!);
       {
@@ -84,7 +87,7 @@ for (const layout of [
   }
 }
 
-test('an empty mount point does not become a node, and without two of three nothing opens', async (t) => {
+test('an empty mount point is not used for a node, and the open fails without two of three directories', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   unmount(folders[0]!);
   fs.mkdirSync(folders[0]!);
@@ -97,7 +100,7 @@ test('an empty mount point does not become a node, and without two of three noth
   });
 });
 
-test('a disk that went on alone is needed until the other has caught up', async (t) => {
+test('a disk that holds sole replicas is required until the other disk has caught up', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'bd']);
   const mount = unmount(folders[0]!);
   await writeRound(options, 2);
@@ -121,7 +124,7 @@ test('a disk that went on alone is needed until the other has caught up', async 
   t.deepEqual(await valuesOf(cluster), [2]);
 });
 
-test('two disks that have each gone on alone are told of when they meet', async (t) => {
+test('two disks that each accepted writes without the other are reported as diverged', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   for (const [at, folder] of folders.entries()) {
     const mount = unmount(folder);
@@ -137,7 +140,7 @@ test('two disks that have each gone on alone are told of when they meet', async 
   }
 });
 
-test('a folder that was set back with its marks is noticed by the notes of the others', async (t) => {
+test('a directory that was rolled back with its marks is detected from the progress saved in the others', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const setBack = snapshot(folders[0]!);
   await writeRound(options, 2);
@@ -150,7 +153,7 @@ test('a folder that was set back with its marks is noticed by the notes of the o
   t.deepEqual(await valuesOf(cluster), [2]);
 });
 
-test('a folder that was set back to after the last note is named when its nodes notice', async (t) => {
+test('a rollback to after the last saved progress is reported when the nodes detect it', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const setBack = snapshot(folders[0]!);
   const notes = path.join(folders[1]!, 'cluster.json');
@@ -166,7 +169,7 @@ test('a folder that was set back to after the last note is named when its nodes 
   t.like(told, { status: 'rolled-back', detail });
 });
 
-test('two of three folders that were set back are refused', async (t) => {
+test('the open fails if two of three directories were rolled back', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const setBacks = folders.slice(1).map(snapshot);
   await writeRound(options, 2);
@@ -174,7 +177,7 @@ test('two of three folders that were set back are refused', async (t) => {
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_STORE_ROLLED_BACK' });
 });
 
-test('the folder of another cluster is named, and left as it is', async (t) => {
+test('a directory of another cluster is reported and left unchanged', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   fs.rmSync(folders[0]!, { recursive: true });
   await writeRound({ dataDir: folders[0], nodes: 1 }, 7);
@@ -188,7 +191,7 @@ test('the folder of another cluster is named, and left as it is', async (t) => {
   t.deepEqual(snapshotOf(folders[0]!), before);
 });
 
-test('no folder gets a cluster.json if one has stores of others', async (t) => {
+test('no cluster.json is written if any directory contains foreign stores', async (t) => {
   const { folders, options } = planFolders(t, ['a', 'b']);
   await writeRound({ dataDir: folders[1], nodes: 1, partitions: 8 }, 7);
   await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_DATADIR_FOREIGN' });
@@ -197,7 +200,7 @@ test('no folder gets a cluster.json if one has stores of others', async (t) => {
   t.false(fs.existsSync(folders[0]!));
 });
 
-test('a damaged cluster.json in one folder is written anew', async (t) => {
+test('a corrupt cluster.json in one directory is rewritten', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b']);
   fs.writeFileSync(path.join(folders[0]!, 'cluster.json'), '{');
   await writeRound(options, 2);
@@ -205,7 +208,7 @@ test('a damaged cluster.json in one folder is written anew', async (t) => {
   t.true(cluster.node('a').isUp && cluster.node('b').isUp);
 });
 
-test('folders that were moved or copied together open, a copy of one alone does not', async (t) => {
+test('directories that were moved or copied together open, but a copy of only one does not', async (t) => {
   const { folders } = await fillFolders(t, ['a', 'b']);
   const copies = planFolders(t, ['a', 'b']);
   for (const [at, copy] of copies.folders.entries())
@@ -217,7 +220,7 @@ test('folders that were moved or copied together open, a copy of one alone does 
   t.deepEqual(folders.map(snapshotOf), before);
 });
 
-test('folders that cannot be what is meant are refused', async (t) => {
+test('invalid directory configurations are rejected', async (t) => {
   const root = temporaryFolder(t);
   const [one, two] = [path.join(root, 'one'), path.join(root, 'two')];
   const open = (a: object, b: object, more = {}) =>

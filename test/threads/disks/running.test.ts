@@ -1,4 +1,4 @@
-/** Folders of a running cluster go, come back, are replaced and are added. */
+/** Tests a running cluster whose directories disappear, return, are replaced and are added. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent } from '../../../lib/index.ts';
@@ -22,7 +22,7 @@ import {
 } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('of two disks one goes and comes back, and then the other goes [slow]', async (t) => {
+test('a cluster on two disks survives the loss of one and, after it returns, the loss of the other [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   await using cluster = await Cluster.open(options);
   const events = eventsOf(cluster);
@@ -46,7 +46,7 @@ test('of two disks one goes and comes back, and then the other goes [slow]', asy
   await setInTheEnd(cluster, 3);
 });
 
-test('of three disks none can be spared until a new one has caught up', async (t) => {
+test('a cluster on three disks cannot lose another disk until a replacement has caught up', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   await using cluster = await Cluster.open(options);
   const events = eventsOf(cluster);
@@ -63,7 +63,7 @@ test('of three disks none can be spared until a new one has caught up', async (t
   t.deepEqual(await valuesOf(cluster), [2]);
 });
 
-test('nodes that were excused come back as behind, until they have compared [slow]', async (t) => {
+test('nodes that were excluded from quorums return as behind until anti-entropy has finished [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const mount = unmount(folders[0]!);
   await using cluster = await Cluster.open(options);
@@ -74,7 +74,7 @@ test('nodes that were excused come back as behind, until they have compared [slo
   t.like(await cluster.node('a').stats(), { counters: { behindCount: 8 } });
 });
 
-test('only `wipe` makes a lost folder anew, and the old one is not used if it comes back [slow]', async (t) => {
+test('only wipe recreates a lost directory, and the old directory is not used if it returns [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const mount = unmount(folders[2]!);
   {
@@ -110,7 +110,7 @@ test('only `wipe` makes a lost folder anew, and the old one is not used if it co
   t.is(await cluster.map('items').get('k0'), undefined);
 });
 
-test('a cluster in one folder moves to two disks while it is in use [slow]', async (t) => {
+test('a single-directory cluster migrates to two disks while it is in use [slow]', async (t) => {
   const dataDir = fs.realpathSync(temporaryFolder(t));
   const [folder] = planFolders(t, ['d']).folders;
   await writeRound({ dataDir, nodes: 3, partitions: 8, ...unhurried }, 1);
@@ -137,7 +137,7 @@ test('a cluster in one folder moves to two disks while it is in use [slow]', asy
   t.deepEqual(await valuesOf(cluster), [value]);
 });
 
-test('the nodes of a dead disk are removed, and its folder is forgotten [slow]', async (t) => {
+test('the nodes of a failed disk can be removed, which also drops its directory [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const [folder] = planFolders(t, ['d']).folders;
   unmount(folders[0]!);
@@ -148,7 +148,7 @@ test('the nodes of a dead disk are removed, and its folder is forgotten [slow]',
   t.deepEqual(await valuesOf(cluster), [1]);
 });
 
-test('a backup has all nodes in one folder, also while a disk is away [slow]', async (t) => {
+test('a backup has all nodes in one directory, even while a disk is unavailable [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['ac', 'b']);
   const copy = path.join(temporaryFolder(t), 'copy');
   unmount(folders[0]!);
@@ -160,7 +160,7 @@ test('a backup has all nodes in one folder, also while a disk is away [slow]', a
   t.like(await opened.disks(), { isOnOneDisk: true, folders: { length: 1 } });
 });
 
-test('no backup is made while too many disks are away [slow]', async (t) => {
+test('a backup is rejected while too many disks are unavailable [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const copy = path.join(temporaryFolder(t), 'copy');
   await using cluster = await Cluster.open(options);
@@ -172,7 +172,7 @@ test('no backup is made while too many disks are away [slow]', async (t) => {
   t.false(fs.existsSync(copy));
 });
 
-test('processes share a cluster by any folder, and take over without the first [slow]', async (t) => {
+test('processes share a cluster through any directory, and fail over without the first one [slow]', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const host = await SharedProcess.start(t, options);
   await using cluster = await Cluster.open({ ...options, shared: true });
@@ -190,7 +190,7 @@ test('processes share a cluster by any folder, and take over without the first [
   t.false(fs.existsSync(folders[0]!));
 });
 
-test('with a thread for each disk, the nodes of a disk share theirs', async (t) => {
+test('with one thread for each disk, the nodes of a disk run on the same thread', async (t) => {
   const { options } = planFolders(t, ['ab', 'cd']);
   await using cluster = await Cluster.open({ ...options, threads: 2 });
   const ids = (await cluster.stats()).map(({ nodes }) => nodes.map(({ id }) => id).join(''));

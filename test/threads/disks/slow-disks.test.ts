@@ -1,4 +1,7 @@
-/** Calls to a disk are slow, hang or fail. Most of these tests replace functions of `fs.promises`. */
+/**
+ * Tests disks whose calls are slow, hang or fail. Most of these tests replace functions of
+ * `fs.promises`.
+ */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -36,7 +39,7 @@ function holdBack(t: ExecutionContext, name: 'rmdir' | 'access' | 'rm', folder: 
   return { untilCalled: () => within(called.promise, () => name), release };
 }
 
-test('a disk that hangs is done without, by a running cluster and by one that opens', async (t) => {
+test('a running cluster and an opening cluster both continue without a disk that hangs', async (t) => {
   const [one, two] = [await fillFolders(t, ['ac', 'b']), await fillFolders(t, ['ac', 'b'])];
   const lock = path.join(two.folders[0]!, 'ringlet.lock');
   fs.rmSync(lock);
@@ -57,7 +60,7 @@ test('a disk that hangs is done without, by a running cluster and by one that op
   }
 });
 
-test('a folder that goes again while it is being taken back is not made', async (t) => {
+test('a directory that disappears again while it is being reattached is not recreated', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   const mount = unmount(folders[0]!);
   await using cluster = await Cluster.open(options);
@@ -74,7 +77,7 @@ test('a folder that goes again while it is being taken back is not made', async 
   t.false(cluster.node('a').isUp);
 });
 
-test('a mount point stays empty if its disk goes while cluster.json is written', async (t) => {
+test('a mount point stays empty if its disk is unmounted while cluster.json is being written', async (t) => {
   const { folders, options } = await fillFolders(t, ['a', 'b', 'c']);
   // To write the file begins with the removal of an unfinished one.
   const removal = holdBack(t, 'rm', folders[0]!);

@@ -1,6 +1,6 @@
 /**
- * Disks that fill up under running nodes. Writes are refused with a definite error, and the nodes
- * come back to serve reads.
+ * Tests disks that fill up while nodes are running. Writes are rejected with a definite error, and
+ * the nodes restart to serve reads.
  */
 import fs from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
@@ -45,7 +45,7 @@ async function untilCompared(cluster: RunningCluster<NodeStats>): Promise<void> 
   await askUntil(countOwed, (counts) => counts.every((count) => count === 0));
 }
 
-test('nodes whose disk has filled up refuse writes for certain and are all started again', async (t) => {
+test('nodes on a full disk reject writes with a definite error, and are all restarted', async (t) => {
   const { cluster, host, events } = await openThreads(t, options, faultyThreads);
   const bucket = cluster.bucket('b', { codec: string });
   const stored = keysOf('stored', 60);
@@ -66,7 +66,7 @@ test('nodes whose disk has filled up refuse writes for certain and are all start
   t.is(await outcomeOf(bucket.put('later', 'v', { w: 3 })), 'ok');
 });
 
-test('with restartNodes: false a node whose disk has filled up stays down', async (t) => {
+test('with restartNodes: false, a node on a full disk stays down', async (t) => {
   const { cluster, host, events } = await openThreads(
     t,
     { ...options, restartNodes: false },
@@ -83,7 +83,7 @@ test('with restartNodes: false a node whose disk has filled up stays down', asyn
   t.false(cluster.nodeIds.some((id) => cluster.node(id).isUp));
 });
 
-test('a node that cannot start because of its disk is tried again until it starts', async (t) => {
+test('a node that cannot start because of its disk is retried until it starts', async (t) => {
   const dataDir = temporaryFolder(t);
   const { cluster, host, events } = await openThreads(t, { dataDir, nodes: 3, threads: 3 });
   const file = `${dataDir}/b.db`;

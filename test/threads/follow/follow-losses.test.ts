@@ -1,4 +1,7 @@
-/** A follower destroys nothing: not its copy when the source is lost, and not a copy that was put to use. */
+/**
+ * A continuous backup never destroys data, even if its source is lost or one of its copies is in
+ * use.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -10,7 +13,7 @@ import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/s
 
 const ended = (message: RegExp) => ({ name: 'FatalBackupError', message });
 
-test.serial('a copy that a program has opened is never written to again', async (t) => {
+test.serial('a copy that an application has opened is never written to again', async (t) => {
   const followed = new FollowedCluster(t);
   await followed.write({ green: 1 });
   const follower = await followed.follow();
@@ -22,60 +25,60 @@ test.serial('a copy that a program has opened is never written to again', async 
   t.deepEqual(await followed.read(), { green: 1, own: 7 });
 });
 
-test.serial(
-  'the link goes back to a copy that was opened just as the link was turned',
-  async (t) => {
-    const followed = new FollowedCluster(t);
-    await followed.write({ green: 1 });
-    const follower = await followed.follow();
-    const found = fs.realpathSync(followed.latest);
-    await followed.write({ black: 2 });
-    await follower.pass();
-    await followed.write({ own: 7 }, found);
-    await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
-    t.deepEqual(await followed.read(), { green: 1, own: 7 });
-  },
-);
-
-test.serial('the copy stays if the source is missing, older or another cluster', async (t) => {
+test.serial('the link is switched back to a copy that was opened during the switch', async (t) => {
   const followed = new FollowedCluster(t);
-  const { dataDir } = followed;
-  const [older, moved] = [`${dataDir}-older`, `${dataDir}-moved`];
   await followed.write({ green: 1 });
   const follower = await followed.follow();
-  fs.cpSync(dataDir, older, { recursive: true });
+  const found = fs.realpathSync(followed.latest);
   await followed.write({ black: 2 });
   await follower.pass();
-  const shown = fs.realpathSync(followed.latest);
-  const before = snapshotOf(shown);
-
-  fs.renameSync(dataDir, moved);
-  await t.throwsAsync(follower.pass(), {
-    code: 'RINGLET_DATADIR',
-    message: /data": the directory does not contain a cluster/,
-  });
-  t.false(fs.existsSync(dataDir));
-
-  fs.renameSync(older, dataDir);
-  await t.throwsAsync(
-    follower.pass(),
-    ended(/has lost data that the backup still has \(nodes: a, b, c\)/),
-  );
-
-  fs.rmSync(dataDir, { recursive: true });
-  await followed.write({});
-  await t.throwsAsync(follower.pass(), ended(/now contains a different cluster/));
-  follower.close();
-  await t.throwsAsync(followed.follow(), ended(/a backup of another cluster/));
-  t.is(fs.realpathSync(followed.latest), shown);
-  // Many tools omit the link when they copy a target.
-  fs.unlinkSync(followed.latest);
-  await t.throwsAsync(followed.follow(), ended(/a backup of another cluster/));
-  t.deepEqual(snapshotOf(shown), before);
+  await followed.write({ own: 7 }, found);
+  await t.throwsAsync(follower.pass(), ended(/this backup has been opened as a cluster/));
+  t.deepEqual(await followed.read(), { green: 1, own: 7 });
 });
 
 test.serial(
-  'stores that began empty do not replace the copy, however many commits they have',
+  'the backup is kept if the source is missing, rolled back or a different cluster',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    const { dataDir } = followed;
+    const [older, moved] = [`${dataDir}-older`, `${dataDir}-moved`];
+    await followed.write({ green: 1 });
+    const follower = await followed.follow();
+    fs.cpSync(dataDir, older, { recursive: true });
+    await followed.write({ black: 2 });
+    await follower.pass();
+    const shown = fs.realpathSync(followed.latest);
+    const before = snapshotOf(shown);
+
+    fs.renameSync(dataDir, moved);
+    await t.throwsAsync(follower.pass(), {
+      code: 'RINGLET_DATADIR',
+      message: /data": the directory does not contain a cluster/,
+    });
+    t.false(fs.existsSync(dataDir));
+
+    fs.renameSync(older, dataDir);
+    await t.throwsAsync(
+      follower.pass(),
+      ended(/has lost data that the backup still has \(nodes: a, b, c\)/),
+    );
+
+    fs.rmSync(dataDir, { recursive: true });
+    await followed.write({});
+    await t.throwsAsync(follower.pass(), ended(/now contains a different cluster/));
+    follower.close();
+    await t.throwsAsync(followed.follow(), ended(/a backup of another cluster/));
+    t.is(fs.realpathSync(followed.latest), shown);
+    // Many tools omit the link when they copy a target.
+    fs.unlinkSync(followed.latest);
+    await t.throwsAsync(followed.follow(), ended(/a backup of another cluster/));
+    t.deepEqual(snapshotOf(shown), before);
+  },
+);
+
+test.serial(
+  'stores that restarted empty do not replace the backup, however many commits they have',
   async (t) => {
     const followed = new FollowedCluster(t);
     await using cluster = await followed.open();
@@ -91,7 +94,7 @@ test.serial(
 );
 
 test.serial(
-  'targets that could cost data are refused, and one that has gone is not made again',
+  'targets that could lose data are rejected, and a target that has disappeared is not recreated',
   async (t) => {
     const followed = new FollowedCluster(t);
     const { dataDir, target, parent } = followed;

@@ -39,7 +39,7 @@ async function readPreserved(followed: FollowedCluster): Promise<unknown[]> {
 }
 
 for (const [method, restore] of Object.entries(methods)) {
-  test.serial(`it resumes after a restore point was restored with ${method}`, async (t) => {
+  test.serial(`the backup resumes after a restore point was restored with ${method}`, async (t) => {
     const followed = new FollowedCluster(t);
     const { follower, point } = await prepare(followed);
     follower.close();
@@ -62,7 +62,7 @@ for (const [method, restore] of Object.entries(methods)) {
     await t.throwsAsync(resumed.pass(), { message: /has lost data/ });
   });
 
-  test.serial(`it keeps running while latest is restored with ${method}`, async (t) => {
+  test.serial(`the backup keeps running while latest is restored with ${method}`, async (t) => {
     const followed = new FollowedCluster(t);
     const { follower } = await prepare(followed);
     await t.throwsAsync(follower.pass(), { code: 'RINGLET_DATADIR' });
@@ -76,19 +76,22 @@ for (const [method, restore] of Object.entries(methods)) {
   });
 }
 
-test.serial('it resumes if the follower stops in the middle of its first pass', async (t) => {
-  const followed = new FollowedCluster(t);
-  const { follower, point } = await prepare(followed);
-  await methods['a file copy'](point, followed.dataDir);
-  // The lock keeps the pass from switching the link after it has written its note.
-  const lock = await lockBackupCopy(fs.realpathSync(followed.latest));
-  t.is((await follower.pass()).status, 'waiting');
-  lock!.close();
-  follower.close();
-  await followed.follow();
-  t.deepEqual(await followed.read(), { green: 1 });
-  t.deepEqual((await readPreserved(followed))[0], { green: 1, black: 2 });
-});
+test.serial(
+  'the backup resumes if the follower stops in the middle of its first pass',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    const { follower, point } = await prepare(followed);
+    await methods['a file copy'](point, followed.dataDir);
+    // The lock keeps the pass from switching the link after it has written its note.
+    const lock = await lockBackupCopy(fs.realpathSync(followed.latest));
+    t.is((await follower.pass()).status, 'waiting');
+    lock!.close();
+    follower.close();
+    await followed.follow();
+    t.deepEqual(await followed.read(), { green: 1 });
+    t.deepEqual((await readPreserved(followed))[0], { green: 1, black: 2 });
+  },
+);
 
 test.serial('the newest copy is preserved even if the link is missing', async (t) => {
   const followed = new FollowedCluster(t);
@@ -101,15 +104,18 @@ test.serial('the newest copy is preserved even if the link is missing', async (t
   t.deepEqual(await readPreserved(followed), [{ green: 1, black: 2 }]);
 });
 
-test.serial('it continues if the restored data is opened only after it has resumed', async (t) => {
-  const followed = new FollowedCluster(t, { limits: { bufferCountMax: 16 } });
-  const { follower, point } = await prepare(followed);
-  await methods['a file copy'](point, followed.dataDir);
-  await follower.pass();
-  await follower.pass();
-  // The stores take new incarnations and flush their buffers before the follower sees them again.
-  const many = Object.fromEntries(Array.from({ length: 100 }, (_, index) => [`${index}`, index]));
-  await followed.write(many);
-  await follower.pass();
-  t.deepEqual(await followed.read(), { green: 1, ...many });
-});
+test.serial(
+  'the backup continues if the restored data is opened only after it has resumed',
+  async (t) => {
+    const followed = new FollowedCluster(t, { limits: { bufferCountMax: 16 } });
+    const { follower, point } = await prepare(followed);
+    await methods['a file copy'](point, followed.dataDir);
+    await follower.pass();
+    await follower.pass();
+    // The stores take new incarnations and flush their buffers before the follower sees them again.
+    const many = Object.fromEntries(Array.from({ length: 100 }, (_, index) => [`${index}`, index]));
+    await followed.write(many);
+    await follower.pass();
+    t.deepEqual(await followed.read(), { green: 1, ...many });
+  },
+);

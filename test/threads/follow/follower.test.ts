@@ -1,4 +1,7 @@
-/** A copy follows its source through all that a program and its nodes do. */
+/**
+ * A continuous backup keeps up with its source through writes, restarts, membership changes and
+ * failures.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
@@ -9,7 +12,7 @@ import { snapshotOf } from '../../helpers/store/data-folder.ts';
 import { planFolders, unmount } from '../../helpers/store/several-folders.ts';
 
 test.serial(
-  'full buffers, restarts and sessions between two passes cost no new copy',
+  'buffer flushes, restarts and sessions between two passes do not require a full copy',
   async (t) => {
     const followed = new FollowedCluster(t, { limits: { bufferCountMax: 16 } });
     await followed.write({ green: 1 });
@@ -37,7 +40,7 @@ test.serial(
 );
 
 test.serial(
-  'a pass without news writes nothing, also if cluster.json was written anew',
+  'a pass without new commits writes nothing, even if cluster.json was rewritten',
   async (t) => {
     const followed = new FollowedCluster(t);
     await followed.write({ green: 1 });
@@ -52,7 +55,7 @@ test.serial(
 );
 
 test.serial(
-  'a copy has the blocks of runs, and their loss is noticed there and in the source',
+  'a backup includes the block file, and its loss is detected in the backup and in the source',
   async (t) => {
     const followed = new FollowedCluster(t);
     const text = 'x'.repeat(1700);
@@ -80,25 +83,28 @@ test.serial(
   },
 );
 
-test.serial('a follower that has missed commits says so, and copies the nodes anew', async (t) => {
-  const followed = new FollowedCluster(t);
-  await followed.write({ green: 1 });
-  const follower = await followed.follow();
-  const marks = path.join(followed.dataDir, 'marks');
-  for (const name of fs.readdirSync(marks)) {
-    if (name.startsWith('follower-')) fs.rmSync(path.join(marks, name));
-  }
-  await followed.write({ black: 2 });
-  const shown = fs.realpathSync(followed.latest);
-  await follower.pass();
-  t.deepEqual(followed.missed, ['a', 'b', 'c']);
-  t.deepEqual(
-    [await followed.read(shown), await followed.read()],
-    [{ green: 1 }, { green: 1, black: 2 }],
-  );
-});
+test.serial(
+  'a follower that has missed commits reports that and copies the nodes again',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    await followed.write({ green: 1 });
+    const follower = await followed.follow();
+    const marks = path.join(followed.dataDir, 'marks');
+    for (const name of fs.readdirSync(marks)) {
+      if (name.startsWith('follower-')) fs.rmSync(path.join(marks, name));
+    }
+    await followed.write({ black: 2 });
+    const shown = fs.realpathSync(followed.latest);
+    await follower.pass();
+    t.deepEqual(followed.missed, ['a', 'b', 'c']);
+    t.deepEqual(
+      [await followed.read(shown), await followed.read()],
+      [{ green: 1 }, { green: 1, black: 2 }],
+    );
+  },
+);
 
-test.serial('nodes that join and leave do so in the copy too', async (t) => {
+test.serial('nodes that join or leave the source also join or leave the backup', async (t) => {
   const followed = new FollowedCluster(t);
   await using cluster = await followed.open();
   await cluster.map('teas').set('green', 1);
@@ -112,7 +118,7 @@ test.serial('nodes that join and leave do so in the copy too', async (t) => {
 });
 
 test.serial(
-  'the copy goes on without a node whose files are gone, and knows that it is behind',
+  'the backup continues without a node whose files are missing, and marks that node as behind',
   async (t) => {
     const followed = new FollowedCluster(t);
     await using cluster = await followed.open();
@@ -137,24 +143,27 @@ test.serial(
   },
 );
 
-test.serial('a long log is folded into the tables of the copy', async (t) => {
-  const followed = new FollowedCluster(t, { nodes: 1, durability: 'normal' });
-  await using cluster = await followed.open();
-  const follower = await followed.follow();
-  const teas = cluster.map('teas');
-  for (let count = 0; count < 17; count++) await teas.set('long', `${count}`.padEnd(4 << 20));
-  await teas.set('long', 'short');
-  // The first pass shows a copy with all rows, and the third one a copy that was folded.
-  for (let count = 0; count < 3; count++) await follower.pass();
-  t.false(fs.existsSync(path.join(followed.latest, 'a.db-log0')));
-  await teas.set('green', 3);
-  await follower.pass();
-  t.deepEqual(await followed.read(), { green: 3, long: 'short' });
-  t.is(followed.events.filter(({ type }) => type === 'copying').length, 2);
-});
+test.serial(
+  'a checkpoint applies a long write-ahead log to the tables of the backup',
+  async (t) => {
+    const followed = new FollowedCluster(t, { nodes: 1, durability: 'normal' });
+    await using cluster = await followed.open();
+    const follower = await followed.follow();
+    const teas = cluster.map('teas');
+    for (let count = 0; count < 17; count++) await teas.set('long', `${count}`.padEnd(4 << 20));
+    await teas.set('long', 'short');
+    // The first pass shows a copy with all rows, and the third one a copy that was folded.
+    for (let count = 0; count < 3; count++) await follower.pass();
+    t.false(fs.existsSync(path.join(followed.latest, 'a.db-log0')));
+    await teas.set('green', 3);
+    await follower.pass();
+    t.deepEqual(await followed.read(), { green: 3, long: 'short' });
+    t.is(followed.events.filter(({ type }) => type === 'copying').length, 2);
+  },
+);
 
 test.serial(
-  'a copy follows a cluster on two disks, also without the one that was named',
+  'a backup follows a cluster on two disks, even after the specified directory is lost',
   async (t) => {
     const [folder] = planFolders(t, ['b']).folders;
     const followed = new FollowedCluster(t, {
@@ -171,23 +180,26 @@ test.serial(
   },
 );
 
-test.serial('a source that is set back node by node does not take the copy along', async (t) => {
-  const followed = new FollowedCluster(t);
-  const old = path.join(followed.parent, 'old');
-  await followed.write({ green: 1 });
-  fs.cpSync(followed.dataDir, old, { recursive: true });
-  await followed.write({ green: 2 });
-  const follower = await followed.follow();
-  const setBack = (id: string) => {
-    for (const file of [`${id}.db`, `marks/${id}.mark`]) {
-      fs.copyFileSync(path.join(old, file), path.join(followed.dataDir, file));
-    }
-  };
-  setBack('a');
-  for (let count = 0; count < 2; count++) await follower.pass();
-  setBack('b');
-  await t.throwsAsync(follower.pass(), {
-    message: /has lost data that the backup still has \(nodes: [ab], [ab]/,
-  });
-  t.deepEqual(await followed.read(), { green: 2 });
-});
+test.serial(
+  'a source that is rolled back node by node does not roll back the backup',
+  async (t) => {
+    const followed = new FollowedCluster(t);
+    const old = path.join(followed.parent, 'old');
+    await followed.write({ green: 1 });
+    fs.cpSync(followed.dataDir, old, { recursive: true });
+    await followed.write({ green: 2 });
+    const follower = await followed.follow();
+    const setBack = (id: string) => {
+      for (const file of [`${id}.db`, `marks/${id}.mark`]) {
+        fs.copyFileSync(path.join(old, file), path.join(followed.dataDir, file));
+      }
+    };
+    setBack('a');
+    for (let count = 0; count < 2; count++) await follower.pass();
+    setBack('b');
+    await t.throwsAsync(follower.pass(), {
+      message: /has lost data that the backup still has \(nodes: [ab], [ab]/,
+    });
+    t.deepEqual(await followed.read(), { green: 2 });
+  },
+);

@@ -1,4 +1,6 @@
-/** Which process runs the nodes of a shared folder next, and for how long. */
+/**
+ * Tests which process becomes the host of a shared directory after a failover, and for how long.
+ */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -26,7 +28,7 @@ for (const order of ['stop first', 'start first']) {
   });
 }
 
-test('heirs are ranked by their age, and keep their places while the nodes are closed', async (t) => {
+test('successors are ranked by age, and keep their ranks while the host shuts down', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const join = async (ageMs: number) =>
@@ -42,7 +44,7 @@ test('heirs are ranked by their age, and keep their places while the nodes are c
   t.like(old, { successorRank: 1, replacementMs: 0 });
 });
 
-test('an successor begins to wait for the younger ones when the nodes have been closed', async (t) => {
+test('a successor starts waiting for newer processes only when the host has shut down', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const oldest = await SharedProcess.start(t, { dataDir });
@@ -56,7 +58,7 @@ test('an successor begins to wait for the younger ones when the nodes have been 
   await t.notThrowsAsync(oldest.call((own) => own.map('m').get('k', { timeoutMs: 60_000 })));
 });
 
-test('an successor waits for younger ones no longer than its requests can', async (t) => {
+test('a successor waits for newer processes no longer than its requests allow', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const first = await Cluster.open({ ...sharedOptions, dataDir });
   const older = await SharedProcess.start(t, { dataDir });
@@ -79,7 +81,7 @@ test('an successor waits for younger ones no longer than its requests can', asyn
   t.true(await askUntil(get));
 });
 
-test('heirs wait for the replacement of a worker only if it is needed and can come in time', (t) => {
+test('successors wait for the replacement of a worker only if it is needed and can start in time', (t) => {
   const successors = new Successors<string>();
   const host = { nowMs: 600_000, openedMs: 300, requestTimeoutMs: 5000 };
   successors.add('as old', 400);
@@ -91,7 +93,7 @@ test('heirs wait for the replacement of a worker only if it is needed and can co
   t.is(successors.replacementMs(host), 0);
 });
 
-test('a script that has taken over ends with its work, however much others ask of it', async (t) => {
+test('a script that became the host by failover exits when its own work is done, despite client requests', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const options = { ...sharedOptions, dataDir, requestTimeoutMs: WAIT_MS_MAX };
   const first = await Cluster.open(options);
@@ -145,7 +147,7 @@ test('a script that has taken over ends with its work, however much others ask o
   t.true((await next.map<number>('counts').get('k'))! >= count);
 });
 
-test('a process whose folder another one has taken goes on with the next one that runs the nodes', async (t) => {
+test('a host whose directory was taken over by another process fails over to the next host', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await using cluster = await Cluster.open({
     ...sharedOptions,

@@ -1,4 +1,7 @@
-/** Journals are read up to one moment, and only as long as they continue what was read before. */
+/**
+ * Write-ahead logs are read up to a consistent cut, and only while they continue the history that
+ * was read before.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -40,7 +43,7 @@ function openJournal(t: ExecutionContext) {
   return { files, log, commit, follow, readFrom, change: () => log.changeFiles(log.commitNumber) };
 }
 
-test('a moment has no commit of one node without an earlier one of another node', (t) => {
+test('a consistent cut that includes a commit also includes the earlier commits of other nodes', (t) => {
   const [first, second] = [openJournal(t), openJournal(t)];
   const logs = [first.follow(start), second.follow(start)];
   const { tail } = logs[1]!;
@@ -58,7 +61,7 @@ test('a moment has no commit of one node without an earlier one of another node'
   );
 });
 
-test('a tail goes on in the other file, and notices a file that was begun anew too early', (t) => {
+test('a tail continues in the other log file, and detects a file that was reused too early', (t) => {
   const { commit, change, readFrom } = openJournal(t);
   const early = readFrom(start)!;
   commit();
@@ -73,7 +76,7 @@ test('a tail goes on in the other file, and notices a file that was begun anew t
   t.is(readFrom(late)?.commitNumber, 4);
 });
 
-test('another incarnation goes on only where the last row is still in its place', (t) => {
+test('a tail continues with a new incarnation only if its last row is still at the same offset', (t) => {
   const { files, commit, change, readFrom } = openJournal(t);
   const before = readFrom(start)!;
   change();
@@ -84,7 +87,7 @@ test('another incarnation goes on only where the last row is still in its place'
   t.is(readFrom({ ...before, incarnation: 2 })?.commitNumber, 2);
 });
 
-test('a damaged row is not taken for the end of a journal', (t) => {
+test('a corrupt row is not mistaken for the end of the log', (t) => {
   const { files, log, commit, readFrom } = openJournal(t);
   const before = readFrom(start)!;
   commit();

@@ -1,9 +1,9 @@
-/** The pauses between attempts to start a node whose disk gives trouble. */
+/** Tests the backoff between attempts to restart a node after disk errors. */
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { DiskRetries } from '../../../workers/host/disk-retries.ts';
 
-test('a node with a bad disk starts at once a few times, and then after growing pauses', (t) => {
+test('a node with a failing disk restarts immediately a few times, and then with exponential backoff', (t) => {
   const retries = new DiskRetries();
   const [first, second] = [nodeAddress(0), nodeAddress(1)];
   const pauses = Array.from({ length: 16 }, () => retries.nextBackoffMs(first));

@@ -1,4 +1,7 @@
-/** A store keeps its logs and leaves its file alone for a follower, within limits. */
+/**
+ * A store retains its write-ahead logs and leaves its file unchanged for a replication slot, within
+ * limits.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -48,7 +51,7 @@ function commitMany(store: NodeStore, count: number): void {
   }
 }
 
-test('rows that a follower has not read outlast full buffers and a close', (t) => {
+test('rows that a follower has not read are retained across buffer flushes and a close', (t) => {
   const { open, leaveNote, rows, hasLogs } = prepareStore(t);
   leaveNote(0);
   const store = open();
@@ -61,7 +64,7 @@ test('rows that a follower has not read outlast full buffers and a close', (t) =
   t.false(hasLogs());
 });
 
-test('the kept log does not grow with each session while the follower is one session behind', (t) => {
+test('the retained log does not grow with each session while the follower is one session behind', (t) => {
   const { open, leaveNote, rows } = prepareStore(t);
   for (let session = 0; session < 5; session++) {
     leaveNote(session);
@@ -72,7 +75,7 @@ test('the kept log does not grow with each session while the follower is one ses
   t.deepEqual(rows(), [5]);
 });
 
-test('a note keeps nothing if it is old, or if its next rows are gone already', (t) => {
+test('a replication slot retains nothing if it has expired, or if its next rows are already gone', (t) => {
   const { open, leaveNote, hasLogs } = prepareStore(t);
   for (const ageMs of [NOTE_MS_MAX + 1000, 0]) {
     leaveNote(0, null, ageMs);
@@ -83,7 +86,7 @@ test('a note keeps nothing if it is old, or if its next rows are gone already', 
   }
 });
 
-test('a log that has grown too long for a follower is begun anew', (t) => {
+test('a log that is retained for a follower is reset once it has grown too long', (t) => {
   const { file, markPath, leaveNote } = prepareStore(t);
   leaveNote(0);
   const log = Object.assign(new CommitLog(file, 'c', 'a'), { markPath, keptBytesMax: 1000 });
@@ -98,7 +101,7 @@ test('a log that has grown too long for a follower is begun anew', (t) => {
   log.close();
 });
 
-test("a store's file stays as it is while a follower copies it, but not for one that has died", (t) => {
+test("a store's file stays unchanged while a follower copies it, unless that follower has died", (t) => {
   const { file, open, leaveNote } = prepareStore(t);
   const store = open();
   leaveNote(0, 'a');

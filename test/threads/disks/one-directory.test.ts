@@ -1,4 +1,4 @@
-/** A cluster in a single folder is opened while the files of some nodes cannot be. */
+/** Tests opening a single-directory cluster when the files of some nodes cannot be opened. */
 
 import fs from 'node:fs';
 import path from 'node:path';
@@ -7,7 +7,7 @@ import test from '../../helpers/runner/serial.ts';
 import { eventsOf, setItems, valuesOf, writeRound } from '../../helpers/store/several-folders.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test('one node that cannot be opened stays down and is tried again, but two end the opening', async (t) => {
+test('one node that cannot be opened stays down and is retried, but two such nodes fail the open', async (t) => {
   const options = { dataDir: temporaryFolder(t), nodes: 3, partitions: 8 };
   await writeRound(options, 1);
   const logOf = (id: string) => path.join(options.dataDir, `${id}.db-log0`);
