@@ -89,7 +89,7 @@ export class NodeParts {
   readonly detector: FailureDetector;
 
   // The node's own copies, the hints, and what it remembers of both.
-  readonly notes: PartitionMetadata;
+  readonly metadata: PartitionMetadata;
   readonly hints: HintTable;
   readonly trees: RangeTrees;
   readonly replica: Replica;
@@ -145,9 +145,9 @@ export class NodeParts {
 
     // Records, and what is kept about them.
     const parts = createReplicaParts(options, ring, admission);
-    const { published, notes, hints, trees, count, search, runs, removal, replica } = parts;
+    const { published, metadata, hints, trees, count, search, runs, removal, replica } = parts;
     this.published = published;
-    this.notes = notes;
+    this.metadata = metadata;
     this.hints = hints;
     this.trees = trees;
     this.recordCount = count;
@@ -160,7 +160,7 @@ export class NodeParts {
       self,
       ring,
       replica,
-      notes,
+      metadata,
       peers,
       admission,
       ids,
@@ -189,7 +189,7 @@ export class NodeParts {
       replica,
       removal,
       hints,
-      notes,
+      metadata,
       trees,
       digestOf: digestBytes,
     };
@@ -231,7 +231,7 @@ export class NodeParts {
       ring,
       replica,
       hints,
-      notes,
+      metadata,
       pages,
       progress,
       gossip: this.gossip,
@@ -280,7 +280,7 @@ export class NodeParts {
     this.published?.close();
     this.detector.setMembers(addressesOf(this.ring));
     this.trees.onRingChanged();
-    this.notes.onRingChanged();
+    this.metadata.onRingChanged();
     this.antiEntropy.onRingChanged();
     this.collector.onRingChanged();
     this.handover.onRingChanged();
@@ -300,9 +300,9 @@ export function createReplicaParts(
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
   const published = memory === null ? null : new ReadCachePublisher({ self, store, ...memory });
-  const notes = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
+  const metadata = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
   const floor = new DotFloor(self, store);
-  const hints = new HintTable({ hints: store.hints, notes, floor, limits, published });
+  const hints = new HintTable({ hints: store.hints, metadata, floor, limits, published });
   const trees = new RangeTrees({ self, ring, replicationFactor });
   const count = new RecordCount({ store, trees, partitionCount });
   const search = new TombstoneSearch({
@@ -320,12 +320,12 @@ export function createReplicaParts(
   const runs = new DeletedRanges(store);
   const records = new OwnRecords({ store, copies, trees, count, search, runs, spentCountMax });
   const collected = new CollectedRecords();
-  const removal = new RecordRemoval({ store, records, hints, notes, floor, collected });
+  const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected });
   const replica = new Replica({
     store,
     records,
     hints,
-    notes,
+    metadata,
     floor,
     removal,
     collected,
@@ -333,7 +333,19 @@ export function createReplicaParts(
     siblingCountMax,
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
-  return { published, notes, floor, hints, trees, count, search, runs, records, removal, replica };
+  return {
+    published,
+    metadata,
+    floor,
+    hints,
+    trees,
+    count,
+    search,
+    runs,
+    records,
+    removal,
+    replica,
+  };
 }
 
 /** The addresses of all members of a ring. */

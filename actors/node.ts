@@ -206,7 +206,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.RepairRange:
         return this.antiEntropy.repair(context, source, message);
       case MessageKind.RangeOwed:
-        return this.notes.requireSync(message.partition);
+        return this.metadata.requireSync(message.partition);
       case MessageKind.CollectCheck:
         return this.collector.onCollectCheck(context, source, message);
       case MessageKind.CollectCheckReply:
@@ -371,8 +371,8 @@ export class Node extends NodeParts implements Actor {
       ...this.recordCount.counters,
       hintCount: this.hints.count,
       hintBytes: this.hints.bytes,
-      behindCount: this.notes.behindCount,
-      owedCount: this.notes.owedCount,
+      behindCount: this.metadata.behindCount,
+      owedCount: this.metadata.owedCount,
     };
   }
 

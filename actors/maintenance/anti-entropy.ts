@@ -62,7 +62,7 @@ interface AntiEntropyOptions {
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
-  readonly notes: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
+  readonly metadata: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   /** A partition that a transfer fills is compared afterwards. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
@@ -334,7 +334,7 @@ export class AntiEntropy {
     interval = wholePartition,
     request: RepairRequest | null = null,
   ): Sweep {
-    const { syncRequestCount } = this.options.notes;
+    const { syncRequestCount } = this.options.metadata;
     const plan = { type, partitions, peers, interval, request, syncRequestCount };
     return new Sweep(this.options, plan);
   }
@@ -409,9 +409,9 @@ export class AntiEntropy {
 
   /** The first owed partition after `after` that can be compared now; `null` if there is none. */
   private nextPending(after: PartitionId | null): PartitionId | null {
-    const { notes, peers, transfers } = this.options;
-    let next = notes.nextToSync(after);
-    for (; next !== null; next = notes.nextToSync(next)) {
+    const { metadata, peers, transfers } = this.options;
+    let next = metadata.nextToSync(after);
+    for (; next !== null; next = metadata.nextToSync(next)) {
       const isWaiting =
         this.blocked.has(next) &&
         otherOwners(this.options, next).some((owner) => peers.isDown(owner));
@@ -431,7 +431,7 @@ export class AntiEntropy {
       // compared.
       else if (otherOwners(this.options, partition).every((owner) => peers.includes(owner))) {
         context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
-        this.options.notes.finishSync(partition, syncRequestCount);
+        this.options.metadata.finishSync(partition, syncRequestCount);
         this.counts.syncSettledCount++;
       }
     }

@@ -85,7 +85,7 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
   readonly replica: Pick<Replica, 'read' | 'observeEpoch'>;
-  readonly notes: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
+  readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly background: Pick<Background, 'collectMs'>;
@@ -253,7 +253,7 @@ export class Collector {
   }
 
   private beginRound(context: Context, found: FoundKeys): void {
-    const { notes, ids } = this.options;
+    const { metadata, ids } = this.options;
     const { partition } = found;
     this.round = null;
     // The records are read again in the turn that raises the epoch, as every member does for its
@@ -261,8 +261,8 @@ export class Collector {
     const expiredMs = this.search.expiredByAllMs(context);
     const { keys, digests } = this.participant.listTombstones(partition, found.keys, expiredMs);
     if (keys.length === 0) return;
-    const epoch = notes.epochOf(partition) + 1;
-    if (!this.participant.isClear(partition) || !notes.raiseEpoch(partition, epoch)) {
+    const epoch = metadata.epochOf(partition) + 1;
+    if (!this.participant.isClear(partition) || !metadata.raiseEpoch(partition, epoch)) {
       this.counts.collectNotClearCount++;
       this.fail(context);
       return;
@@ -342,7 +342,7 @@ export class Collector {
     if (unconfirmedCount > 0) {
       this.counts.collectUnconfirmedCount += unconfirmedCount;
       this.search.markRemainder();
-      this.options.notes.requireSync(round.partition);
+      this.options.metadata.requireSync(round.partition);
     }
     const waiting = new Set(keys.length === 0 ? [] : this.others);
     const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;

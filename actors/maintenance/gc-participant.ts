@@ -39,7 +39,7 @@ export interface GcParticipantOptions {
   readonly replica: Pick<Replica, 'read'>;
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
-  readonly notes: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
+  readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
   /** {@link DIGEST_BYTES} bytes that tell records apart. */
   readonly digestOf: (key: RecordKey, record: Uint8Array) => Uint8Array;
@@ -67,8 +67,8 @@ export class GcParticipant {
    * before the ring changed, and no copy from before something that its store has forgotten.
    */
   isClear(partition: PartitionId): boolean {
-    const { hints, notes, trees, ring, membership } = this.options;
-    if (hints.hasAny(partition) || notes.isBehind(partition)) return false;
+    const { hints, metadata, trees, ring, membership } = this.options;
+    if (hints.hasAny(partition) || metadata.isBehind(partition)) return false;
     return membership.isSettled && (ring.ring.epoch === 1 || !trees.hasStrays(partition));
   }
 
@@ -96,23 +96,23 @@ export class GcParticipant {
   }
 
   private createReply(context: Context, message: CollectCheck): CollectCheckReply {
-    const { notes } = this.options;
+    const { metadata } = this.options;
     const { requestId, partition, epoch } = message;
     // Epoch 0 begins no collection: the leader only asks whether the member is clear.
     const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
     const isClear = isSaved && this.isClear(partition);
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
-    return collectCheckReply({ requestId, epoch: notes.epochOf(partition), isClear, confirmed });
+    return collectCheckReply({ requestId, epoch: metadata.epochOf(partition), isClear, confirmed });
   }
 
   /** @returns `false` if the epoch is not new, or cannot be noted */
   private saveEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
-    const { notes } = this.options;
-    const isNew = epoch > notes.epochOf(partition);
+    const { metadata } = this.options;
+    const isNew = epoch > metadata.epochOf(partition);
     context.probe.sometimes('collector: an epoch is known before it is asked for', !isNew);
     // A copy that is behind must not pass for one of this epoch. The replica decides how such a
     // copy hears of epochs.
-    return isNew && !notes.isBehind(partition) && notes.raiseEpoch(partition, epoch);
+    return isNew && !metadata.isBehind(partition) && metadata.raiseEpoch(partition, epoch);
   }
 
   /**
@@ -134,7 +134,7 @@ export class GcParticipant {
     const { requestId, partition, epoch } = message;
     // A member that confirmed this epoch has noted it. One that has not, or has lost its notes, must
     // remove nothing.
-    if (epoch > this.options.notes.epochOf(partition)) return;
+    if (epoch > this.options.metadata.epochOf(partition)) return;
     const { removedCount, isComplete } = this.remove(context, partition, message);
     // Without an answer the leader keeps its tombstones, and tries again.
     if (isComplete) context.send(source, collectReply({ requestId, removedCount }));

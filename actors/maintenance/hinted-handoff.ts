@@ -55,7 +55,7 @@ interface HintedHandoffOptions {
   /** N of buckets that do not set it. */
   readonly replicationFactor: number;
   readonly hints: HintTable;
-  readonly notes: Pick<PartitionMetadata, 'requireSync'>;
+  readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
   readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'observeEpoch'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly admission: Pick<Admission, 'admit'>;
@@ -248,10 +248,10 @@ export class HintedHandoff {
    * what they have: the first of them is an owner for every N.
    */
   private reportDropped(context: Context): void {
-    const { self, ring, notes, replicationFactor } = this.options;
+    const { self, ring, metadata, replicationFactor } = this.options;
     for (const partition of this.hints.takeDropped()) {
       for (const owner of ring.owners(partition, replicationFactor)) {
-        if (owner === self) notes.requireSync(partition);
+        if (owner === self) metadata.requireSync(partition);
         else context.send(owner, rangeOwed({ partition }));
       }
     }

@@ -42,7 +42,7 @@ interface RejoinCheckOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'members'>;
   readonly partitionCount: number;
-  readonly notes: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
+  readonly metadata: Pick<PartitionMetadata, 'isRejoining' | 'epochOf' | 'finishRejoining'>;
   readonly replica: Pick<Replica, 'observeEpoch'>;
   readonly ids: Pick<RequestIds, 'take'>;
 }
@@ -100,7 +100,7 @@ export class RejoinCheck {
    */
   private updateWaiting(context: Context): void {
     context.isWaiting =
-      this.awaitedMembers.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);
+      this.awaitedMembers.size > 0 || (this.options.metadata.isRejoining && !this.hasWaited);
   }
 
   /** Call this every now and then, and at the start. */
@@ -116,8 +116,8 @@ export class RejoinCheck {
   }
 
   private requestEpochs(context: Context): void {
-    const { notes, ids, partitionCount } = this.options;
-    if (!notes.isRejoining) {
+    const { metadata, ids, partitionCount } = this.options;
+    if (!metadata.isRejoining) {
       this.query = null;
       this.hasWaited = false;
       return;
@@ -146,11 +146,11 @@ export class RejoinCheck {
 
   /** Another node has forgotten something, and asks which collections there were. */
   onRecallEpochs(context: Context, source: ActorAddress, { requestId }: RecallEpochs): void {
-    const { notes, partitionCount } = this.options;
+    const { metadata, partitionCount } = this.options;
     const epochs = Array.from({ length: partitionCount }, (_, index) =>
-      notes.epochOf(index as PartitionId),
+      metadata.epochOf(index as PartitionId),
     );
-    context.send(source, recallEpochsReply({ requestId, isSure: !notes.isRejoining, epochs }));
+    context.send(source, recallEpochsReply({ requestId, isSure: !metadata.isRejoining, epochs }));
   }
 
   onRecallEpochsReply(context: Context, source: ActorAddress, message: RecallEpochsReply): void {
@@ -175,12 +175,12 @@ export class RejoinCheck {
 
   /** These epochs count every collection that was completed. */
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
-    const { notes, replica } = this.options;
+    const { metadata, replica } = this.options;
     const areSaved = epochs.every((epoch, index) =>
       replica.observeEpoch(context, index as PartitionId, epoch),
     );
     // If the disk is full the node is still rejoining, and asks again.
-    if (!areSaved || !notes.finishRejoining()) return;
+    if (!areSaved || !metadata.finishRejoining()) return;
     context.probe.sometimes('recall: a node knows again what was collected', true);
     this.query = null;
     this.hasWaited = false;

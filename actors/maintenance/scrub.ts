@@ -28,7 +28,7 @@ interface ScrubOptions {
   readonly replica: RecordSource;
   readonly store: Pick<PartitionStore, 'checkRows'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
-  readonly notes: Pick<PartitionMetadata, 'requireSync'>;
+  readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
   readonly trees: RangeTrees;
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
@@ -216,7 +216,7 @@ export class Scrub {
     counters.scrubCorruptCount += corruptCount;
     if (isBuilt) counters.scrubBuiltCount++;
     if (isMismatch) counters.scrubMismatchCount++;
-    if (corruptCount > 0 || isMismatch) this.options.notes.requireSync(partition);
+    if (corruptCount > 0 || isMismatch) this.options.metadata.requireSync(partition);
     if (this.isPassScan) this.strayCount += strayCount;
   }
 

@@ -150,15 +150,15 @@ export class DotFloor {
   }
 
   private load(partition: PartitionId): Floor {
-    const note = this.store.notes.get(partition, FLOOR);
-    if (note === CORRUPT) this.retireIncarnation();
-    const floor = note instanceof Uint8Array ? readFloor(note) : NO_FLOOR;
+    const saved = this.store.notes.get(partition, FLOOR);
+    if (saved === CORRUPT) this.retireIncarnation();
+    const floor = saved instanceof Uint8Array ? readFloor(saved) : NO_FLOOR;
     this.floors.set(partition, floor);
     return floor;
   }
 }
 
-function readFloor(note: Uint8Array): Floor {
-  const reader = new ByteReader(note);
+function readFloor(saved: Uint8Array): Floor {
+  const reader = new ByteReader(saved);
   return { count: reader.varint(), time: reader.varint() };
 }

@@ -41,7 +41,7 @@ export interface HintEntry {
 
 interface HintTableOptions {
   readonly hints: RecordSpace;
-  readonly notes: PartitionMetadata;
+  readonly metadata: PartitionMetadata;
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
   /** Clients may read copies without a message only while there is no hint. `null`: they never do. */
@@ -294,7 +294,7 @@ export class HintTable {
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {
     for (const { key, record } of this.stored(partition)) {
-      if (this.options.notes.isWrittenSince(partition, key)) continue;
+      if (this.options.metadata.isWrittenSince(partition, key)) continue;
       const isGone =
         record === CORRUPT
           ? this.drop(context, partition, key)
@@ -342,7 +342,7 @@ export class HintTable {
     if (held.sizes.size > 0) this.byPartition.set(partition, held);
     else {
       this.byPartition.delete(partition);
-      this.options.notes.onHintsGone(partition);
+      this.options.metadata.onHintsGone(partition);
     }
   }
 }

@@ -67,7 +67,7 @@ interface PartitionMetadataOptions {
 
 export class PartitionMetadata {
   private readonly options: PartitionMetadataOptions;
-  private readonly notes: RecordSpace;
+  private readonly metadata: RecordSpace;
   private readonly epochs = new Map<PartitionId, CollectionEpoch>();
   private readonly behind = new Set<PartitionId>();
   private readonly missed = new Set<PartitionId>();
@@ -89,13 +89,13 @@ export class PartitionMetadata {
 
   constructor(options: PartitionMetadataOptions) {
     this.options = options;
-    this.notes = options.store.notes;
-    this.isRejoining = this.notes.get(NODE, REJOINING) !== null;
-    let partition = this.notes.nextPartition(null);
-    for (; partition !== null; partition = this.notes.nextPartition(partition)) {
+    this.metadata = options.store.notes;
+    this.isRejoining = this.metadata.get(NODE, REJOINING) !== null;
+    let partition = this.metadata.nextPartition(null);
+    for (; partition !== null; partition = this.metadata.nextPartition(partition)) {
       this.load(partition);
     }
-    if (this.notes.get(NODE, BEHIND) !== null) this.fillBehind();
+    if (this.metadata.get(NODE, BEHIND) !== null) this.fillBehind();
     if (options.loss === 'nothing') return;
     this.fillBehind();
     this.isRejoining ||= this.hasAmnesia;
@@ -103,10 +103,10 @@ export class PartitionMetadata {
   }
 
   private load(partition: PartitionId): void {
-    const epoch = this.notes.get(partition, EPOCH);
+    const epoch = this.metadata.get(partition, EPOCH);
     this.epochs.set(partition, epoch instanceof Uint8Array ? readNumber(epoch) : 0);
-    if (this.notes.get(partition, MISSED) !== null) this.missed.add(partition);
-    const isSuspect = this.notes.get(partition, SUSPECT) !== null;
+    if (this.metadata.get(partition, MISSED) !== null) this.missed.add(partition);
+    const isSuspect = this.metadata.get(partition, SUSPECT) !== null;
     // A damaged epoch counts as lost. The node may then have forgotten collections of this
     // partition.
     if (!isSuspect && epoch !== CORRUPT) return;
@@ -148,13 +148,13 @@ export class PartitionMetadata {
     if (this.isSaved) return;
     let isSaved =
       this.behind.size > 0
-        ? this.notes.put(NODE, BEHIND, PRESENT)
-        : this.notes.remove(NODE, BEHIND);
+        ? this.metadata.put(NODE, BEHIND, PRESENT)
+        : this.metadata.remove(NODE, BEHIND);
     isSaved &&= this.isRejoining
-      ? this.notes.put(NODE, REJOINING, PRESENT)
-      : this.notes.remove(NODE, REJOINING);
+      ? this.metadata.put(NODE, REJOINING, PRESENT)
+      : this.metadata.remove(NODE, REJOINING);
     for (const partition of this.suspects) {
-      isSaved &&= this.notes.put(partition, SUSPECT, PRESENT);
+      isSaved &&= this.metadata.put(partition, SUSPECT, PRESENT);
     }
     this.isSaved = isSaved;
   }
@@ -171,7 +171,7 @@ export class PartitionMetadata {
   /** Notes an epoch if it is greater than the known one. @returns `false` if the disk is full */
   raiseEpoch(partition: PartitionId, epoch: CollectionEpoch): boolean {
     if (epoch <= this.epochOf(partition)) return true;
-    if (!this.notes.put(partition, EPOCH, bytesOf(epoch))) return false;
+    if (!this.metadata.put(partition, EPOCH, bytesOf(epoch))) return false;
     this.epochs.set(partition, epoch);
     return true;
   }
@@ -188,7 +188,7 @@ export class PartitionMetadata {
     if (this.missed.has(partition)) return;
     this.missed.add(partition);
     this.toSyncInOrder = null;
-    this.notes.put(partition, MISSED, PRESENT);
+    this.metadata.put(partition, MISSED, PRESENT);
   }
 
   /** The node lacks records of these partitions: it is a new owner, or has replaced a damaged record. */
@@ -230,7 +230,7 @@ export class PartitionMetadata {
    * full
    */
   finishRejoining(): boolean {
-    if (!this.notes.remove(NODE, REJOINING)) return false;
+    if (!this.metadata.remove(NODE, REJOINING)) return false;
     this.isRejoining = false;
     return true;
   }
@@ -270,7 +270,7 @@ export class PartitionMetadata {
     if (!this.clearSuspect(partition)) return;
     this.syncRequests.delete(partition);
     this.toSyncInOrder = null;
-    if (this.missed.delete(partition)) this.notes.remove(partition, MISSED);
+    if (this.missed.delete(partition)) this.metadata.remove(partition, MISSED);
     if (!this.behind.delete(partition) || this.behind.size > 0) return;
     this.isSaved = false;
     this.save();
@@ -313,18 +313,20 @@ export class PartitionMetadata {
    */
   markWritten(partition: PartitionId, key: RecordKey): boolean {
     if (!this.suspects.has(partition)) return true;
-    const note = writtenKey(key);
-    return this.notes.get(partition, note) !== null || this.notes.put(partition, note, PRESENT);
+    const marker = writtenKey(key);
+    return (
+      this.metadata.get(partition, marker) !== null || this.metadata.put(partition, marker, PRESENT)
+    );
   }
 
   /** Undoes {@link markWritten}. */
   unmarkWritten(partition: PartitionId, key: RecordKey): void {
-    if (this.suspects.has(partition)) this.notes.remove(partition, writtenKey(key));
+    if (this.suspects.has(partition)) this.metadata.remove(partition, writtenKey(key));
   }
 
   /** True if the key was written since its partition became suspect. */
   isWrittenSince(partition: PartitionId, key: RecordKey): boolean {
-    return this.suspects.has(partition) && this.notes.get(partition, writtenKey(key)) !== null;
+    return this.suspects.has(partition) && this.metadata.get(partition, writtenKey(key)) !== null;
   }
 
   /**
@@ -333,7 +335,8 @@ export class PartitionMetadata {
    */
   clearSuspect(partition: PartitionId): boolean {
     if (!this.suspects.has(partition)) return true;
-    if (!this.unmarkAllWritten(partition) || !this.notes.remove(partition, SUSPECT)) return false;
+    if (!this.unmarkAllWritten(partition) || !this.metadata.remove(partition, SUSPECT))
+      return false;
     this.suspects.delete(partition);
     return true;
   }
@@ -350,9 +353,9 @@ export class PartitionMetadata {
     let after: RecordKey | null = null;
     for (;;) {
       // A damaged table may list a note that it does not find, so each slice begins after the last.
-      const slice = this.notes.entries(partition, after, SLICE_COUNT);
+      const slice = this.metadata.entries(partition, after, SLICE_COUNT);
       const written = slice.filter(({ key }) => key.startsWith(WRITTEN_PREFIX));
-      for (const { key } of written) if (!this.notes.remove(partition, key)) return false;
+      for (const { key } of written) if (!this.metadata.remove(partition, key)) return false;
       if (written.length < SLICE_COUNT) return true;
       after = written.at(-1)!.key;
     }

@@ -52,12 +52,12 @@ export class RecordCount {
   constructor(options: RecordCountOptions) {
     this.options = options;
     const { store } = options;
-    const note = store.notes.get(NODE, SIZE);
-    if (!(note instanceof Uint8Array)) {
+    const saved = store.notes.get(NODE, SIZE);
+    if (!(saved instanceof Uint8Array)) {
       this.isExact = store.nextPartition(null) === null;
       return;
     }
-    const reader = new ByteReader(note);
+    const reader = new ByteReader(saved);
     this.isSavedExact = reader.uint8() === 1;
     this.isExact = this.isSavedExact;
     this.count = reader.varint();

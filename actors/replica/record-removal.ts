@@ -25,7 +25,7 @@ interface RecordRemovalOptions {
   readonly store: Pick<PartitionStore, 'get' | 'entries'>;
   readonly records: OwnRecords;
   readonly hints: Pick<HintTable, 'discardSuspect'>;
-  readonly notes: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
+  readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
   readonly floor: DotFloor;
   readonly collected: CollectedRecords;
 }
@@ -90,17 +90,17 @@ export class RecordRemoval {
    * @returns `false` if the disk is full; what was removed by then stays so
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {
-    const { store, notes, hints } = this.options;
+    const { store, metadata, hints } = this.options;
     let after: RecordKey | null = null;
     for (;;) {
       const slice = store.entries(partition, after, SLICE_COUNT);
       for (const { key, record } of slice) {
         after = key;
-        if (notes.isWrittenSince(partition, key)) continue;
+        if (metadata.isWrittenSince(partition, key)) continue;
         if (!this.discard(partition, key, record)) return false;
       }
       if (slice.length < SLICE_COUNT) break;
     }
-    return hints.discardSuspect(context, partition) && notes.clearSuspect(partition);
+    return hints.discardSuspect(context, partition) && metadata.clearSuspect(partition);
   }
 }

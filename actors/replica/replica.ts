@@ -88,7 +88,7 @@ interface ReplicaOptions {
   readonly store: PartitionStore;
   readonly records: OwnRecords;
   readonly hints: HintTable;
-  readonly notes: PartitionMetadata;
+  readonly metadata: PartitionMetadata;
   readonly floor: DotFloor;
   readonly removal: Pick<RecordRemoval, 'discardSuspect'>;
   /** Records that were collected a short while ago. */
@@ -189,8 +189,8 @@ export class Replica {
 
   /** Call this in the node's first turn. */
   start({ random }: Context): void {
-    const { notes, floor } = this.options;
-    notes.start();
+    const { metadata, floor } = this.options;
+    metadata.start();
     // On a full disk the first write tries again.
     if (floor.isIncarnationRetired) floor.renewIncarnation(random);
   }
@@ -204,14 +204,14 @@ export class Replica {
 
   /** All that the node has of a key: its own copy merged with the hint, if there are both. */
   readWithHint(partition: PartitionId, key: RecordKey): StoredRecord {
-    const { store, hints, notes, published } = this.options;
+    const { store, hints, metadata, published } = this.options;
     const own = store.get(partition, key);
     if (own === CORRUPT) return CORRUPT;
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own === null) return hint;
     if (hint instanceof Uint8Array) return mergeRecords(own, hint);
     // After a loss the node's copy may be older than one that it has acknowledged.
-    const isCacheable = hint === null && !notes.isBehind(partition);
+    const isCacheable = hint === null && !metadata.isBehind(partition);
     if (isCacheable && published !== null) published.onRead(partition, key, own);
     return own;
   }
@@ -343,7 +343,7 @@ export class Replica {
   ): CoordinateResult {
     const status = this.storeRecord(context, partition, key, before, record, hintFor);
     if (status !== 'stored') return { status };
-    const epoch = this.options.notes.epochOf(partition);
+    const epoch = this.options.metadata.epochOf(partition);
     return { status, record, epoch, after: seen, dot };
   }
 
@@ -365,9 +365,9 @@ export class Replica {
     epoch: CollectionEpoch,
     hintFor: ActorAddress | null = null,
   ): CopyStatus {
-    const { store, hints, notes, floor, collected } = this.options;
+    const { store, hints, metadata, floor, collected } = this.options;
     // 1. A record from before the last collection may have been collected.
-    const ownEpoch = notes.epochOf(partition);
+    const ownEpoch = metadata.epochOf(partition);
     const isStale = epoch < ownEpoch;
     context.probe.sometimes('replica: a record is from before a collection', isStale);
     if (isStale) {
@@ -434,7 +434,7 @@ export class Replica {
    * hears later must not take it.
    */
   private confirmStored(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
-    return this.options.notes.markWritten(partition, key) ? 'stored' : 'disk-full';
+    return this.options.metadata.markWritten(partition, key) ? 'stored' : 'disk-full';
   }
 
   // ------------------------------------------------------------------------------- storing, for both
@@ -452,12 +452,12 @@ export class Replica {
     record: Uint8Array,
     hintFor: ActorAddress | null,
   ): 'stored' | 'disk-full' | 'overloaded' {
-    const { notes, hints, records } = this.options;
+    const { metadata, hints, records } = this.options;
     const { counters } = this;
     // 1. The notes: those that a full disk has refused, and the one that saves this record from
     //    being given up with its partition.
-    if (!notes.isSaved) notes.save();
-    if (notes.suspects.size > 0 && !notes.markWritten(partition, key)) return 'disk-full';
+    if (!metadata.isSaved) metadata.save();
+    if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
     // 2. The record.
     if (hintFor === null) {
       if (!records.change(partition, key, before, record)) return 'disk-full';
@@ -472,7 +472,7 @@ export class Replica {
       context.probe.sometimes('replica: a damaged record is replaced', true);
       counters.replacedCount++;
       // The new copy may be older than the damaged one, and than what this node has acknowledged.
-      if (hintFor === null) notes.requireSyncOfNew([partition]);
+      if (hintFor === null) metadata.requireSyncOfNew([partition]);
     }
     return 'stored';
   }
@@ -517,13 +517,13 @@ export class Replica {
     epoch: CollectionEpoch,
     hintFor: ActorAddress | null,
   ): void {
-    const { notes, hints } = this.options;
+    const { metadata, hints } = this.options;
     const isGone = hintFor !== null && hints.read(partition, key) === null;
     context.probe.sometimes('replica: a hint was handed over before its repair', isGone);
     if (isGone) return;
-    const wasWritten = notes.isWrittenSince(partition, key);
+    const wasWritten = metadata.isWrittenSince(partition, key);
     this.merge(context, partition, key, record, epoch, hintFor);
-    if (!wasWritten) notes.unmarkWritten(partition, key);
+    if (!wasWritten) metadata.unmarkWritten(partition, key);
   }
 
   /**
@@ -542,8 +542,8 @@ export class Replica {
     records: readonly Uint8Array[],
     epoch: CollectionEpoch,
   ): boolean {
-    const { store, notes, collected } = this.options;
-    if (epoch < notes.epochOf(partition)) {
+    const { store, metadata, collected } = this.options;
+    if (epoch < metadata.epochOf(partition)) {
       this.counters.staleCount += keys.length;
       return false;
     }
@@ -556,7 +556,7 @@ export class Replica {
         continue;
       }
       const status = this.mergeDecoded(context, partition, key, null, record, null);
-      notes.unmarkWritten(partition, key);
+      metadata.unmarkWritten(partition, key);
       if (status !== 'stored') return false;
     }
     return !this.isReadOnly;
@@ -568,7 +568,7 @@ export class Replica {
    * The number of the partition's latest collection that this node has heard of, completed or not.
    */
   epochOf(partition: PartitionId): CollectionEpoch {
-    return this.options.notes.epochOf(partition);
+    return this.options.metadata.epochOf(partition);
   }
 
   /**
@@ -579,9 +579,9 @@ export class Replica {
    * @returns `false` if the disk is full: the epoch is not noted
    */
   observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
-    const { notes, removal } = this.options;
-    if (epoch <= notes.epochOf(partition)) return true;
-    if (notes.suspects.has(partition)) {
+    const { metadata, removal } = this.options;
+    if (epoch <= metadata.epochOf(partition)) return true;
+    if (metadata.suspects.has(partition)) {
       context.probe.sometimes(
         'replica: a partition that fell behind a collection is emptied',
         true,
@@ -589,7 +589,7 @@ export class Replica {
       if (!removal.discardSuspect(context, partition)) return false;
       this.counters.emptiedCount++;
     }
-    return notes.raiseEpoch(partition, epoch);
+    return metadata.raiseEpoch(partition, epoch);
   }
 
   // ---------------------------------------------------------------------------------- what was forgotten
@@ -630,13 +630,13 @@ export class Replica {
    * has lost something.
    */
   onAmnesia(context: Context): void {
-    const { notes, floor } = this.options;
+    const { metadata, floor } = this.options;
     this.counters.amnesiaCount++;
     // On a full disk the next write tries again.
     if (!floor.renewIncarnation(context.random)) floor.retireIncarnation();
     // The rejoin check ends the wait. It has done so already if the node was rejoining before.
-    if (!notes.isRejoining) context.isWaiting = true;
-    notes.onAmnesia();
+    if (!metadata.isRejoining) context.isWaiting = true;
+    metadata.onAmnesia();
   }
 
   // -------------------------------------------------------------------------------------- last writer wins

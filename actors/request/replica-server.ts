@@ -42,7 +42,7 @@ interface ReplicaServerOptions {
   readonly ring: RingView;
   readonly replica: Replica;
   readonly hints: HintTable;
-  readonly notes: PartitionMetadata;
+  readonly metadata: PartitionMetadata;
   readonly pages: PageReader;
   readonly progress: MemberProgress;
   readonly gossip: Gossip;
@@ -89,14 +89,14 @@ export class ReplicaServer {
   }
 
   private read(context: Context, { partition, key, epoch }: RecordQuestion): RecordAnswer {
-    const { replica, notes } = this.options;
+    const { replica, metadata } = this.options;
     replica.observeEpoch(context, partition, epoch);
     // A fallback has no copy of its own, and answers with its hint (Dynamo §4.6).
     const held = replica.readWithHint(partition, key);
     return {
       record: held === CORRUPT ? null : held,
       isCorrupt: held === CORRUPT,
-      isBehind: notes.isBehind(partition),
+      isBehind: metadata.isBehind(partition),
       epoch: replica.epochOf(partition),
     };
   }
@@ -114,7 +114,7 @@ export class ReplicaServer {
     const status = hasMoved ? 'moved' : 'read';
     const load = ownLoad.report(context.nowMs);
     const epoch = replica.epochOf(partition);
-    const isBehind = this.options.notes.isBehind(partition);
+    const isBehind = this.options.metadata.isBehind(partition);
     context.send(
       source,
       replicaScanReply({ requestId, status, begin, page, load, epoch, isBehind }),

@@ -30,7 +30,7 @@ export interface CoordinatorOptions {
   readonly self: ActorAddress;
   readonly ring: RingView;
   readonly replica: Replica;
-  readonly notes: PartitionMetadata;
+  readonly metadata: PartitionMetadata;
   readonly pages: PageReader;
   readonly readRepair: ReadRepair;
   readonly peers: FailureDetector;

@@ -152,7 +152,7 @@ export class ScanCoordinator {
 
   /** Reads this node's own page, if it is an owner, and asks for the missing ones. */
   private begin(context: Context, scan: ScanRequest): void {
-    const { replica, pages, notes } = this.shared;
+    const { replica, pages, metadata } = this.shared;
     const { wanted } = scan;
     this.scans.set(scan.id, scan);
     scan.epoch = replica.epochOf(wanted.partition);
@@ -162,7 +162,7 @@ export class ScanCoordinator {
       markSent(scan.tally, slot);
       countReply(scan.tally, slot, true);
       scan.pages.push(pages.read(context, wanted, scan.passesDeleted));
-      if (notes.isBehind(wanted.partition)) scan.behind.push(slot);
+      if (metadata.isBehind(wanted.partition)) scan.behind.push(slot);
     }
     this.advance(context, scan);
   }

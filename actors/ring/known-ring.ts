@@ -20,7 +20,7 @@ const RING = 'ring' as RecordKey;
 const NODE = 0 as PartitionId;
 
 export class KnownRing {
-  private readonly notes: RecordSpace;
+  private readonly metadata: RecordSpace;
   readonly membership: Membership;
   /** Where this node's requests go. */
   readonly view: RingView;
@@ -30,16 +30,21 @@ export class KnownRing {
   /**
    * @param known What the host knows of the ring. It is merged with what the store has.
    */
-  constructor(self: ActorAddress, known: MembershipRecord, notes: RecordSpace, rings: RingCache) {
-    const note = notes.get(NODE, RING);
-    const record = note instanceof Uint8Array ? decodeMembershipRecord(note) : known;
-    this.notes = notes;
+  constructor(
+    self: ActorAddress,
+    known: MembershipRecord,
+    metadata: RecordSpace,
+    rings: RingCache,
+  ) {
+    const saved = metadata.get(NODE, RING);
+    const record = saved instanceof Uint8Array ? decodeMembershipRecord(saved) : known;
+    this.metadata = metadata;
     this.membership = new Membership(self, record, rings.applyChanges);
     this.isSaved = !this.membership.merge(known.state);
     this.view = new RingView(this.membership.view, rings);
   }
 
   save(): void {
-    this.isSaved ||= this.notes.put(NODE, RING, encodeMembershipRecord(this.membership.record));
+    this.isSaved ||= this.metadata.put(NODE, RING, encodeMembershipRecord(this.membership.record));
   }
 }

@@ -17,7 +17,7 @@ interface PartitionFillOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'present' | 'isNewOwner'>;
-  readonly notes: Pick<PartitionMetadata, 'requireSyncOfNew' | 'syncReason'>;
+  readonly metadata: Pick<PartitionMetadata, 'requireSyncOfNew' | 'syncReason'>;
   readonly transfers: Pick<Transfers, 'fill'>;
 }
 
@@ -47,17 +47,17 @@ export class PartitionFill {
    */
   hasAll(): boolean {
     if (this.isPaused) return false;
-    const { ring, notes, transfers, partitionCount, self } = this.options;
+    const { ring, metadata, transfers, partitionCount, self } = this.options;
     if (this.view !== ring.present) {
       this.view = ring.present;
       this.lacking = Array.from(
         { length: partitionCount },
         (_, index) => index as PartitionId,
       ).filter((partition) => ring.isNewOwner(partition, self));
-      notes.requireSyncOfNew(this.lacking);
+      metadata.requireSyncOfNew(this.lacking);
       transfers.fill(this.lacking);
     }
-    this.lacking = this.lacking.filter((partition) => notes.syncReason(partition) === 'behind');
+    this.lacking = this.lacking.filter((partition) => metadata.syncReason(partition) === 'behind');
     return this.lacking.length === 0;
   }
 }

@@ -59,7 +59,7 @@ interface TransfersOptions {
     'present' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
   >;
   readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'observeEpoch'>;
-  readonly notes: Pick<PartitionMetadata, 'isBehind'>;
+  readonly metadata: Pick<PartitionMetadata, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
   readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;
@@ -418,14 +418,14 @@ export class Transfers {
   // --------------------------------------------------------------------------------------------- answering
 
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
-    const { replica, notes, admission, ring, self } = this.options;
+    const { replica, metadata, admission, ring, self } = this.options;
     const { requestId, partition } = message;
     const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
     // This node may own the partition only since N has grown. Then it lacks only keys of the new N,
     // and can still give away the others.
-    const isBehind = notes.isBehind(partition) && !ring.isNewOwner(partition, self);
+    const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
     if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
       const status = isBehind ? 'behind' : 'busy';
       context.send(

@@ -50,9 +50,9 @@ export class ReadTargets {
     record: StoredRecord,
   ): void {
     context.probe.sometimes('coordinator: its own copy is damaged', record === CORRUPT);
-    const { replica, notes } = this.shared;
+    const { replica, metadata } = this.shared;
     const { partition } = request.message;
-    const isBehind = notes.isBehind(partition);
+    const isBehind = metadata.isBehind(partition);
     request.hasLoss ||= isBehind;
     markSent(request.core.tally, slot);
     if (record === CORRUPT) {

@@ -191,11 +191,11 @@ export class PutTargets {
    * node if it is no owner.
    */
   scheduleRepair(context: Context, request: CoordinatedPut): void {
-    const { self, notes, replica } = this.shared;
+    const { self, metadata, replica } = this.shared;
     const { partition, key, owners, core } = request;
     context.probe.sometimes('coordinator: a copy is owed', true);
     if (owners.includes(self)) {
-      notes.requireSync(partition);
+      metadata.requireSync(partition);
       return;
     }
     const sent = this.currentRecord(context, request);

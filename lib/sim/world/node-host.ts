@@ -153,7 +153,7 @@ export class NodeHost {
   private statsOf(node: ActorAddress): NodeCondition['stats'] {
     if (!this.isUp(node)) return null;
     const { actor, store } = this.runningNode(node);
-    const { behindCount, owedCount } = actor.notes;
+    const { behindCount, owedCount } = actor.metadata;
     const downPeers = this.nodes.filter((peer) => actor.detector.isDown(peer));
     const { isReadOnly } = store.stats();
     return { isReadOnly, behindCount, owedCount, hintCount: actor.hints.count, downPeers };

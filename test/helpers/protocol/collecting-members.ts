@@ -184,7 +184,7 @@ export class Members extends Machines<Member> {
   }
 
   epochAt(node: number): CollectionEpoch {
-    return this.nodes[node]!.parts.notes.epochOf(HOME);
+    return this.nodes[node]!.parts.metadata.epochOf(HOME);
   }
 
   counters(node: number) {

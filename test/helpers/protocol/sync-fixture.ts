@@ -47,7 +47,7 @@ const LOOK_MS = 50;
 /** A node with the parts that repair its copies. */
 export class SyncNode extends ReplicaMachine {
   readonly trees = this.parts.trees;
-  readonly notes = this.parts.notes;
+  readonly metadata = this.parts.metadata;
   readonly scrub: Scrub;
   readonly antiEntropy: AntiEntropy;
 

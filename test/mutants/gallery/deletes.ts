@@ -16,8 +16,8 @@ export const deleteMutants: readonly Mutant[] = [
     changes: [
       {
         file: collectionMember,
-        replace: 'if (hints.hasAny(partition) || notes.isBehind(partition)) return false;',
-        by: 'if (notes.isBehind(partition)) return false;',
+        replace: 'if (hints.hasAny(partition) || metadata.isBehind(partition)) return false;',
+        by: 'if (metadata.isBehind(partition)) return false;',
       },
     ],
     plan: { ...deletes, faults: ['partition', 'crash', 'pause'] },
@@ -52,8 +52,8 @@ export const deleteMutants: readonly Mutant[] = [
     changes: [
       {
         file: collectionMember,
-        replace: 'const isNew = epoch > notes.epochOf(partition);',
-        by: 'const isNew = epoch >= notes.epochOf(partition);',
+        replace: 'const isNew = epoch > metadata.epochOf(partition);',
+        by: 'const isNew = epoch >= metadata.epochOf(partition);',
       },
     ],
     scenario: 'deletes/collection-heard-of-early',

@@ -81,7 +81,7 @@ export const hintMutants: readonly Mutant[] = [
     changes: [
       {
         file: putTargets,
-        replace: 'notes.requireSync(partition);',
+        replace: 'metadata.requireSync(partition);',
         by: '',
       },
     ],

@@ -189,7 +189,7 @@ export const storeMutants: readonly Mutant[] = [
       {
         file: recall,
         replace:
-          'this.awaitedMembers.size > 0 || (this.options.notes.isRejoining && !this.hasWaited);',
+          'this.awaitedMembers.size > 0 || (this.options.metadata.isRejoining && !this.hasWaited);',
         by: 'false;',
       },
     ],
@@ -203,7 +203,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: replica,
-        replace: 'if (notes.suspects.has(partition)) {',
+        replace: 'if (metadata.suspects.has(partition)) {',
         by: 'if (false) {',
       },
     ],

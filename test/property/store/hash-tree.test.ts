@@ -262,7 +262,7 @@ testProp(
     // What is damaged is found by the scrub's next pass; here by a read.
     for (const { node, partition, key } of damages) {
       if (node.read(partition, key) !== CORRUPT) continue;
-      if (node.trees.markCorrupt(partition, key)) node.notes.requireSync(partition);
+      if (node.trees.markCorrupt(partition, key)) node.metadata.requireSync(partition);
     }
     fixture.faults.loss = 0;
     const tookMs = fixture.runUntil(() => fixture.isConverged, 60_000);

@@ -219,7 +219,7 @@ class Model {
     }
     if (status !== 'stale') return;
     // The sender hears the new epoch, and sends its present record.
-    const known = this.machines[target]!.parts.notes.epochOf(HOME);
+    const known = this.machines[target]!.parts.metadata.epochOf(HOME);
     this.turn(source, ({ replica }, { context }) => replica.observeEpoch(context, HOME, known));
     if (!isHandoff) this.spread(source, target, key);
   }
@@ -237,23 +237,23 @@ class Model {
 
   /** Hinted handoff: a hint is sent to its targets. */
   handOver(source: number, key: RecordKey): void {
-    const { hints, notes } = this.machines[source]!.parts;
+    const { hints, metadata } = this.machines[source]!.parts;
     const hint = hints.get(HOME, key);
     if (!(hint instanceof Object)) return;
     for (const target of hint.targets) {
       const put = { source, target, key, record: hint.record, hintFor: null, isHandoff: true };
-      this.mail.push({ type: 'put', ...put, epoch: notes.epochOf(HOME) });
+      this.mail.push({ type: 'put', ...put, epoch: metadata.epochOf(HOME) });
     }
   }
 
   /** The first owner begins to collect a key. */
   beginRound(key: RecordKey): void {
-    const { notes, hints, replica } = this.machines[0]!.parts;
+    const { metadata, hints, replica } = this.machines[0]!.parts;
     const tombstone = replica.read(HOME, key);
     if (!(tombstone instanceof Uint8Array) || !isDeleted(decodeVersionSet(tombstone))) return;
-    if (notes.isBehind(HOME) || hints.hasAny(HOME)) return;
-    const epoch = notes.epochOf(HOME) + 1;
-    this.turn(0, () => notes.raiseEpoch(HOME, epoch));
+    if (metadata.isBehind(HOME) || hints.hasAny(HOME)) return;
+    const epoch = metadata.epochOf(HOME) + 1;
+    this.turn(0, () => metadata.raiseEpoch(HOME, epoch));
     const unasked = new Set(this.nodes.slice(1));
     this.rounds.push({ key, epoch, tombstone, unasked, isClear: true, removed: new Set() });
   }
@@ -263,9 +263,9 @@ class Model {
     const round = this.rounds.at(-1);
     if (round === undefined || !round.unasked.delete(node)) return;
     const { key, epoch, tombstone } = round;
-    round.isClear &&= this.turn(node, ({ notes, hints, replica }) => {
-      if (notes.isBehind(HOME) || epoch <= notes.epochOf(HOME)) return false;
-      if (!notes.raiseEpoch(HOME, epoch) || hints.hasAny(HOME)) return false;
+    round.isClear &&= this.turn(node, ({ metadata, hints, replica }) => {
+      if (metadata.isBehind(HOME) || epoch <= metadata.epochOf(HOME)) return false;
+      if (!metadata.raiseEpoch(HOME, epoch) || hints.hasAny(HOME)) return false;
       const record = replica.read(HOME, key);
       return record === null || (record instanceof Uint8Array && equalBytes(record, tombstone));
     });
@@ -295,8 +295,8 @@ class Model {
     if (completed.length === 0 || !this.isOwner(node)) return;
     const { key, epoch, tombstone, removed } = completed[which % completed.length]!;
     if (node === 0 && removed.size < this.owners.length - 1) return;
-    this.turn(node, ({ notes, removal, replica }, { context }) => {
-      if (epoch > notes.epochOf(HOME)) return;
+    this.turn(node, ({ metadata, removal, replica }, { context }) => {
+      if (epoch > metadata.epochOf(HOME)) return;
       const record = replica.read(HOME, key);
       const isSame = record instanceof Uint8Array && equalBytes(record, tombstone);
       if (isSame) removal.collect(context, HOME, key);
@@ -376,12 +376,12 @@ class Model {
         this.apart(() => this.spread(owner, node, key));
       }
     }
-    if (this.isOwner(node)) this.turn(node, ({ notes }) => notes.finishSync(HOME));
+    if (this.isOwner(node)) this.turn(node, ({ metadata }) => metadata.finishSync(HOME));
   }
 
   private tellEpochs(node: number): void {
     for (const { parts } of this.machines) {
-      const epoch = parts.notes.epochOf(HOME);
+      const epoch = parts.metadata.epochOf(HOME);
       this.turn(node, ({ replica }, { context }) => replica.observeEpoch(context, HOME, epoch));
     }
   }

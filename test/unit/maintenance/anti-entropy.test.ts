@@ -36,7 +36,7 @@ function sweepAll(fixture: SyncFixture): void {
 }
 
 function owed(nodes: readonly SyncNode[]): number {
-  return nodes.reduce((sum, node) => sum + node.notes.owedCount, 0);
+  return nodes.reduce((sum, node) => sum + node.metadata.owedCount, 0);
 }
 
 function repliesOf(fixture: SyncFixture): Omit<RepairRangeReply, 'kind' | 'requestId'>[] {
@@ -156,10 +156,10 @@ test('a node whose tree is being built is asked again later', (t) => {
   first!.remove(P, keyOf('k05'));
   fixture.admission.admit = (work) => work !== 'scrub';
   second!.trees.invalidate(P);
-  first!.notes.requireSync(P);
+  first!.metadata.requireSync(P);
   fixture.run(3_000);
   t.true(fixture.seen.has('anti-entropy: a peer has no complete tree'));
-  t.not(first!.notes.syncReason(P), null);
+  t.not(first!.metadata.syncReason(P), null);
   t.truthy(first!.read(P, keyOf('k05')), 'the third owner has it too');
   fixture.admission.admit = () => true;
   sweepAll(fixture);
@@ -173,16 +173,16 @@ test('a peer that does not answer is asked again, then given up, then asked anew
   const [first] = fixture.owners(P);
   first!.remove(P, keyOf('k05'));
   fixture.faults.loss = 1;
-  first!.notes.requireSync(P);
+  first!.metadata.requireSync(P);
   fixture.run(5_000);
   const roots = fixture.sent.filter(({ message }) => message.kind === MessageKind.SyncRoots);
   const ids = new Set(roots.map(({ message }) => (message as { requestId: number }).requestId));
   t.true(first!.antiEntropy.counters.syncFailedCount >= 1);
   t.true(roots.length > ids.size, 'a question is repeated');
   t.true(roots.length <= 5 * ids.size);
-  t.not(first!.notes.syncReason(P), null, 'nothing is settled without answers');
+  t.not(first!.metadata.syncReason(P), null, 'nothing is settled without answers');
   fixture.faults.loss = 0;
-  t.true(Number.isFinite(fixture.runUntil(() => first!.notes.owedCount === 0, 5_000)));
+  t.true(Number.isFinite(fixture.runUntil(() => first!.metadata.owedCount === 0, 5_000)));
   t.true(fixture.isConverged);
 });
 
@@ -192,16 +192,16 @@ test('an owner that takes nothing does not keep the others busy', (t) => {
   const [first, second] = fixture.owners(P);
   second!.remove(P, keyOf('k05'));
   second!.isFull = true;
-  first!.notes.requireSync(P);
+  first!.metadata.requireSync(P);
   fixture.run(5_000);
-  t.not(first!.notes.syncReason(P), null);
+  t.not(first!.metadata.syncReason(P), null);
   t.true(fixture.seen.has('anti-entropy: a comparison gets nowhere'));
   const sentCount = fixture.keysSent().length;
   t.true(sentCount >= 4 && sentCount <= 3 * 5, `${sentCount} in five seconds`);
   second!.isFull = false;
   fixture.run(2_000);
   t.true(fixture.isConverged);
-  t.is(first!.notes.syncReason(P), null);
+  t.is(first!.metadata.syncReason(P), null);
 });
 
 test('records are sent in the later of the two epochs, whoever asks and whoever has news', (t) => {
@@ -218,10 +218,10 @@ test('records are sent in the later of the two epochs, whoever asks and whoever 
       fixture.turn(owner.address, (context, { replica }) => replica.observeEpoch(context, P, 7));
     }
     owners[writer]!.put(P, keyOf('new'), recordOf(writer, 'new'));
-    owners[0]!.notes.requireSync(P);
+    owners[0]!.metadata.requireSync(P);
     t.true(Number.isFinite(fixture.runUntil(() => owed(owners) === 0, 5_000)));
     t.true(fixture.isConverged);
-    for (const owner of owners) t.is(owner.notes.epochOf(P), 7);
+    for (const owner of owners) t.is(owner.metadata.epochOf(P), 7);
   }
 });
 
@@ -246,8 +246,8 @@ test('an answer that ends early is followed by a question about the rest', (t) =
   const [, second, third] = fixture.owners(P);
   for (const name of names) second!.put(P, keyOf(name), recordOf(1, name, 2));
   second!.put(P, keyOf('the last'), recordOf(1, 'v'));
-  third!.notes.requireSync(P);
-  t.true(Number.isFinite(fixture.runUntil(() => third!.notes.owedCount === 0, 5_000)));
+  third!.metadata.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => third!.metadata.owedCount === 0, 5_000)));
   t.truthy(third!.read(P, keyOf('the last')));
 });
 
@@ -358,8 +358,8 @@ test('what is owed is compared with all other owners at once, and then settled',
   const [first, second, third] = fixture.owners(P);
   first!.remove(P, keyOf('k01'));
   third!.put(P, keyOf('only'), recordOf(3, 'at the third'));
-  first!.notes.requireSync(P);
-  const tookMs = fixture.runUntil(() => first!.notes.owedCount === 0, 5_000);
+  first!.metadata.requireSync(P);
+  const tookMs = fixture.runUntil(() => first!.metadata.owedCount === 0, 5_000);
   t.true(tookMs <= 1_500, `took ${tookMs} ms`);
   for (const name of ['k01', 'only']) t.truthy(first!.read(P, keyOf(name)));
   t.is(first!.antiEntropy.counters.syncSettledCount, 1);
@@ -373,18 +373,18 @@ test('an owed partition waits for an owner that is down, quietly', (t) => {
   const [first, second, third] = fixture.owners(P);
   fixture.down.add(third!.address);
   first!.remove(P, keyOf('k01'));
-  first!.notes.requireSync(P);
+  first!.metadata.requireSync(P);
   t.false(first!.antiEntropy.isIdle);
   t.true(Number.isFinite(fixture.runUntil(() => first!.antiEntropy.isIdle, 3_000)));
   t.truthy(first!.read(P, keyOf('k01')), 'the other one was asked');
-  t.not(first!.notes.syncReason(P), null);
+  t.not(first!.metadata.syncReason(P), null);
   fixture.sent = [];
   fixture.run(10_000);
   t.deepEqual(fixture.counts(), {});
   fixture.down.delete(third!.address);
   t.false(first!.antiEntropy.isIdle);
   fixture.run(1_500);
-  t.is(first!.notes.syncReason(P), null);
+  t.is(first!.metadata.syncReason(P), null);
   t.deepEqual(
     distinct(fixture.sent.map(({ target }) => target)),
     distinct([first!.address, second!.address, third!.address]),
@@ -403,9 +403,9 @@ test('a node that lost everything gets it back, of buckets with more copies too'
         owner.put(partition as PartitionId, key, recordOf(factor, 'v', factor));
       }
     }
-    lost.notes.requireSync(partition as PartitionId);
+    lost.metadata.requireSync(partition as PartitionId);
   }
-  t.true(Number.isFinite(fixture.runUntil(() => lost.notes.owedCount === 0, 10_000)));
+  t.true(Number.isFinite(fixture.runUntil(() => lost.metadata.owedCount === 0, 10_000)));
   t.deepEqual(fixture.differences(), []);
   for (let partition = 0; partition < 8; partition++) {
     for (const factor of [2, 3, 5]) {
@@ -423,8 +423,8 @@ test('owners that nobody thought of are compared with too before anything is set
   const [first] = owners;
   for (const owner of owners.slice(1)) owner.put(P, keyOf('k'), recordOf(1, 'v', 5));
   owners[4]!.put(P, keyOf('only'), recordOf(2, 'at the fifth', 5));
-  first!.notes.requireSync(P);
-  t.true(Number.isFinite(fixture.runUntil(() => first!.notes.owedCount === 0, 5_000)));
+  first!.metadata.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => first!.metadata.owedCount === 0, 5_000)));
   t.truthy(first!.read(P, keyOf('only')));
 });
 
@@ -436,12 +436,12 @@ test('a peer that does not answer is asked nothing more before the others', (t) 
   fixture.faults.loss = 1;
   const [node] = fixture.nodes;
   for (let partition = 0; partition < 64; partition++)
-    node!.notes.requireSync(partition as PartitionId);
+    node!.metadata.requireSync(partition as PartitionId);
   fixture.run(5_000);
   t.is(distinct(fixture.sent.map(({ target }) => target)).length, 2);
   t.is(node!.antiEntropy.counters.syncFailedCount, 2);
   fixture.faults.loss = 0;
-  t.true(Number.isFinite(fixture.runUntil(() => node!.notes.owedCount === 0, 10_000)));
+  t.true(Number.isFinite(fixture.runUntil(() => node!.metadata.owedCount === 0, 10_000)));
 });
 
 // ---------------------------------------------------------------------------------------- damage, scrub
@@ -509,11 +509,11 @@ test('an owner that has a record damaged is given it by whoever asks', (t) => {
   first!.trees.markCorrupt(P, keyOf('k30'));
   fixture.admission.admit = (work) => work === 'scrub';
   fixture.runUntil(() => first!.scrub.isIdle, 2_000);
-  t.not(first!.notes.syncReason(P), null, 'it would have asked itself');
-  first!.notes.finishSync(P);
+  t.not(first!.metadata.syncReason(P), null, 'it would have asked itself');
+  first!.metadata.finishSync(P);
   fixture.admission.admit = () => true;
-  second!.notes.requireSync(P);
-  t.true(Number.isFinite(fixture.runUntil(() => second!.notes.owedCount === 0, 5_000)));
+  second!.metadata.requireSync(P);
+  t.true(Number.isFinite(fixture.runUntil(() => second!.metadata.owedCount === 0, 5_000)));
   t.true(first!.read(P, keyOf('k30')) instanceof Uint8Array);
 });
 

@@ -251,7 +251,7 @@ test('a copy that is behind stops it, and does not take the epoch', (t) => {
     members.run(0, 10 * COLLECT_MS);
     checkKept(t, members);
     t.is(members.epochAt(member), 0);
-    members.turn(member, (_, { notes }) => notes.finishSync(HOME));
+    members.turn(member, (_, { metadata }) => metadata.finishSync(HOME));
     members.run(0, 20 * COLLECT_MS);
     checkGone(t, members);
   }
@@ -277,7 +277,7 @@ test('a key of which an owner has another record is kept, and the partition is o
   checkGone(t, members, [l]);
   checkKept(t, members);
   t.true(members.counters(0).collectUnconfirmedCount >= 1);
-  t.is(members.nodes[0]!.parts.notes.syncReason(HOME), 'missed');
+  t.is(members.nodes[0]!.parts.metadata.syncReason(HOME), 'missed');
   members.deliver(members.put(0, 2, k));
   members.run(0, 20 * COLLECT_MS);
   checkGone(t, members);

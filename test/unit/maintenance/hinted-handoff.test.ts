@@ -105,7 +105,7 @@ class Rig extends ReplicaMachine {
       ring: viewOf(ring),
       replicationFactor: 3,
       hints: this.hints,
-      notes: this.parts.notes,
+      metadata: this.parts.metadata,
       replica: {
         merge: (_context, _partition, key) => {
           this.merged.push(key);

@@ -79,7 +79,7 @@ class TransferFixture extends LinkedMachines<TestNode> {
     const machine = new ReplicaMachine(this.machineOptions(self));
     const transfers = new Transfers({
       ...this.partOptions(machine),
-      notes: { isBehind: () => this.behind.has(self) },
+      metadata: { isBehind: () => this.behind.has(self) },
       trees: { isComplete: () => false, factorsOf: () => [], markCorrupt: () => true },
       peers: { healthOf: (peer) => (this.down.has(peer) ? 'down' : 'up') },
       admission: {

@@ -263,11 +263,11 @@ test('a damaged hint is replaced, and counts as given up too', (t) => {
 
 test('a suspect partition loses all hints but those written since', (t) => {
   const machine = withDamage(true);
-  machine.turn(({ hints, notes, floor }) => {
+  machine.turn(({ hints, metadata, floor }) => {
     hints.put(P, m, recordOf(4), a);
     hints.put(Q, m, recordOf(1), a);
-    notes.markSuspect(P);
-    notes.markWritten(P, l);
+    metadata.markSuspect(P);
+    metadata.markWritten(P, l);
     t.true(hints.discardSuspect(machine.context, P));
     t.deepEqual([...hints.ids()].map(({ key }) => key).toSorted(), [l, m]);
     t.is(hints.get(P, m), null);
@@ -284,12 +284,12 @@ test('a partition that the node does not own is no longer suspect when its hints
     hints.put(P, k, recordOf(1), a);
   });
   machine.restart(true);
-  machine.turn(({ hints, notes }) => {
-    t.true(notes.suspects.has(FOREIGN) && notes.suspects.has(P));
+  machine.turn(({ hints, metadata }) => {
+    t.true(metadata.suspects.has(FOREIGN) && metadata.suspects.has(P));
     hints.acknowledge(machine.context, FOREIGN, k, recordOf(1), a);
     hints.acknowledge(machine.context, P, k, recordOf(1), a);
-    t.false(notes.suspects.has(FOREIGN));
-    t.true(notes.suspects.has(P), 'its own copy is');
+    t.false(metadata.suspects.has(FOREIGN));
+    t.true(metadata.suspects.has(P), 'its own copy is');
   });
 });
 

@@ -380,15 +380,15 @@ test('a node that sees an unknown dot of its own takes a new incarnation, and it
     const { actor } = machine.parts.floor;
     written(machine, 1, { key: l });
     show(machine, actor);
-    const { notes, replica, floor, store } = machine.parts;
+    const { metadata, replica, floor, store } = machine.parts;
     t.not(floor.actor, actor, title);
     t.is(floor.actor, createActorId(0, store.incarnation));
     t.is(replica.counters.amnesiaCount, 1);
-    t.true(notes.isBehind(Q));
-    t.true(notes.suspects.has(P));
-    t.false(notes.suspects.has(Q), 'nothing is there');
+    t.true(metadata.isBehind(Q));
+    t.true(metadata.suspects.has(P));
+    t.false(metadata.suspects.has(Q), 'nothing is there');
     machine.restart();
-    t.true(machine.parts.notes.suspects.has(P));
+    t.true(machine.parts.metadata.suspects.has(P));
     t.is(written(machine, 6).dot.actor, floor.actor);
   }
 });
@@ -528,7 +528,7 @@ test('a node with a full disk that learns of a loss goes on, and renews its inca
   machine.isFull = false;
   t.not(written(machine, 2).dot.actor, dot.actor);
   machine.restart();
-  t.true(machine.parts.notes.suspects.has(P));
+  t.true(machine.parts.metadata.suspects.has(P));
 });
 
 test('the simulator forces no new incarnation on a full disk', (t) => {
@@ -588,7 +588,7 @@ test('a new or empty store has no suspect partitions, so a collection takes noth
   const machine = new ReplicaMachine({ isBehind: true });
   written(machine, 1);
   machine.restart();
-  t.true(machine.parts.notes.isBehind(P));
+  t.true(machine.parts.metadata.isBehind(P));
   merge(machine, setOf(2), { key: l, epoch: 1 });
   checkValues(t, machine, [1]);
   t.is(machine.parts.replica.counters.emptiedCount, 0);
@@ -598,7 +598,7 @@ test('a partition that was compared with all other owners is not suspect', (t) =
   const machine = new ReplicaMachine();
   written(machine, 1);
   putBack(machine, () => {});
-  machine.turn(({ notes }) => notes.finishSync(P));
+  machine.turn(({ metadata }) => metadata.finishSync(P));
   machine.turn(({ replica }, context) => replica.observeEpoch(context, P, 1));
   checkValues(t, machine, [1]);
 });

@@ -53,7 +53,7 @@ function replacedOwners(fixture: VirtualFixture): ActorAddress[] {
 function watchOwed(fixture: VirtualFixture): ActorAddress[] {
   const owed: ActorAddress[] = [];
   for (const node of fixture.nodes.filter((each) => fixture.world.isUp(each))) {
-    fixture.world.node(node).notes.requireSync = () => owed.push(node);
+    fixture.world.node(node).metadata.requireSync = () => owed.push(node);
   }
   return owed;
 }
@@ -261,11 +261,11 @@ test('a record refused for its old collection epoch is read and sent again', asy
   const { world } = fixture;
   const [first, second] = fixture.replicasOf('k');
   const { partition } = fixture.locate('k');
-  world.node(second!).notes.raiseEpoch(partition, 7);
+  world.node(second!).metadata.raiseEpoch(partition, 7);
   await fixture.settle(putThrough(fixture, first!, 'k'));
   t.deepEqual(fixture.valuesEverywhere('k'), [['v'], ['v'], ['v']]);
   t.is(fixture.sentOf('ReplicaPutReply').filter(({ source }) => source === second).length, 2);
-  t.is(world.node(first!).notes.epochOf(partition), 7);
+  t.is(world.node(first!).metadata.epochOf(partition), 7);
 });
 
 // ------------------------------------------------------------------------------------------- reads
