@@ -94,7 +94,7 @@ export class NodeParts {
   readonly trees: RangeTrees;
   readonly replica: Replica;
   protected readonly recordCount: RecordCount;
-  private readonly published: ReadCachePublisher | null;
+  private readonly readCache: ReadCachePublisher | null;
 
   // Requests of clients, and of other nodes' coordinators.
   protected readonly admission: Admission;
@@ -145,8 +145,9 @@ export class NodeParts {
 
     // Records, and what is kept about them.
     const parts = createReplicaParts(options, ring, admission);
-    const { published, metadata, hints, trees, count, search, runs, removal, replica } = parts;
-    this.published = published;
+    const { readCache, metadata, hints, trees, count, search, deletedRanges, removal, replica } =
+      parts;
+    this.readCache = readCache;
     this.metadata = metadata;
     this.hints = hints;
     this.trees = trees;
@@ -154,7 +155,7 @@ export class NodeParts {
     this.replica = replica;
 
     // Requests of clients.
-    const pages = new PageReader({ replica, hints, runs, search });
+    const pages = new PageReader({ replica, hints, deletedRanges, search });
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
@@ -271,13 +272,13 @@ export class NodeParts {
     this.tasks.poll(context);
     context.backgroundShare = this.admission.fraction(context.nowMs);
     const isSettled = !context.isWaiting && this.gossip.isSettled;
-    if (isSettled && this.hints.count === 0 && this.published !== null)
-      this.published.open(this.ring.ring.epoch);
+    if (isSettled && this.hints.count === 0 && this.readCache !== null)
+      this.readCache.open(this.ring.ring.epoch);
     this.pollTimer.scheduleNext(context, isSettled && isStable);
   }
 
   private readonly onRingChanged = (context: Context): void => {
-    this.published?.close();
+    this.readCache?.close();
     this.detector.setMembers(addressesOf(this.ring));
     this.trees.onRingChanged();
     this.metadata.onRingChanged();
@@ -299,10 +300,10 @@ export function createReplicaParts(
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
-  const published = memory === null ? null : new ReadCachePublisher({ self, store, ...memory });
+  const readCache = memory === null ? null : new ReadCachePublisher({ self, store, ...memory });
   const metadata = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
   const floor = new DotFloor(self, store);
-  const hints = new HintTable({ hints: store.hints, metadata, floor, limits, published });
+  const hints = new HintTable({ hints: store.hints, metadata, floor, limits, readCache });
   const trees = new RangeTrees({ self, ring, replicationFactor });
   const count = new RecordCount({ store, trees, partitionCount });
   const search = new TombstoneSearch({
@@ -317,8 +318,16 @@ export function createReplicaParts(
   });
   const copies = memory?.copies ?? null;
   const { siblingCountMax, spentCountMax } = limits;
-  const runs = new DeletedRanges(store);
-  const records = new OwnRecords({ store, copies, trees, count, search, runs, spentCountMax });
+  const deletedRanges = new DeletedRanges(store);
+  const records = new OwnRecords({
+    store,
+    copies,
+    trees,
+    count,
+    search,
+    deletedRanges,
+    spentCountMax,
+  });
   const collected = new CollectedRecords();
   const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected });
   const replica = new Replica({
@@ -329,19 +338,19 @@ export function createReplicaParts(
     floor,
     removal,
     collected,
-    published,
+    readCache,
     siblingCountMax,
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
   return {
-    published,
+    readCache,
     metadata,
     floor,
     hints,
     trees,
     count,
     search,
-    runs,
+    deletedRanges,
     records,
     removal,
     replica,

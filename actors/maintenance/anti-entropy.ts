@@ -347,11 +347,11 @@ export class AntiEntropy {
       case 'periodic':
         this.periodicSweep = null;
         return true;
-      case 'owed':
+      case 'pending':
         this.pendingSweep = null;
         this.resolvePending(context, sweep);
         return true;
-      case 'by-hand':
+      case 'manual':
         if (sweep.needsSecondRound) sweep.beginSecondRound();
         else if (this.scanForCorruption(context, sweep)) this.replyToRepair(context, sweep);
         else return false;
@@ -403,7 +403,7 @@ export class AntiEntropy {
     if (next === null)
       this.nextPendingMs = context.nowMs + (isBuilding ? POLL_MS : PENDING_RETRY_MS);
     if (partitions.length === 0) return null;
-    this.pendingSweep = this.createSweep('owed', partitions, null);
+    this.pendingSweep = this.createSweep('pending', partitions, null);
     return this.pendingSweep;
   }
 
@@ -459,7 +459,7 @@ export class AntiEntropy {
     const deadlineMs = context.nowMs + message.timeoutMs;
     const request = { client, requestId, deadlineMs, isThorough };
     const interval = intervalOf(prefix);
-    this.manualSweeps.push(this.createSweep('by-hand', [partition], null, interval, request));
+    this.manualSweeps.push(this.createSweep('manual', [partition], null, interval, request));
     this.advance(context);
   }
 

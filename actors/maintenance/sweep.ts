@@ -38,7 +38,7 @@ interface SweepOptions {
 }
 
 export interface SweepPlan {
-  readonly type: 'periodic' | 'owed' | 'by-hand';
+  readonly type: 'periodic' | 'pending' | 'manual';
   readonly partitions: readonly PartitionId[];
   /** `null`: all other owners that are up. */
   readonly peers: readonly ActorAddress[] | null;

@@ -66,14 +66,15 @@ export class DeletedRanges {
   }
 
   /** Where a scan can go on that has come to `place`: there, or at the end of the run that has it. */
-  skip(partition: PartitionId, place: RecordKey, order: KeyOrder): RecordKey {
+  skip(partition: PartitionId, position: RecordKey, order: KeyOrder): RecordKey {
     const ranges = this.partitions.get(partition);
-    if (ranges === undefined) return place;
-    const index = order === 'ascending' ? indexAfter(ranges, place) - 1 : indexOfEnd(ranges, place);
+    if (ranges === undefined) return position;
+    const index =
+      order === 'ascending' ? indexAfter(ranges, position) - 1 : indexOfEnd(ranges, position);
     const range = ranges[index];
-    if (range === undefined) return place;
-    if (order === 'ascending') return place < range.to ? range.to : place;
-    return range.from < place ? range.from : place;
+    if (range === undefined) return position;
+    if (order === 'ascending') return position < range.to ? range.to : position;
+    return range.from < position ? range.from : position;
   }
 
   /**
@@ -86,7 +87,7 @@ export class DeletedRanges {
     wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,
     keptCount: number,
     expiredMs: number,
-  ): { place: RecordKey; count: number } {
+  ): { position: RecordKey; count: number } {
     const { partition, from, to, order } = wanted;
     const isAscending = order === 'ascending';
     const start = isAscending ? from : to;
@@ -102,7 +103,7 @@ export class DeletedRanges {
     let last = start;
     if (isAscending) {
       const first = this.store.get(partition, start);
-      if (first !== null && !isSkipped(start, first)) return { place: start, count: 0 };
+      if (first !== null && !isSkipped(start, first)) return { position: start, count: 0 };
     }
     while (keys.length < SKIP_COUNT_MAX) {
       const entries = this.store.entries(partition, last, SLICE_COUNT, order);
@@ -110,11 +111,11 @@ export class DeletedRanges {
       if (entries.length < SLICE_COUNT) break;
       last = keys.at(-1)!;
       const next = positionAfter(last, order);
-      const place = this.skip(partition, next, order);
-      if (place !== next) return { place, count: keys.length };
+      const position = this.skip(partition, next, order);
+      if (position !== next) return { position, count: keys.length };
     }
     const count = Math.max(0, keys.length - keptCount);
-    return { place: count === 0 ? start : positionAfter(keys[count - 1]!, order), count };
+    return { position: count === 0 ? start : positionAfter(keys[count - 1]!, order), count };
   }
 
   /** Notes that the node has no value from `from` to `to`, and joins this with the runs that it touches. */
@@ -152,8 +153,8 @@ export class DeletedRanges {
     const { from, to } = range;
     range.deletedCount = 0;
     const rest = { partition, from: to, to: LAST_KEY, order: 'ascending' } as const;
-    const { place, count } = this.readPastDeleted(rest, KEPT_COUNT, 0);
-    this.add(partition, from, place, count);
+    const { position, count } = this.readPastDeleted(rest, KEPT_COUNT, 0);
+    this.add(partition, from, position, count);
   }
 
   private replace(

@@ -45,7 +45,7 @@ interface HintTableOptions {
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
   /** Clients may read copies without a message only while there is no hint. `null`: they never do. */
-  readonly published: Pick<ReadCachePublisher, 'close'> | null;
+  readonly readCache: Pick<ReadCachePublisher, 'close'> | null;
 }
 
 /** A node's counters for hints that it could not keep. */
@@ -337,7 +337,7 @@ export class HintTable {
       const size = sizeOf(key, stored);
       held.sizes.set(key, size);
       held.bytes += size;
-      if (this.count++ === 0) this.options.published?.close();
+      if (this.count++ === 0) this.options.readCache?.close();
     }
     if (held.sizes.size > 0) this.byPartition.set(partition, held);
     else {

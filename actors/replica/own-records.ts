@@ -22,7 +22,7 @@ interface OwnRecordsOptions {
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
-  readonly runs: Pick<DeletedRanges, 'onChange'>;
+  readonly deletedRanges: Pick<DeletedRanges, 'onChange'>;
   /** Unused entries that a version vector may have before they are collected. */
   readonly spentCountMax: number;
 }
@@ -47,7 +47,7 @@ export class OwnRecords {
     before: StoredRecord,
     after: Uint8Array | null,
   ): boolean {
-    const { store, copies, trees, count, search, runs, spentCountMax } = this.options;
+    const { store, copies, trees, count, search, deletedRanges, spentCountMax } = this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
     // Clients must not find the old record once they have heard of the change.
@@ -55,7 +55,7 @@ export class OwnRecords {
     trees.onChange(partition, key, before, after);
     count.onChange(before, after);
     if (after === null) return true;
-    runs.onChange(partition, key, after);
+    deletedRanges.onChange(partition, key, after);
     // Deletes, and values that expire, are work for the collector.
     if (!isPermanentValue(after, spentCountMax)) search.onChange(partition, after);
     return true;

@@ -45,7 +45,7 @@ export interface OwnerPage {
 interface PageReaderOptions {
   readonly replica: Pick<Replica, 'read' | 'entries'>;
   readonly hints: HintTable;
-  readonly runs: DeletedRanges;
+  readonly deletedRanges: DeletedRanges;
   readonly search: Pick<TombstoneSearch, 'expiredByAllMs'>;
 }
 
@@ -65,12 +65,12 @@ export class PageReader {
   constructor(options: PageReaderOptions) {
     const { replica, hints } = options;
     this.options = options;
-    this.own = { walk: new RecordWalk(replica), read: (...place) => replica.read(...place) };
+    this.own = { walk: new RecordWalk(replica), read: (...args) => replica.read(...args) };
     const entries: RecordSource['entries'] = (...range) =>
       hints
         .entries(...range)
         .map(({ key, hint }) => ({ key, record: hint === CORRUPT ? hint : hint.record }));
-    this.hinted = { walk: new RecordWalk({ entries }), read: (...place) => hints.read(...place) };
+    this.hinted = { walk: new RecordWalk({ entries }), read: (...args) => hints.read(...args) };
   }
 
   /** @param passesDeleted The page may leave out deleted keys at its beginning. */
@@ -86,19 +86,23 @@ export class PageReader {
 
   /** Reads a page that begins shortly before the first value, and remembers what comes before it. */
   private readSkippingDeleted(context: Context, wanted: PageRequest): OwnerPage {
-    const { runs, search } = this.options;
+    const { deletedRanges, search } = this.options;
     const { partition, order } = wanted;
     const expiredMs = search.expiredByAllMs(context);
     const keptCount = context.probe.buggify('scan: leave out all deleted keys') ? 0 : KEPT_COUNT;
     const start = startOf(wanted);
-    let begin = runs.skip(partition, start, order);
+    let begin = deletedRanges.skip(partition, start, order);
     let page = readPage(this.own, beginningAt(wanted, begin), keptCount);
     let deletedCount = countLeadingDeleted(page, expiredMs);
     let skippedCount = 0;
     if (deletedCount === page.keys.length && page.through !== null) {
       // Deleted keys alone: the page is read again from where they end.
-      const skipped = runs.readPastDeleted(beginningAt(wanted, begin), keptCount, expiredMs);
-      begin = skipped.place;
+      const skipped = deletedRanges.readPastDeleted(
+        beginningAt(wanted, begin),
+        keptCount,
+        expiredMs,
+      );
+      begin = skipped.position;
       skippedCount = skipped.count;
       page = readPage(this.own, beginningAt(wanted, begin), keptCount);
       deletedCount = countLeadingDeleted(page, expiredMs);
@@ -118,11 +122,14 @@ export class PageReader {
     begin: RecordKey,
     skippedCount: number,
   ): void {
-    const { runs } = this.options;
+    const { deletedRanges } = this.options;
     const first = keys[0];
-    if (first === undefined && through === null) runs.add(partition, from, to, skippedCount);
-    else if (order === 'ascending') runs.add(partition, from, first ?? begin, skippedCount);
-    else runs.add(partition, first === undefined ? begin : keyAfter(first), to, skippedCount);
+    if (first === undefined && through === null)
+      deletedRanges.add(partition, from, to, skippedCount);
+    else if (order === 'ascending')
+      deletedRanges.add(partition, from, first ?? begin, skippedCount);
+    else
+      deletedRanges.add(partition, first === undefined ? begin : keyAfter(first), to, skippedCount);
   }
 
   /**
@@ -191,8 +198,8 @@ function startOf({ from, to, order }: PageRequest): RecordKey {
   return order === 'ascending' ? from : to;
 }
 
-function beginningAt(wanted: PageRequest, place: RecordKey): PageRequest {
-  return wanted.order === 'ascending' ? { ...wanted, from: place } : { ...wanted, to: place };
+function beginningAt(wanted: PageRequest, position: RecordKey): PageRequest {
+  return wanted.order === 'ascending' ? { ...wanted, from: position } : { ...wanted, to: position };
 }
 
 function withoutFirst({ through, keys, records }: RecordPage, count: number): RecordPage {

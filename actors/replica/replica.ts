@@ -94,7 +94,7 @@ interface ReplicaOptions {
   /** Records that were collected a short while ago. */
   readonly collected: CollectedRecords;
   /** The copies that clients can read without a message; `null`: there are none. */
-  readonly published: ReadCachePublisher | null;
+  readonly readCache: ReadCachePublisher | null;
   readonly siblingCountMax: number;
   /** How far ahead of this node's clock another's last-writer-wins timestamp may pull it. */
   readonly clockSkewMsMax: number;
@@ -204,7 +204,7 @@ export class Replica {
 
   /** All that the node has of a key: its own copy merged with the hint, if there are both. */
   readWithHint(partition: PartitionId, key: RecordKey): StoredRecord {
-    const { store, hints, metadata, published } = this.options;
+    const { store, hints, metadata, readCache } = this.options;
     const own = store.get(partition, key);
     if (own === CORRUPT) return CORRUPT;
     const hint = hints.count === 0 ? null : hints.read(partition, key);
@@ -212,7 +212,7 @@ export class Replica {
     if (hint instanceof Uint8Array) return mergeRecords(own, hint);
     // After a loss the node's copy may be older than one that it has acknowledged.
     const isCacheable = hint === null && !metadata.isBehind(partition);
-    if (isCacheable && published !== null) published.onRead(partition, key, own);
+    if (isCacheable && readCache !== null) readCache.onRead(partition, key, own);
     return own;
   }
 

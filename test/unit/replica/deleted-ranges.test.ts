@@ -25,7 +25,7 @@ const keyOf = (index: number) => `\x01b${String(index).padStart(4, '0')}` as Rec
 /** A node with the records of one partition. */
 class Machine {
   readonly store = openMemoryStore({ incarnation: 1, image: createMemoryImage() });
-  readonly runs = new DeletedRanges(this.store);
+  readonly deletedRanges = new DeletedRanges(this.store);
   readonly values = new Set<RecordKey>();
   /** Records that were read one after another. */
   readCount = 0;
@@ -33,7 +33,7 @@ class Machine {
   private readonly context = { probe: { buggify: () => false } } as unknown as Context;
 
   constructor() {
-    const { store, runs } = this;
+    const { store, deletedRanges } = this;
     this.pages = new PageReader({
       replica: {
         read: (...place) => store.get(...place),
@@ -44,7 +44,7 @@ class Machine {
         },
       },
       hints: { hasAny: () => false } as unknown as HintTable,
-      runs,
+      deletedRanges,
       search: { expiredByAllMs: () => 0 },
     });
   }
@@ -59,7 +59,7 @@ class Machine {
       siblings,
     });
     this.store.put(HOME, key, record);
-    this.runs.onChange(HOME, key, record);
+    this.deletedRanges.onChange(HOME, key, record);
     if (value === null) this.values.delete(key);
     else this.values.add(key);
   }
