@@ -1,26 +1,26 @@
 /**
- * Anti-entropy: the owners of a partition compare what they hold and send each other what differs
- * (Dynamo §4.7). This finds what hints and read repair miss: records that were lost or damaged,
- * hints that were dropped, and keys that are never read.
+ * Anti-entropy: the replica nodes of a partition compare their Merkle trees and exchange the
+ * records that differ (Dynamo §4.7). This repairs what hinted handoff and read repair miss: lost or
+ * corrupt records, dropped hints, and keys that are never read.
  *
- * A sweep compares some partitions with some peers. There are three types:
+ * A sweep compares a set of partitions with a set of peers. There are three types:
+ * - Periodic: all partitions that this node stores, with one peer per sweep, in round-robin order.
+ *   Records that only the peer stores are found by the peer's own sweep.
+ * - Pending: the partitions that are marked as needing a comparison, with all their other replica
+ *   nodes. The mark is cleared once the partition is in sync with each of them.
+ * - Manual: one partition that a client asked to repair, with all its other replica nodes. A second
+ *   round follows if a later peer supplied records that the earlier peers may lack. If a thorough
+ *   repair finds nothing to compare, the node still scans its own records for corruption.
  *
- * - periodic: all that this node holds, with one peer at a time, each in turn. Records that only
- *   the peer holds are found when the peer makes its own sweep.
- * - owed: partitions that need a comparison, with all their other owners. A partition is settled
- *   once it is in sync with each.
- * - by hand: one partition that a client asked for, with all its other owners. There is a second round if
- *   an owner had something that those compared before it may lack. If it is to be thorough and there was
- *   nothing to compare, the node reads its own records for damage.
- *
- * Sweeps by hand go first, then owed ones. A sweep that gives way is continued later. One question
- * is under way at a time, so a node asks no faster than it is answered, and each question waits for
- * admission. Answering needs no state, and costs no more than the question allows.
+ * Manual sweeps have the highest priority, followed by pending sweeps. A preempted sweep resumes
+ * later. Only one request is in flight at a time, so a node sends no faster than its peer responds,
+ * and each request must pass admission control. The responder is stateless, and the request limits
+ * how much work it does.
  *
  * Invariants:
- * 1. If nothing differs, only roots are sent and nothing is written.
- * 2. An owed partition is settled only when every other owner was compared and found in sync.
- * 3. A client that asked for a sweep by hand gets one reply, by its deadline.
+ * 1. If nothing differs, only root hashes are sent and nothing is written.
+ * 2. A partition stops being pending only after it was found in sync with every other replica node.
+ * 3. A client that requested a manual repair gets exactly one reply, by its deadline.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { intervalOf, wholePartition } from '../../lib/core/base/key-interval.ts';
@@ -58,13 +58,13 @@ import { otherOwners, type RepairRequest, Sweep, type SweepPlan } from './sweep.
 
 interface AntiEntropyOptions {
   readonly self: ActorAddress;
-  /** N of buckets that do not set it. It is assumed for partitions of which nothing is known. */
+  /** The default replication factor, which is assumed for partitions without known records. */
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly metadata: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
-  /** A partition that a transfer fills is compared afterwards. */
+  /** Anti-entropy skips a partition until its transfer has finished. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly trees: RangeTrees;
   readonly admission: Pick<Admission, 'admit'>;
@@ -112,20 +112,22 @@ export interface AntiEntropyCounters extends SentCounters {
   syncSettledCount: number;
 }
 
-/** Sweeps by hand, the one under way included, before more are refused. */
+/**
+ * The maximum number of manual sweeps, including the running one. Further requests are rejected.
+ */
 const REPAIR_COUNT_MAX = 16;
-/** Records that one slice of a sweep by hand reads. */
+/** The maximum number of local records that a manual sweep scans for corruption in one step. */
 const READ_COUNT_MAX = 512;
 const PENDING_COUNT_MAX = 1024;
 /**
- * Pause after all owed partitions were tried. Without it a partition that cannot be settled would
- * be compared all the time.
+ * The delay after all pending partitions were tried. Without it, a partition that cannot be
+ * synchronized would be compared continuously.
  */
 const PENDING_RETRY_MS = 1000;
-/** Time between two ticks, with a comparison under way, and while owed partitions must wait. */
+/** The tick intervals while a comparison is running, and while pending partitions have to wait. */
 const STEP_MS = 20;
 const POLL_MS = 100;
-/** Time between two slices that a sweep by hand reads. */
+/** The delay between two steps of a manual sweep's scan for corruption. */
 const READ_MS = 5;
 
 export class AntiEntropy {
@@ -135,18 +137,18 @@ export class AntiEntropy {
   private readonly manualSweeps: Sweep[] = [];
   private pendingSweep: Sweep | null = null;
   private periodicSweep: Sweep | null = null;
-  /** The comparison under way, and its sweep. */
+  /** The running comparison, and the sweep that it belongs to. */
   private comparison: RangeComparison | null = null;
   private sweep: Sweep | null = null;
-  /** `null` before the first tick. */
+  /** When the next periodic sweep starts, or `null` before the first tick. */
   private nextPeriodicMs: number | null = null;
   private lastPeer = -1;
   private nextPendingMs = 0;
-  /** Where the last owed sweep ended. */
+  /** The last partition of the previous pending sweep. The next one continues after it. */
   private lastPending: PartitionId | null = null;
   /**
-   * Owed partitions that are in sync with all owners except those that were down. They wait until
-   * these are up.
+   * Pending partitions that are in sync with all replica nodes except those that were down. They
+   * are skipped until these nodes are up.
    */
   private readonly blocked = new Set<PartitionId>();
   private readonly counts = {
@@ -170,18 +172,21 @@ export class AntiEntropy {
     return { ...this.counts, ...this.keys.counters };
   }
 
-  /** No sweep is under way, and no owed partition can be compared now. */
+  /** True if no sweep is running and no pending partition can be compared now. */
   get isIdle(): boolean {
     const hasSweep =
       this.manualSweeps.length > 0 || this.pendingSweep !== null || this.periodicSweep !== null;
     return !hasSweep && this.nextPending(null) === null;
   }
 
-  /** Begins and continues sweeps. @returns milliseconds until the next call */
+  /**
+   * Starts and continues sweeps.
+   * @returns the delay until the next tick, in milliseconds
+   */
   tick(context: Context): number {
     const { nowMs } = context;
     const { antiEntropyMs } = this.options.background;
-    // Nodes that start together do not all ask at once.
+    // Jitter keeps nodes that start together from sweeping at the same time.
     this.nextPeriodicMs ??= nowMs + context.random.float() * antiEntropyMs;
     this.watchPeer(context);
     this.expireRepairs(context);
@@ -199,7 +204,7 @@ export class AntiEntropy {
     else comparison.onTime(context);
   }
 
-  // ----------------------------------------------------------------------------------------- answering
+  // -------------------------------------------------------------------------- responding to peers
 
   onSyncRoots(context: Context, source: ActorAddress, message: SyncRoots): void {
     const isBuilding = context.probe.buggify('anti-entropy: answer that no tree is complete');
@@ -211,8 +216,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Equal roots prove nothing if both sides have forgotten a collection and still hold what it
-   * removed. So the epoch is compared first.
+   * Compares a peer's root hash with the local one. The GC epoch is checked first, because equal
+   * roots prove nothing if both nodes have lost a GC round and still store the records that it
+   * removed.
    */
   private stateOf(context: Context, range: RangeRoot): RangeState['state'] {
     const { replica, trees } = this.options;
@@ -226,14 +232,18 @@ export class AntiEntropy {
   }
 
   /**
-   * A damaged record is in no tree, and its N cannot be read. It is taken for one of the usual N.
+   * True if the range may contain a corrupt record. Such a record is in no Merkle tree and its
+   * replication factor is unreadable, so the default factor is assumed.
    */
   private hasCorruption({ partition, replicationFactor }: RangeRoot): boolean {
     const { trees, replicationFactor: usual } = this.options;
     return replicationFactor === usual && trees.corruptCount(partition) > 0;
   }
 
-  /** Ranges may have other owners now, so the sweeps under way may ask the wrong peers. */
+  /**
+   * Cancels the running comparison and the automatic sweeps, whose peers may no longer be replica
+   * nodes.
+   */
   onRingChanged(): void {
     this.comparison?.fail();
     this.endComparison();
@@ -252,14 +262,14 @@ export class AntiEntropy {
   onSyncKeys(context: Context, source: ActorAddress, message: SyncKeys): void {
     const { replica, trees } = this.options;
     const { requestId, partition, epoch } = message;
-    // Without an answer the peer asks again later.
+    // The peer retries later if it gets no reply.
     if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
     context.send(source, syncKeysReply({ requestId, through, wanted, sentCount, epoch: known }));
   }
 
-  // -------------------------------------------------------------------------------------------- asking
+  // -------------------------------------------------------------------------- running comparisons
 
   onSyncRootsReply(context: Context, _source: ActorAddress, message: SyncRootsReply): void {
     this.comparison?.onRootsReply(context, message);
@@ -276,7 +286,7 @@ export class AntiEntropy {
     this.advance(context);
   }
 
-  /** Goes on until an answer is needed, or nothing is left to compare. */
+  /** Runs comparisons until one has to wait or nothing is left to compare. */
   private advance(context: Context): void {
     for (;;) {
       if (this.comparison === null && !this.beginComparison(context)) return;
@@ -286,7 +296,10 @@ export class AntiEntropy {
     }
   }
 
-  /** @returns `false` if there is nothing to compare */
+  /**
+   * Starts the next comparison of the sweep with the highest priority.
+   * @returns `false` if there is nothing to compare
+   */
   private beginComparison(context: Context): boolean {
     for (;;) {
       const sweep =
@@ -325,7 +338,7 @@ export class AntiEntropy {
     sweep.add(comparison);
   }
 
-  // -------------------------------------------------------------------------------------------- sweeps
+  // --------------------------------------------------------------------------------------- sweeps
 
   private createSweep(
     type: SweepPlan['type'],
@@ -340,7 +353,8 @@ export class AntiEntropy {
   }
 
   /**
-   * All peers were compared. @returns `false` if a sweep by hand has more to read, at the next tick
+   * Completes a sweep after its last peer was compared.
+   * @returns `false` if a manual sweep has more local records to scan at the next tick
    */
   private endSweep(context: Context, sweep: Sweep): boolean {
     switch (sweep.plan.type) {
@@ -359,7 +373,7 @@ export class AntiEntropy {
     }
   }
 
-  /** The periodic sweep under way, or a new one with the next peer if it is time. */
+  /** Returns the running periodic sweep, or starts one with the next peer if a sweep is due. */
   private beginPeriodic(context: Context): Sweep | null {
     if (this.periodicSweep !== null) return this.periodicSweep;
     if (this.nextPeriodicMs === null || context.nowMs < this.nextPeriodicMs) return null;
@@ -372,7 +386,7 @@ export class AntiEntropy {
     return this.periodicSweep;
   }
 
-  /** The next peer, by address, that is up and owns something that this node holds. */
+  /** Returns the next peer in address order that is up and shares a partition with this node. */
   private nextPeer(partitions: readonly PartitionId[]): ActorAddress | null {
     const { ring, trees, self, peers } = this.options;
     const others = new Set<ActorAddress>();
@@ -386,9 +400,9 @@ export class AntiEntropy {
     return up.find((peer) => peer > this.lastPeer) ?? up[0] ?? null;
   }
 
-  // ---------------------------------------------------------------------------------------------- owed
+  // --------------------------------------------------------------------------- pending partitions
 
-  /** The owed sweep under way, or a new one of the next owed partitions if it is time. */
+  /** Returns the running sweep of pending partitions, or starts the next one if it is due. */
   private beginPending(context: Context): Sweep | null {
     if (this.pendingSweep !== null) return this.pendingSweep;
     if (context.nowMs < this.nextPendingMs) return null;
@@ -407,7 +421,7 @@ export class AntiEntropy {
     return this.pendingSweep;
   }
 
-  /** The first owed partition after `after` that can be compared now; `null` if there is none. */
+  /** Returns the first pending partition after `after` that can be compared now, or `null`. */
   private nextPending(after: PartitionId | null): PartitionId | null {
     const { metadata, peers, transfers } = this.options;
     let next = metadata.nextToSync(after);
@@ -427,8 +441,8 @@ export class AntiEntropy {
       this.blocked.delete(partition);
       if (unsynced.has(partition)) continue;
       if (waiting.has(partition)) this.blocked.add(partition);
-      // Received records may belong to a bucket with a greater N, and so have more owners than were
-      // compared.
+      // A received record may have a higher replication factor, so the partition may now have more
+      // replica nodes than were compared.
       else if (otherOwners(this.options, partition).every((owner) => peers.includes(owner))) {
         context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
         this.options.metadata.finishSync(partition, syncRequestCount);
@@ -437,9 +451,9 @@ export class AntiEntropy {
     }
   }
 
-  // ------------------------------------------------------------------------------------------- by hand
+  // -------------------------------------------------------------------------------- manual repair
 
-  /** A client asks for a sweep by hand. */
+  /** Starts a manual sweep for a client's repair request. */
   repair(context: Context, client: ActorAddress, message: RepairRange): void {
     const { requestId, partition, prefix, isThorough } = message;
     if (this.manualSweeps.length >= REPAIR_COUNT_MAX) {
@@ -464,8 +478,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Reads a slice of this node's own records for damage, if it is admitted. @returns `true` if
-   * nothing is left
+   * Scans the next batch of local records for corruption, if admission control allows it.
+   * @returns `true` if the scan is complete
    */
   private scanForCorruption(context: Context, sweep: Sweep): boolean {
     const { unread } = sweep;
@@ -506,7 +520,9 @@ export class AntiEntropy {
     );
   }
 
-  /** The damaged keys, without those that were repaired or written since. */
+  /**
+   * Returns the sweep's corrupt keys, except those that have since been repaired or overwritten.
+   */
   private remainingCorruptKeys({ plan, damagedKeys }: Sweep): RecordKey[] {
     const { replica } = this.options;
     return [...damagedKeys]

@@ -1,37 +1,39 @@
 /**
- * Runs a node's background tasks. Each task is a part of the node, and says when it wants to run
- * again. A task that waits for an event has no timer: {@link BackgroundTasks.poll} finds out when it
- * has something to do. All tasks pause while the node waits to take part.
+ * The scheduler for a node's background tasks. Each task is a component of the node, and returns
+ * the delay until its next run. A task that waits for an event sleeps without a timer, and
+ * {@link BackgroundTasks.poll} wakes it when it has work. All tasks pause while the node waits for
+ * its rejoin check.
  *
- * Invariant: once started, each task has exactly one timer, or it sleeps.
+ * Invariant: after the start, each task either has exactly one timer or is asleep.
  */
 import { type BackgroundTask, backgroundTimeout } from '../../lib/core/protocol/messages.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
 
-/** A part of a node that works by itself, when its timer fires. */
+/** A component of a node that does background work when its timer fires. */
 interface BackgroundPart {
-  /** There is nothing to do now, except to look again later. */
+  /** True if the component currently has no work. */
   readonly isIdle: boolean;
   /**
-   * Does a slice of the work.
-   *
-   * @returns milliseconds until the next call; Infinity if only an event brings new work. An idle
-   * part is also called when it is not idle any more.
+   * Does a bounded amount of work. An idle component is also called as soon as it has work again.
+   * @returns the delay until the next call in milliseconds, or Infinity to wait for an event
    */
   tick(context: Context): number;
 }
 
-/** Detection is no such task: it runs always, and finds out when the pause ends. */
+/** The tasks that can be paused. The `detect` task always runs, because it ends the pause. */
 type PausableTask = Exclude<BackgroundTask, 'detect'>;
 
-/** Shorter waits have a timer, because the next look may come too late for them. */
+/**
+ * A task sleeps only for delays of at least this length, because the next poll could be too late
+ * for shorter ones.
+ */
 const SLEEP_MS_MIN = 50;
 
 export class BackgroundTasks {
   private readonly parts: Readonly<Record<PausableTask, BackgroundPart>>;
   private readonly names: readonly PausableTask[];
   private readonly timers = new Map<PausableTask, TimerId>();
-  /** The tasks that sleep, and until when they do so if nothing happens. */
+  /** The sleeping tasks, each with the time at which it wakes even without new work. */
   private readonly sleepers = new Map<PausableTask, number>();
 
   constructor(parts: Readonly<Record<PausableTask, BackgroundPart>>) {
@@ -39,7 +41,7 @@ export class BackgroundTasks {
     this.names = Object.keys(parts) as PausableTask[];
   }
 
-  /** No part has anything to do now. */
+  /** True if no task currently has work. */
   get isIdle(): boolean {
     return this.names.every((task) => this.parts[task].isIdle);
   }
@@ -48,7 +50,7 @@ export class BackgroundTasks {
     for (const task of this.names) this.wake(context, task);
   }
 
-  /** Wakes the tasks that have something to do. Call this every now and then. */
+  /** Wakes the sleeping tasks that have work or are due. The node calls this periodically. */
   poll(context: Context): void {
     if (context.isWaiting) return;
     for (const task of this.names) {
@@ -67,10 +69,7 @@ export class BackgroundTasks {
     } else this.setTimer(context, task, delayMs);
   }
 
-  /**
-   * Runs a task at once. Otherwise it would find new work only at the next look or when its timer
-   * fires, which may be much later.
-   */
+  /** Runs a task immediately, instead of waiting for the next poll or for its timer. */
   wake(context: Context, task: PausableTask): void {
     const timer = this.timers.get(task);
     if (timer !== undefined) context.cancel(timer);

@@ -1,62 +1,65 @@
 /**
- * The collector: removes deleted keys for good (Dynamo §4.4 leaves it open). A tombstone may go
- * once nothing that it replaced can come back: not from an owner that missed the delete, not from a
- * hint, and not from a message that is still under way.
+ * Tombstone garbage collection (GC): the leader side of the protocol that permanently removes
+ * deleted keys. Dynamo §4.4 leaves this open. A tombstone can be removed once no value that it
+ * replaced can be resurrected by a replica that missed the delete, by a hint, or by a message in
+ * flight.
  *
- * "Tombstone" below also stands for two other things that go under the same conditions. One is a
- * value that has expired: it is a tombstone of what it replaced. The other is an unused entry of a
- * version vector. Every store that ever wrote a key has an entry, even if the store is long gone.
- * An entry without a sibling only guards against what it replaced, and removing it shortens the
+ * "Tombstone" below also covers two other things that are removed under the same conditions. An
+ * expired value acts as a tombstone for the values that it replaced. So does an unused entry of a
+ * version vector: every store that ever wrote a key has an entry, even if the store no longer
+ * exists. An entry without a sibling only suppresses replaced values, and removing it shortens the
  * vector.
  *
- * The first owner of a partition leads its collections, one at a time. Each collection has an
- * epoch, greater than all before:
+ * The first replica node of a partition leads its GC rounds, one at a time. Each round has a GC
+ * epoch that is greater than all earlier ones.
  *
- * 1. The leader asks every member whether it is clear, which means that it holds no hint of the
- *    partition and that its copy is not behind. Without this step a member whose store has forgotten
- *    something would hear of an epoch that the leader has begun in vain, and would give up its
- *    records: see {@link Replica.observeEpoch}. After a loss of power all other owners could do so at once.
- * 2. The leader asks every member, itself first, for the keys. A member notes the epoch durably. In
- *    the same turn it says again whether it is clear, and which keys it confirms: those of which it
- *    has nothing, or exactly the tombstone that the leader named. A member that knew the epoch
- *    already is not clear.
- * 3. If all members were clear, the others remove the keys that all confirmed, where the tombstone
- *    is still the same.
- * 4. When all others have done so, the leader removes its own tombstones. Until then it keeps them,
- *    so that a collection that a crash or a lost message has cut off is begun again, with a later
- *    epoch.
+ * 1. Precheck. The leader asks every member whether it is clear, which means that it holds no hint
+ *    for the partition and that its replica is not behind. Without this step, a member that has
+ *    lost data would see the epoch of a round that cannot succeed, and would discard its records
+ *    (see {@link Replica.observeEpoch}). After a power loss, all other replica nodes could do so at
+ *    once.
+ * 2. Confirm. The leader sends the keys to every member, starting with itself. A member stores the
+ *    epoch durably. In the same turn, it reports again whether it is clear, and confirms the keys
+ *    for which it has either no record or exactly the leader's tombstone. A member that already
+ *    knew the epoch is not clear.
+ * 3. Remove. If all members were clear, the other members remove the keys that everyone confirmed,
+ *    unless the tombstone has changed.
+ * 4. Finish. The leader removes its own tombstones last. A round that is interrupted by a crash or
+ *    a lost message is therefore retried with a later epoch.
  *
- * Why nothing comes back. Let T be a tombstone that was collected in epoch E. A record is old if it
- * has a value that T replaced.
+ * Why no key is resurrected: let T be a tombstone that was collected in epoch E, and call a record
+ * stale if it contains a value that T replaced.
  *
- * - A record travels with the epoch that its sender knew when it read the record from its store. A
- *   merged record travels with the least epoch of its parts. A replica or a hint table takes no
- *   record with a lesser epoch than its own, whatever it holds of the key.
- * - Each member raised its epoch to E in the turn in which it said that it was clear. Before that
- *   turn it sent nothing with epoch E or later, and in that turn it held nothing old. Afterwards it
- *   takes only records with epoch E or later, which were read where the same is true. So from then
- *   on no store has an old record, and every old record that is still under way is refused.
- * - If a member knew E before it was asked, what it sent in between could be old. Hence the last
- *   rule of step 2. That rule also makes it safe to hear of epochs in other messages. A sender that
- *   is refused notes the epoch, reads the record again and sends it again. What it holds then was
- *   not collected, because nothing is collected without its answer.
- * - So T is not needed any more. A repeated or late {@link Collect} is harmless. A copy of T that
- *   an owner has not removed yet can only be spread and collected again.
- * - New writes are not old. Their dots are above the floor of all dots that their maker removed
- *   ({@link DotFloor}), so T does not cover them even if it meets them.
- * - A member replies in the turn that noted the epoch. A crash before the commit takes both. A
+ * - A record is sent with the epoch that its sender knew when it read the record from its store. A
+ *   merged record carries the lowest epoch of its inputs. A replica or hint table rejects every
+ *   record with a lower epoch than its own, whatever it stores for the key. The epoch thus acts as
+ *   a fencing token.
+ * - Each member raised its epoch to E in the turn in which it reported that it was clear. Before
+ *   that turn it sent nothing with epoch E or later, and in that turn it stored no stale record.
+ *   Afterward it accepts only records with epoch E or later, which come from stores where the same
+ *   holds. From then on no store has a stale record, and every stale record in flight is rejected.
+ * - If a member knew E before it was asked, it may have sent stale records with epoch E. This is
+ *   the reason for the last rule of step 2, which also makes it safe to learn epochs from other
+ *   messages. A sender whose record is rejected stores the epoch, rereads the record and resends
+ *   it. That record cannot have been collected, because no round completes without the sender's
+ *   reply.
+ * - T is therefore no longer needed. A duplicate or late {@link Collect} is harmless. If a replica
+ *   node has not removed T yet, T can only spread and be collected again.
+ * - New writes are not stale. Their dots are above all dots that their coordinator has removed
+ *   ({@link DotFloor}), so T does not cover them even if they are merged with it.
+ * - A member replies in the turn that stores the epoch. A crash before the commit loses both. A
  *   crash after it leaves a member that knows the epoch and is not clear for it. A store that has
- *   lost its epochs is behind, and so not clear, until it was compared with all its other owners.
- *   One gap is left. Such a store refuses nothing until it hears of an epoch again. If an old
- *   record was sent to it before the collection, and arrives in that time, the store takes it.
+ *   lost its epochs is behind, and therefore not clear, until it has been compared with all other
+ *   replica nodes. One gap remains: such a store rejects nothing until it learns an epoch again, so
+ *   it accepts a stale record that was sent before the round and arrives during that time.
  *
- * None of this relies on clocks. Timers only end waiting, and every ending but that of step 4
- * leaves all tombstones to a later attempt. Each member tells by its own clock whether a value has
- * expired. The leader asks only after a while, so that members agree. Where a clock is wrong a
- * value goes early or late, but what it replaced does not come back.
+ * Safety does not depend on clocks. Timeouts only abort a round, and an aborted round leaves its
+ * tombstones for a later attempt. Each member uses its own clock to decide whether a value has
+ * expired, and the leader waits long enough for the members to agree. With a wrong clock, a value
+ * is removed early or late, but the values that it replaced are not resurrected.
  *
- * `actors/replica/tombstone-search.ts` finds the keys, `gc-participant.ts` has what every member does, and this
- * file leads collections.
+ * `actors/replica/tombstone-search.ts` finds the keys, and `gc-participant.ts` implements the side
+ * of each member.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import { NO_BYTES } from '../../lib/core/base/bytes.ts';
@@ -128,30 +131,30 @@ export interface CollectorCounters {
   collectDownCount: number;
 }
 
-/** A collection that this node leads. */
+/** A round of tombstone garbage collection that this node leads. */
 interface GcRound extends Tombstones {
   readonly requestId: RequestId;
   readonly partition: PartitionId;
   readonly epoch: CollectionEpoch;
   /**
-   * First all members say whether they are clear, then which keys they confirm. Then all are told to
-   * remove these.
+   * In `clearing`, members report whether they are clear. In `asking`, they confirm keys. In
+   * `removing`, they remove the confirmed keys.
    */
   readonly phase: 'clearing' | 'asking' | 'removing';
-  /** Members that have not answered in this phase. */
+  /** The members that have not replied in the current phase. */
   readonly waiting: Set<ActorAddress>;
   readonly deadlineMs: number;
-  /** When the members were last asked. */
+  /** When the request of the current phase was last sent. */
   sentMs: number;
-  /** Bit i is set while every member that has answered confirms key i. */
+  /** A bitmap in which bit i is set while every member that has replied confirms key i. */
   readonly confirmed: Uint8Array;
 }
 
-/** A collection is given up if a member has not answered after this time. */
+/** A GC round is aborted if a member has not replied within this time. */
 const REPLY_TIMEOUT_MS = 5000;
-/** Members that have not answered are asked again after this time. */
+/** The request is resent after this time to members that have not replied. */
 const RESEND_MS = 500;
-/** Between two slices while there is something to do. */
+/** The tick interval while the collector has work. */
 const WORK_MS = 20;
 
 export class Collector {
@@ -191,26 +194,29 @@ export class Collector {
     return ring.members.map(({ address }) => address).filter((participant) => participant !== self);
   }
 
-  /** Partitions that may have something to collect. */
+  /** The number of partitions that may contain tombstones to collect. */
   get candidateCount(): number {
     return this.search.candidateCount;
   }
 
   /**
-   * Nothing is under way, and nothing can begin until a member comes up, a key is deleted or one
-   * expires.
+   * True if no GC round is running and none can start until a member comes up or a key is deleted
+   * or expires.
    */
   get isIdle(): boolean {
     return this.round === null && (this.candidateCount === 0 || !this.canCollect);
   }
 
-  /** All members are up, and act by the same ring. */
+  /** True if all members are up and use the same ring. */
   private get canCollect(): boolean {
     const { peers, membership } = this.options;
     return membership.isSettled && this.others.every((participant) => !peers.isDown(participant));
   }
 
-  /** Does a slice. @returns milliseconds until the next tick */
+  /**
+   * Continues the current GC round or the search for tombstones.
+   * @returns the delay until the next tick, in milliseconds
+   */
   tick(context: Context): number {
     const { collectMs } = this.options.background;
     this.search.tickedMs = context.nowMs;
@@ -222,11 +228,11 @@ export class Collector {
     return Math.min(WORK_MS, collectMs);
   }
 
-  // ------------------------------------------------------------------------------- the leader's part
+  // --------------------------------------------------------------------------------------- leader
 
   private sendPrecheck(context: Context, found: FoundKeys): void {
     const { partition, keys } = found;
-    // A member may cease to be clear between the two questions.
+    // Skipping the precheck simulates a member that stops being clear between the first two phases.
     if (context.probe.buggify('collector: do not ask whether members are clear')) {
       this.beginRound(context, found);
       return;
@@ -256,8 +262,7 @@ export class Collector {
     const { metadata, ids } = this.options;
     const { partition } = found;
     this.round = null;
-    // The records are read again in the turn that raises the epoch, as every member does for its
-    // answer.
+    // Like every other member, the leader rereads the records in the turn that raises the epoch.
     const expiredMs = this.search.expiredByAllMs(context);
     const { keys, digests } = this.participant.listTombstones(partition, found.keys, expiredMs);
     if (keys.length === 0) return;
@@ -285,7 +290,7 @@ export class Collector {
     if (waiting.size === 0) this.removeConfirmed(context, this.round);
   }
 
-  /** Sends the message of the phase to all that have not answered it yet. */
+  /** Sends the current phase's request to all members that have not replied yet. */
   private broadcast(context: Context, round: GcRound): void {
     const { phase, requestId, partition, epoch, digests, waiting } = round;
     const create = phase === 'removing' ? collect : collectCheck;
@@ -301,8 +306,9 @@ export class Collector {
     const { partition, epoch, confirmed, waiting } = round;
     context.probe.sometimes('collector: a member is not clear', !message.isClear);
     if (!message.isClear) {
-      // The next attempt takes an epoch that is new to this member too. Before all were found to be clear,
-      // no member may hear of a greater one.
+      // The leader adopts the member's epoch so that the next attempt uses a higher one. It must
+      // not do so during the precheck, because no member may see a higher epoch before all are
+      // known to be clear.
       if (epoch > 0 && message.epoch > epoch)
         this.options.replica.observeEpoch(context, partition, message.epoch);
       this.counts.collectNotClearCount++;
@@ -320,8 +326,8 @@ export class Collector {
   }
 
   /**
-   * Notes the answer of a member, and returns the collection that waited for it. `null`: none did,
-   * because the answer came twice or too late.
+   * Records a member's reply and returns the GC round that was waiting for it, or `null` for a
+   * duplicate or late reply.
    */
   private acceptReply(
     source: ActorAddress,
@@ -334,7 +340,10 @@ export class Collector {
     return round.waiting.delete(source) ? round : null;
   }
 
-  /** Every member is clear. Members that have one of the tombstones are told to remove it. */
+  /**
+   * Starts the removal phase for the confirmed keys, after every member has reported that it is
+   * clear.
+   */
   private removeConfirmed(context: Context, round: GcRound): void {
     const { keys, digests } = confirmedOf(round);
     const unconfirmedCount = round.keys.length - keys.length;
@@ -356,7 +365,7 @@ export class Collector {
     if (round?.waiting.size === 0) this.finishRound(context, round);
   }
 
-  /** No other member has the tombstones any more. */
+  /** Removes the leader's own tombstones, after all other members have removed theirs. */
   private finishRound(context: Context, round: GcRound): void {
     const { removedCount, isComplete } = this.participant.remove(context, round.partition, round);
     context.probe.sometimes('collector: deleted keys are collected', removedCount > 0);
@@ -386,7 +395,7 @@ export class Collector {
     this.search.abortScan(context);
   }
 
-  // ---------------------------------------------------------------------------------- a member's part
+  // ---------------------------------------------------------------------------------- participant
 
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
     this.participant.onCollectCheck(context, source, message);
@@ -397,7 +406,7 @@ export class Collector {
   }
 }
 
-/** The keys that all members confirm. */
+/** Returns the keys that all members confirmed, with their digests. */
 function confirmedOf({ keys, digests, confirmed }: GcRound): Tombstones {
   const kept = [...keys.keys()].filter(
     (index) => (confirmed[index >> 3]! & (1 << (index & 7))) !== 0,

@@ -1,12 +1,16 @@
 /**
- * The part of every member in a collection, the leader included: it says whether it is clear and
- * which keys it confirms, and removes what all members have confirmed. `actors/maintenance/collector.ts`
- * describes the protocol and why nothing deleted comes back.
+ * The participant side of tombstone garbage collection (GC), which runs on every member including
+ * the leader. A participant reports whether it is clear (has no stale data of the partition) and
+ * which keys it confirms. It then removes the tombstones that all members confirmed.
+ * `actors/maintenance/collector.ts` describes the protocol and why it cannot resurrect a deleted
+ * key.
  *
  * Invariants:
- * 1. A member notes a collection's epoch durably in the turn in which it says that it is clear.
- * 2. A member that knew the epoch before is not clear: what it sent in between could be old.
- * 3. Only records are removed that are still those that were named.
+ * 1. A member stores the round's GC epoch durably in the same turn in which it reports that it is
+ *    clear.
+ * 2. A member that already knew the epoch is not clear, because it may have sent stale records with
+ *    that epoch.
+ * 3. A record is removed only if it still matches the digest that the leader sent.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
@@ -41,11 +45,11 @@ export interface GcParticipantOptions {
   readonly hints: Pick<HintTable, 'hasAny'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
-  /** {@link DIGEST_BYTES} bytes that tell records apart. */
+  /** Computes a digest of {@link DIGEST_BYTES} bytes that identifies a record. */
   readonly digestOf: (key: RecordKey, record: Uint8Array) => Uint8Array;
 }
 
-/** Keys to be collected, and for each the digest of its record. */
+/** The keys to garbage-collect, with the digest of each key's record. */
 export interface Tombstones {
   readonly keys: readonly RecordKey[];
   readonly digests: Uint8Array;
@@ -53,7 +57,7 @@ export interface Tombstones {
 
 export class GcParticipant {
   private readonly options: GcParticipantOptions;
-  /** The last answer to each leader, which is sent again if its question is repeated. */
+  /** The last reply to each leader, which is resent if the leader repeats its request. */
   private readonly lastReplies = new Map<ActorAddress, CollectCheckReply>();
   collectedCount = 0;
   shortenedCount = 0;
@@ -63,8 +67,8 @@ export class GcParticipant {
   }
 
   /**
-   * True if this node has nothing old of the partition: no hint for others, no record that it owned
-   * before the ring changed, and no copy from before something that its store has forgotten.
+   * True if this node cannot have stale data of the partition: it holds no hints, no records left
+   * over from an earlier ring, and no records from before a data loss.
    */
   isClear(partition: PartitionId): boolean {
     const { hints, metadata, trees, ring, membership } = this.options;
@@ -72,7 +76,7 @@ export class GcParticipant {
     return membership.isSettled && (ring.ring.epoch === 1 || !trees.hasStrays(partition));
   }
 
-  /** Names those of the keys whose records can be collected. */
+  /** Returns those of the keys that can be garbage-collected, with the digests of their records. */
   listTombstones(partition: PartitionId, found: readonly RecordKey[], wallMs: number): Tombstones {
     const { replica, digestOf } = this.options;
     const keys: RecordKey[] = [];
@@ -98,25 +102,29 @@ export class GcParticipant {
   private createReply(context: Context, message: CollectCheck): CollectCheckReply {
     const { metadata } = this.options;
     const { requestId, partition, epoch } = message;
-    // Epoch 0 begins no collection: the leader only asks whether the member is clear.
+    // Epoch 0 marks a precheck, which starts no GC round and only asks whether the member is clear.
     const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
     const isClear = isSaved && this.isClear(partition);
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
     return collectCheckReply({ requestId, epoch: metadata.epochOf(partition), isClear, confirmed });
   }
 
-  /** @returns `false` if the epoch is not new, or cannot be noted */
+  /**
+   * Stores the GC epoch of a new round.
+   * @returns `false` if the epoch was already known or cannot be stored
+   */
   private saveEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
     const { metadata } = this.options;
     const isNew = epoch > metadata.epochOf(partition);
     context.probe.sometimes('collector: an epoch is known before it is asked for', !isNew);
-    // A copy that is behind must not pass for one of this epoch. The replica decides how such a
-    // copy hears of epochs.
+    // A partition that is behind must not adopt the epoch here, because its stale records would
+    // then look current. `Replica.observeEpoch` handles epochs for such partitions.
     return isNew && !metadata.isBehind(partition) && metadata.raiseEpoch(partition, epoch);
   }
 
   /**
-   * Sets the bit of each key of which this node has nothing, or exactly the record that was named.
+   * Returns a bitmap of the keys for which this node has either no record or exactly the leader's
+   * record.
    */
   private confirm({ wallMs }: Context, message: CollectCheck): Uint8Array {
     const confirmed = new Uint8Array(Math.ceil(message.keys.length / 8));
@@ -132,17 +140,17 @@ export class GcParticipant {
 
   onCollect(context: Context, source: ActorAddress, message: Collect): void {
     const { requestId, partition, epoch } = message;
-    // A member that confirmed this epoch has noted it. One that has not, or has lost its notes, must
-    // remove nothing.
+    // A member that confirmed this round has stored its epoch. A member that did not, or has since
+    // lost its metadata, must not remove anything.
     if (epoch > this.options.metadata.epochOf(partition)) return;
     const { removedCount, isComplete } = this.remove(context, partition, message);
-    // Without an answer the leader keeps its tombstones, and tries again.
+    // If the leader gets no reply, it keeps its tombstones and retries.
     if (isComplete) context.send(source, collectReply({ requestId, removedCount }));
   }
 
   /**
-   * Removes the records that are still those that were named, or shortens their version vectors if
-   * they have a value. A damaged record stays: its repair needs the leader's tombstone.
+   * Removes the records that still match their digests, or prunes their version vectors if they
+   * have a live value. A corrupt record stays, because its repair needs the leader's tombstone.
    */
   remove(context: Context, partition: PartitionId, named: Tombstones) {
     const { replica, removal } = this.options;

@@ -1,22 +1,22 @@
 /**
- * Hinted handoff: delivers the records that this node holds for other owners, its hints, to those
- * that lack them (Dynamo §4.6).
+ * Hinted handoff: delivers hints to the replica nodes that missed them (Dynamo §4.6). A hint is a
+ * record that this node holds for a node that was unreachable, its target.
  *
- * The node reads through its table of hints in slices, pass after pass while any hint can be
- * delivered. Only deliveries under way are kept in memory, so a crash loses no hint: the node reads
- * the table from the beginning after its start.
+ * The node scans its hint table in small batches, and repeats the pass as long as any hint is
+ * deliverable. Only the deliveries in flight are kept in memory, so a crash loses no hint: after a
+ * restart, the node scans the table from the beginning.
  *
  * Invariants:
- * 1. A target is taken off a hint only when it has said, after its commit, that it has that very
- *    record. A hint that has grown in the meantime is sent again.
- * 2. A record is read in the turn that sends it, and travels with the collection epoch that the
- *    node knows in that turn. No collection completes while there is a hint. So a target that calls
- *    a record stale has heard of an attempt that this node has not heard of: the node notes the
- *    epoch and sends the record again. Nothing is dropped because it is old; see
- *    `actors/maintenance/collector.ts`.
- * 3. Each target may have a share of the deliveries under way, and a pause of its own when it
- *    refuses or stays silent. So no target holds up the others.
- * 4. If owners have changed, the present owners get the record.
+ * 1. A target is removed from a hint only after it has committed and acknowledged exactly that
+ *    record. A hint that changed in the meantime is sent again.
+ * 2. A record is read in the turn that sends it, and carries the GC epoch that the node knows in
+ *    that turn. No GC round completes while a hint exists. A target that rejects a record as stale
+ *    has therefore only seen an attempted round that this node missed, so the node stores the epoch
+ *    and resends the record. No hint is dropped because of its age (see
+ *    `actors/maintenance/collector.ts`).
+ * 3. Each target may use only part of the deliveries in flight, and has its own backoff after a
+ *    rejection or timeout. One target therefore cannot block the others.
+ * 4. If the replica nodes of a key have changed, the record goes to the current ones.
  */
 
 import {
@@ -52,7 +52,7 @@ import { TracedHints } from '../replica/traced-hints.ts';
 interface HintedHandoffOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'owners'>;
-  /** N of buckets that do not set it. */
+  /** The default replication factor. */
   readonly replicationFactor: number;
   readonly hints: HintTable;
   readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
@@ -100,7 +100,7 @@ export interface HandoffCounters {
 }
 
 interface Delivery {
-  /** Made of the target, the partition and the key. */
+  /** Identifies the delivery by its target, partition and key. */
   readonly name: string;
   readonly target: ActorAddress;
   readonly partition: PartitionId;
@@ -109,52 +109,59 @@ interface Delivery {
   readonly deadlineMs: number;
 }
 
-/** A target that refused or did not answer is sent nothing until its pause ends. */
+/**
+ * The backoff of a target that rejected a hint or timed out. Nothing is sent to it until `endMs`.
+ */
 interface TargetBackoff {
   readonly endMs: number;
   /** The number of backoffs in a row before this one. */
   readonly retryCount: number;
 }
 
-/** A record is sent again if it has no answer after this time. */
+/** A hint is resent if it is not acknowledged within this time. */
 const REPLY_TIMEOUT_MS = 2000;
-/** The pause of a target doubles with each failure, up to this length. */
+/** A target's backoff doubles with each failure, up to this limit. */
 const BACKOFF_MS_MAX = 8000;
-/** While no hint can be delivered, ticks are this many times further apart. */
+/** While no hint is deliverable, the tick interval is multiplied by this factor. */
 const IDLE_FACTOR = 10;
-/** Nothing more is sent while records of this many bytes are under way. */
+/** No further hints are sent while this many bytes are in flight. */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
-/** Hints that one slice reads. */
+/** The maximum number of hints that one scan step reads. */
 const SCAN_COUNT_MAX = 256;
 /**
- * A slice ends after this many hints that cannot be sent now, because their targets are busy or
- * down. The next hints are probably for the same targets.
+ * A scan step ends after skipping this many hints whose targets are busy, because the following
+ * hints probably have the same targets.
  */
 const SKIP_COUNT_MAX = 16;
 
 export class HintedHandoff {
   private readonly options: HintedHandoffOptions;
   private readonly hints: HintTable;
-  /** Records that may be under way to one target, so that a slow one leaves room for others. */
+  /**
+   * The maximum number of hints in flight to one target, so that a slow target leaves room for
+   * others.
+   */
   private readonly targetCountMax: number;
-  /** Records that were sent and not answered yet, in the order of their deadlines. */
+  /** The hints in flight, in order of their deadlines. */
   readonly deliveries = new Map<RequestId, Delivery>();
-  /** The names of {@link deliveries}. */
+  /** The `name` of each entry in {@link deliveries}. */
   private readonly deliveryNames = new Set<string>();
   private readonly inFlightCounts = new Uint32Array(NODE_COUNT_MAX);
   private inFlightBytes = 0;
   private readonly backoffs = new Map<ActorAddress, TargetBackoff>();
-  /** The hints that the present pass has not read yet; `null` between two passes. */
+  /**
+   * Iterates over the hints that the current pass has not read yet. It is `null` between passes.
+   */
   private cursor: Iterator<HintId> | null = null;
-  /** The hint that could not be sent yet. The pass goes on from here. */
+  /** The hint that could not be sent yet, at which the pass resumes. */
   private next: HintId | null = null;
-  /** Hints that were passed over because their target takes no more now. */
+  /** The number of hints that were skipped because their target had too many in flight. */
   private skippedCount = 0;
-  /** This pass has met, or may have missed, a hint for a target that is up. */
+  /** True if the current pass has found, or may have missed, a hint for a target that is up. */
   private hasWork = false;
-  /** The last pass has met no hint that can be delivered. */
+  /** True if the last pass found no deliverable hint. */
   private isExhausted = false;
-  /** Traced writes that left hints here. */
+  /** The traced writes that left hints on this node. */
   readonly tracedHints = new TracedHints();
   readonly counters: HandoffCounters = {
     handoffSentCount: 0,
@@ -171,17 +178,16 @@ export class HintedHandoff {
     this.targetCountMax = Math.ceil(options.limits.handoffCountMax / 2);
   }
 
-  /** Nothing is under way, no hint can be delivered now, and no lost one has yet to be reported. */
+  /** True if no hint is in flight or deliverable, and no dropped hint remains to be reported. */
   get isIdle(): boolean {
     if (this.deliveries.size > 0 || this.hints.hasDropped) return false;
     return this.hints.count === 0 || this.isExhausted;
   }
 
   /**
-   * A hint was added.
-   *
-   * @returns `true` if it can be delivered but the next {@link tick} may be far off: the caller
-   * then ticks at once
+   * Handles a newly stored hint.
+   * @returns `true` if the caller should call {@link tick} now, because the hint is deliverable and
+   * the next tick may be far off
    */
   onHintAdded(target: ActorAddress): boolean {
     if (this.options.peers.isDown(target)) return false;
@@ -190,7 +196,7 @@ export class HintedHandoff {
     return wasExhausted;
   }
 
-  /** A peer is up again: its hints are delivered at once. */
+  /** Starts delivering a peer's hints immediately when the peer is up again. */
   onPeerUp(context: Context, peer: ActorAddress): void {
     this.backoffs.delete(peer);
     this.expectWork();
@@ -198,14 +204,18 @@ export class HintedHandoff {
   }
 
   /**
-   * A hint that the present pass has gone past may be deliverable now, so another pass is needed.
+   * Requests another pass, because a hint that the current pass has already read may now be
+   * deliverable.
    */
   expectWork(): void {
     this.hasWork = true;
     this.isExhausted = false;
   }
 
-  /** Sends what can be sent. @returns milliseconds until the next tick */
+  /**
+   * Expires overdue deliveries and sends the hints that are deliverable.
+   * @returns the delay until the next tick, in milliseconds
+   */
   tick(context: Context): number {
     const { handoffMs } = this.options.background;
     this.expireDeliveries(context);
@@ -215,7 +225,7 @@ export class HintedHandoff {
     return this.hints.count === 0 ? Number.POSITIVE_INFINITY : handoffMs * IDLE_FACTOR;
   }
 
-  // ---------------------------------------------------------------------------------------- the scan
+  // ---------------------------------------------------------------------- scanning the hint table
 
   private scan(context: Context): void {
     if (context.probe.buggify('handoff: not now')) return;
@@ -229,7 +239,7 @@ export class HintedHandoff {
       }
       this.next = name;
       const hint = this.hints.get(name.partition, name.key);
-      // If there is no room or no admission, the pass goes on from this hint later.
+      // If a limit or admission control stops the hint, the pass resumes from it later.
       if (hint !== null && !this.offer(context, name, hint)) return;
       this.next = null;
     }
@@ -244,8 +254,9 @@ export class HintedHandoff {
   }
 
   /**
-   * Nobody can tell what a damaged hint held, or for whom. So the owners of its partition compare
-   * what they have: the first of them is an owner for every N.
+   * Requests anti-entropy for the partitions of dropped hints, because the content and targets of a
+   * corrupt hint are unknown. The first replica node that is notified is responsible for every
+   * replication factor.
    */
   private reportDropped(context: Context): void {
     const { self, ring, metadata, replicationFactor } = this.options;
@@ -263,8 +274,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Sends a hint to those of its targets that can take it now. @returns `false` if nothing more can
-   * be sent
+   * Sends a hint to those of its targets that can accept it now.
+   * @returns `false` if a limit or admission control prevents further sends
    */
   private offer(
     context: Context,
@@ -278,7 +289,7 @@ export class HintedHandoff {
     }
     const owners = this.options.ring.owners(partition, replicationFactorOf(hint.record));
     if (!hint.targets.every((target) => owners.includes(target))) {
-      // The next pass finds the new targets.
+      // The next pass delivers the hint to its new targets.
       this.hasWork = true;
       this.hints.retarget(partition, key, owners);
       return true;
@@ -290,7 +301,10 @@ export class HintedHandoff {
     return true;
   }
 
-  /** This node has become an owner of the record that it held for others. */
+  /**
+   * Merges a hint into the local replica, because this node has become one of the key's replica
+   * nodes.
+   */
   private adopt(context: Context, partition: PartitionId, key: RecordKey, hint: Hint): void {
     const { self, replica } = this.options;
     const { record } = hint;
@@ -299,7 +313,10 @@ export class HintedHandoff {
     else this.hasWork = true;
   }
 
-  /** @returns `false` if nothing more can be sent to anybody */
+  /**
+   * Sends a hint to one target, unless that target is down, busy or in backoff.
+   * @returns `false` if nothing more can be sent to any target
+   */
   private offerTo(
     context: Context,
     target: ActorAddress,
@@ -340,15 +357,15 @@ export class HintedHandoff {
     context.send(target, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
   }
 
-  // ------------------------------------------------------------------------------------- the answers
+  // -------------------------------------------------------------------------------------- replies
 
-  /** The answer to one of the {@link deliveries}. */
+  /** Handles the reply to one of the {@link deliveries}. */
   onReplicaPutReply(context: Context, source: ActorAddress, message: ReplicaPutReply): void {
     const delivery = this.deliveries.get(message.requestId);
     if (delivery?.target !== source) return;
     this.forget(message.requestId, delivery);
     this.finish(context, delivery, message);
-    // New ones go out when half of them are done, so that a turn does not send just one.
+    // The scan resumes only when half of the window is free, so that a turn sends several hints.
     if (this.deliveries.size <= this.options.limits.handoffCountMax / 2) this.scan(context);
   }
 
@@ -363,8 +380,8 @@ export class HintedHandoff {
         if (!this.tracedHints.isEmpty && this.hints.get(partition, key) === null) {
           this.tracedHints.forget(delivery);
         }
-        // This node's disk is full, so the target could not be taken off the hint. Without a pause
-        // the record would be sent again and again.
+        // If this node's disk is full, the target could not be removed from the hint. Without a
+        // backoff, the record would be resent in a tight loop.
         if (this.isStillPending(delivery)) this.backOff(context, target);
         return;
       case 'stale':
@@ -409,7 +426,7 @@ export class HintedHandoff {
     this.inFlightBytes -= record.length;
   }
 
-  /** Failures during a pause do not make it longer: they belong to the same one. */
+  /** Starts a target's next backoff. Failures during a backoff do not extend it. */
   private backOff(context: Context, target: ActorAddress): void {
     const backOff = this.backoffs.get(target);
     if (backOff !== undefined && context.nowMs < backOff.endMs) return;

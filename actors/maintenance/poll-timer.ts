@@ -1,12 +1,12 @@
 /**
- * The pace of a node: how often it looks at the ring, at the other members, and at the background
- * tasks that sleep. In use it does so every {@link POLL_MS}. It rests if it gets nothing but
- * heartbeats, and then looks about once a second. The first other message ends the rest.
+ * The timer for a node's periodic poll, which checks the ring, the health of peers and the sleeping
+ * background tasks. An active node polls every {@link POLL_MS}. A node that receives only
+ * heartbeats becomes idle and polls about once a second, until any other message arrives.
  *
- * Nodes at rest look when a full second begins by their clocks. So the nodes of a thread wake it
- * together, and a hundred of them wake it no more often than two.
+ * Idle nodes align their polls to full seconds of their clocks. The nodes of a thread therefore
+ * wake it together, and a hundred nodes cause no more wakeups than two.
  *
- * Invariant: once started, a node has exactly one timer for its next look.
+ * Invariant: after its start, a node has exactly one timer for its next poll.
  */
 import type { Background } from '../../lib/core/config/background.ts';
 import { backgroundTimeout } from '../../lib/core/protocol/messages.ts';
@@ -17,15 +17,18 @@ type Periods = Pick<
   'gossipMs' | 'idleProbeMs' | 'antiEntropyMs' | 'collectMs' | 'scrubPeriodMs'
 >;
 
-/** The time between two looks of a node in use. */
+/** The poll interval of an active node. */
 const POLL_MS = 50;
-/** The time between two looks of a node at rest, unless one of its periods is shorter. */
+/** The poll interval of an idle node, unless one of its background periods is shorter. */
 const IDLE_POLL_MS = 1000;
-/** A node is in use for this long after a message. The host hears of the ring in this time. */
+/**
+ * A node stays active for this long after a message, which gives the host time to learn the state
+ * of the ring.
+ */
 const ACTIVE_MS = 500;
 
 export class PollTimer {
-  /** Since the last look the node got nothing but heartbeats. */
+  /** True if the node has received only heartbeats since the last poll. */
   isQuiet = false;
   private readonly idlePollMs: number;
   private timer: TimerId | null = null;
@@ -38,7 +41,10 @@ export class PollTimer {
     this.idlePollMs = Math.max(POLL_MS, Math.min(IDLE_POLL_MS, leastMs));
   }
 
-  /** The node got something other than a heartbeat. @returns `true` if it was at rest */
+  /**
+   * Marks the node as active after a message other than a heartbeat.
+   * @returns `true` if the node was idle
+   */
   onActivity(context: Context): boolean {
     this.isQuiet = false;
     if (!this.isIdle) return false;
@@ -49,9 +55,8 @@ export class PollTimer {
   }
 
   /**
-   * Sets the timer for the next look, at the end of each.
-   *
-   * @param canIdle Nothing is under way that only a look takes further.
+   * Schedules the next poll. The node calls this at the end of each poll.
+   * @param canIdle True if no work in progress depends on frequent polls.
    */
   scheduleNext(context: Context, canIdle: boolean): void {
     const { nowMs, wallMs } = context;
@@ -67,8 +72,8 @@ export class PollTimer {
 }
 
 /**
- * Milliseconds until the next multiple of a period; until the one after that if it is near, because
- * timers may fire a little early.
+ * Returns the delay until the next multiple of the period. A multiple that is less than half a
+ * period away is skipped, because timers can fire slightly early.
  */
 function delayToNextMultiple(wallMs: number, periodMs: number): number {
   const leftMs = periodMs - (wallMs % periodMs);

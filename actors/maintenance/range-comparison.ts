@@ -1,23 +1,24 @@
 /**
- * Compares ranges with one other owner, from the side that asks (Dynamo §4.7). The other side keeps
- * no state, so each question can be repeated. One question is under way at a time.
+ * The initiator side of a Merkle tree comparison with one other replica node (Dynamo §4.7). The
+ * peer is stateless, so every request can be resent. One request is in flight at a time.
  *
- * 1. The roots of all ranges are compared at once.
- * 2. For a range whose roots differ, the leaves are compared: again and again, as long as that clears some of
- *    them. Writes that are under way between the owners make leaves differ for a moment, and to read the keys
- *    of each such range would take more time than all requests.
- * 3. For leaves that differ, the keys are compared, interval by interval, and records are sent.
- * 4. A range in which something was sent is compared again, because what was sent may be lost or
- *    refused. This ends when the range is in sync, or is no better than the time before.
+ * 1. The root hashes of all ranges are compared in one request.
+ * 2. If the roots of a range differ, its leaves are compared, repeatedly as long as fewer leaves
+ *    differ each time. Writes in flight make leaves differ briefly, and reading the keys of every
+ *    such range would cost more than all client requests together.
+ * 3. For the leaves that still differ, the keys are compared one interval at a time, and the
+ *    differing records are sent.
+ * 4. A range in which records were sent is compared again, because they may have been lost or
+ *    rejected. This ends when the range is in sync or a round makes no progress.
  *
- * A thorough comparison does not trust the trees, because they do not know of damage that was not
- * read yet. It compares all keys of each range in which one side has something, even if only
- * something damaged.
+ * A thorough comparison does not trust the trees, because they do not reflect corruption in records
+ * that have not been read. It compares all keys of every range in which either node has a record,
+ * even if that record is corrupt.
  *
  * Invariants:
- * 1. A range is in sync if the roots were equal, or each leaf was equal at some time, or no key of the other
- *    leaves differed.
- * 2. No key of an equal range is read, unless the comparison is thorough.
+ * 1. A range is in sync if its roots were equal, or each leaf was equal at some point, or no key in
+ *    the remaining leaves differed.
+ * 2. The keys of a range with equal roots are read only in a thorough comparison.
  */
 import type { ActorAddress, RecordKey, RequestId } from '../../lib/core/base/address.ts';
 import { assert, unreachable } from '../../lib/core/base/assert.ts';
@@ -56,7 +57,7 @@ export interface ComparisonParts {
 
 interface ComparisonPlan {
   readonly peer: ActorAddress;
-  /** Both nodes own these ranges. There are at most {@link RANGE_COUNT_MAX}. */
+  /** At most {@link RANGE_COUNT_MAX} ranges for which both nodes are replica nodes. */
   readonly ranges: readonly RangeName[];
   readonly isThorough: boolean;
   /** Only keys in this interval are compared. */
@@ -66,13 +67,18 @@ interface ComparisonPlan {
 interface LeavesStep {
   readonly type: 'leaves';
   readonly range: RangeName;
-  /** Leaves that differed each time until now; `null` before the first time. */
+  /**
+   * A bitmap of the leaves that differed in every comparison so far, or `null` before the first
+   * one.
+   */
   readonly suspects: Uint8Array | null;
-  /** When to ask; 0: at once. */
+  /** When to send the request, or 0 to send it immediately. */
   readonly dueMs: number;
 }
 
-/** The next question of a comparison: about hash-tree roots first, then leaves, then keys. */
+/**
+ * The next request of a comparison, which covers Merkle tree roots first, then leaves, then keys.
+ */
 type Step =
   | { readonly type: 'roots'; readonly ranges: readonly RangeName[] }
   | LeavesStep
@@ -81,69 +87,75 @@ type Step =
       readonly range: RangeName;
       readonly leaves: Uint8Array;
       readonly after: RecordKey | null;
-      /** Keys of the range that differed until now. */
+      /** The number of keys in the range that have differed so far. */
       readonly foundCount: number;
-      /** Keys of the range that one side has damaged and the other lacks. */
+      /** The number of keys in the range that are corrupt on one node and missing on the other. */
       readonly lostCount: number;
     };
 
 interface PendingRequest {
   readonly message: Message & { readonly requestId: RequestId };
   readonly step: Step;
-  /** The last key of the list that was sent; `null` if the question was not about keys. */
+  /** The last key that the request covers, or `null` for requests about roots or leaves. */
   readonly through: RecordKey | null;
   readonly firstSentMs: number;
   sentMs: number;
 }
 
-/** Stands for a range that the answer leaves out. */
+/** The state that is assumed for a range that the peer's reply omits. */
 const UNKNOWN: RangeState = Object.freeze({ state: 'building', epoch: 0 });
-/** Ranges that one message names at most. */
+/** The maximum number of ranges in one message. */
 export const RANGE_COUNT_MAX = 64;
-/** Rounds after which ranges that still differ are given up. */
+/** The maximum number of rounds. Ranges that still differ afterward are reported as unsynced. */
 const ROUND_COUNT_MAX = 8;
-/** Nearly all writes that are under way between two owners arrive within this time. */
+/** Nearly all writes in flight between two replica nodes arrive within this time. */
 const ARRIVAL_MS = 100;
-/** An unanswered question is sent again after this time. */
+/** A request without a reply is resent after this time. */
 const RESEND_MS = 500;
-/** The peer is given up if a question has no answer after this time. */
+/** The comparison fails if a request has no reply within this time. */
 const TIMEOUT_MS = 2000;
 
 export class RangeComparison {
   readonly plan: ComparisonPlan;
   private readonly parts: ComparisonParts;
-  /** `null` while a question is under way, and at the end. */
+  /**
+   * The next step, or `null` while a request is in flight and after the comparison has finished.
+   */
   private step: Step | null;
   private request: PendingRequest | null = null;
-  /** Ranges that differ and whose keys are still to be compared. */
+  /** Ranges with different roots whose leaves or keys have not been compared yet. */
   private different: RangeName[] = [];
-  /** Ranges whose leaves are to be compared again, the first due one first. */
+  /** Ranges whose leaves will be compared again, in the order in which they are due. */
   private readonly suspected: LeavesStep[] = [];
-  /** Ranges to be compared again in the next round. */
+  /** The ranges to compare again in the next round. */
   private repeated: RangeName[] = [];
-  /** The ranges among {@link repeated} in which nothing differed but lost records. */
+  /** The ranges in {@link repeated} whose only differences were records that no node has intact. */
   private readonly lossy = new Set<RangeName>();
   private roundCount = 1;
-  /** Keys that differed in this round and in the one before. */
+  /** The number of keys that differed in this round and in the previous one. */
   private foundCount = 0;
   private earlierFoundCount = Number.POSITIVE_INFINITY;
   /**
-   * Ranges that were not found to be in sync. Complete when the comparison has ended. A thorough one
-   * leaves out those that lack only what is damaged: {@link damagedKeys} tells of it.
+   * The ranges that were not found to be in sync. The list is complete once the comparison has
+   * finished. A thorough comparison omits ranges that differ only in corrupt records, and reports
+   * those in {@link damagedKeys}.
    */
   readonly unsynced: RangeName[] = [];
-  /** Ranges that differed in the first round. */
+  /** The number of ranges that differed in the first round. */
   differentCount = 0;
-  /** Keys that were named to the peer. */
+  /** The number of keys that were sent to the peer for comparison. */
   keyCount = 0;
-  /** Records that were sent to the peer, and records that the peer says it sent. */
+  /**
+   * The number of records that were sent to the peer, and the number that the peer reports having
+   * sent.
+   */
   sentCount = 0;
   receivedCount = 0;
-  /** Keys of which one side has a damaged record. Some may have been repaired since. */
+  /** The keys whose record is corrupt on either node. Some may have been repaired since. */
   readonly damagedKeys = new Set<RecordKey>();
-  /** This node has read all its records in the interval, whatever their N. */
+  /** True if this node has read all its records in the interval, of every replication factor. */
   hasReadAll = false;
-  /** The peer did not answer. */
+  /** True if the comparison was aborted, for example because the peer did not respond. */
   hasFailed = false;
 
   constructor(parts: ComparisonParts, plan: ComparisonPlan) {
@@ -157,7 +169,7 @@ export class RangeComparison {
     return this.step === null && this.request === null;
   }
 
-  /** Asks the next question, if none is under way and it is admitted. */
+  /** Sends the next request, if none is in flight and admission control allows it. */
   advance(context: Context): void {
     while (this.step !== null) {
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
@@ -170,7 +182,7 @@ export class RangeComparison {
     }
   }
 
-  /** Asks a question again that was not answered, or gives the peer up. */
+  /** Resends a request that has no reply yet, or fails the comparison after the timeout. */
   onTime(context: Context): void {
     const { request } = this;
     if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
@@ -183,7 +195,7 @@ export class RangeComparison {
     context.send(this.plan.peer, request.message);
   }
 
-  /** The peer cannot be compared now: all ranges that are left are not in sync. */
+  /** Aborts the comparison and reports all remaining ranges as unsynced. */
   fail(): void {
     const asked = this.request?.step ?? this.step;
     if (asked?.type === 'roots') this.unsynced.push(...asked.ranges);
@@ -195,7 +207,7 @@ export class RangeComparison {
     this.hasFailed = true;
   }
 
-  // ----------------------------------------------------------------------------------------- questions
+  // ------------------------------------------------------------------------------------- requests
 
   private sendStep(context: Context, step: Step): void {
     switch (step.type) {
@@ -273,15 +285,15 @@ export class RangeComparison {
   }
 
   /**
-   * One side has no complete tree of the range. A thorough comparison compares its keys all the
-   * same.
+   * Handles a range for which one of the nodes has no complete Merkle tree. Only a thorough
+   * comparison still compares its keys.
    */
   private handleMissingTree(range: RangeName): void {
     if (this.plan.isThorough) this.different.push(range);
     else this.unsynced.push(range);
   }
 
-  // ------------------------------------------------------------------------------------------- answers
+  // -------------------------------------------------------------------------------------- replies
 
   onRootsReply(context: Context, { requestId, states }: SyncRootsReply): void {
     const request = this.takeRequest(requestId, 'roots');
@@ -293,7 +305,8 @@ export class RangeComparison {
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
       if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
-      // On hearing of a later epoch this node may have given up the records that were equal.
+      // On learning of a later GC epoch, this node may have discarded the records whose roots were
+      // equal.
       else if (state === 'different' || isLater) this.different.push(range);
       else if (this.plan.isThorough && (state === 'damaged' || !this.isEmpty(range)))
         this.different.push(range);
@@ -355,9 +368,9 @@ export class RangeComparison {
   }
 
   /**
-   * If the peer wants a key that was not named to it, its own record of that key is damaged.
-   *
-   * @returns how many there are
+   * Records the keys that are corrupt on the peer, which are those that it requests although they
+   * were not sent to it.
+   * @returns the number of such keys
    */
   private addPeerCorruption(wanted: readonly RecordKey[], asked: Message): number {
     const named = new Set(asked.kind === MessageKind.SyncKeys ? asked.keys : []);
@@ -366,7 +379,10 @@ export class RangeComparison {
     return damaged.length;
   }
 
-  /** `null` for an answer that is repeated, or that comes after its question was given up. */
+  /**
+   * Returns and clears the request that a reply belongs to, or returns `null` for a duplicate or
+   * late reply.
+   */
   private takeRequest<T extends Step['type']>(
     requestId: RequestId,
     type: T,
@@ -378,14 +394,14 @@ export class RangeComparison {
     return request as PendingRequest & { readonly step: Step & { readonly type: T } };
   }
 
-  // ---------------------------------------------------------------------------------------- next steps
+  // ----------------------------------------------------------------------- choosing the next step
 
   private firstKeys(range: RangeName, leaves: Uint8Array): Step {
     const { after } = this.plan.interval;
     return { type: 'keys', range, leaves, after, foundCount: 0, lostCount: 0 };
   }
 
-  /** The next range that differs, or the next round, or the end. */
+  /** Continues with the next range that differs, or else with the next round, or else finishes. */
   private selectNextStep(context: Context): void {
     this.step = this.nextRange() ?? this.nextRound(context);
   }

@@ -1,16 +1,17 @@
 /**
- * The last step of comparing a range: one owner names the keys of an interval, with digests. The
- * other owner goes through its own keys and answers what differs. Both sides of
- * `actors/maintenance/anti-entropy.ts` use this file.
+ * The key exchange of anti-entropy, which is the last step in comparing a range. One replica node
+ * sends the keys of an interval with the digests of their records. The other compares them with its
+ * own keys and replies with the differences. Both sides of `actors/maintenance/anti-entropy.ts` use
+ * this file.
  *
  * Invariants:
- * 1. A record is sent only if the other owner lacks it or has a different one. If both have
- *    different records of a key, both are sent and both owners merge.
- * 2. A step reads at most {@link READS_PER_KEY} records for each key that a message may name, and
- *    sends about {@link STEP_BYTES_MAX} of records at most. The next step goes on from there.
- * 3. A damaged record counts as absent: the owner that has it asks for the key, or is sent the
- *    record because it did not name the key. It also counts as a difference if the other owner has
- *    no such record. Otherwise a range that has lost records would pass for in sync.
+ * 1. A record is sent only if the peer lacks it or has a different one. If the two records of a key
+ *    differ, both are sent and both nodes merge them.
+ * 2. A step reads at most {@link READS_PER_KEY} records for each key that a message may list, and
+ *    sends at most about {@link STEP_BYTES_MAX} of records. The next step continues from there.
+ * 3. A corrupt record counts as missing: its node either requests the key, or is sent the record
+ *    because it did not list the key. It also counts as a difference if the peer has no record for
+ *    the key. Otherwise, a range with lost records would appear to be in sync.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
@@ -47,29 +48,29 @@ export interface SentCounters {
   syncSentBytes: number;
 }
 
-/** The first keys of a range in an interval. */
+/** The first keys of a range within an interval, with their digests. */
 interface KeyList {
   readonly keys: readonly RecordKey[];
-  /** For each key its record's digest. */
+  /** The digest of each key's record. */
   readonly digests: Uint8Array;
-  /**
-   * The list has all keys of the interval up to this one; `null`: up to the end of the partition.
-   */
+  /** The list is complete up to this key, or up to the end of the partition if this is `null`. */
   readonly through: RecordKey | null;
-  /** Damaged keys in the interval, of any N. The list leaves them out. */
+  /**
+   * The keys of corrupt records in the interval, of any replication factor. They are not in `keys`.
+   */
   readonly damagedKeys: readonly RecordKey[];
 }
 
-/** The differences between an owner's keys and the list of another owner. */
+/** The differences between this node's keys and a peer's key list. */
 interface KeyDiff {
-  /** Keys up to this one were compared; `null`: the whole interval. */
+  /** The last key that was compared, or `null` if the whole interval was compared. */
   readonly through: RecordKey | null;
   readonly wanted: readonly RecordKey[];
   readonly sentCount: number;
 }
 
 const READS_PER_KEY = 2;
-/** A step ends with the record that takes it beyond this many bytes. */
+/** A step ends with the record that takes its total size to this limit. */
 const STEP_BYTES_MAX = 256 * 1024;
 
 export class RangeKeys {
@@ -82,7 +83,10 @@ export class RangeKeys {
     this.walk = new RecordWalk(options.replica);
   }
 
-  /** Names this node's keys, so few that the peer may ask for all their records. */
+  /**
+   * Lists this node's keys and digests. The list is short enough for the peer to request all its
+   * records at once.
+   */
   list(context: Context, range: RangeName, leaves: Uint8Array, interval: KeyInterval): KeyList {
     const { partition } = range;
     const isTiny = context.probe.buggify('anti-entropy: name one key at a time');
@@ -113,8 +117,7 @@ export class RangeKeys {
   }
 
   /**
-   * Compares this node's keys with those that another owner named, and sends that owner what it
-   * lacks.
+   * Compares this node's keys with a peer's key list, and sends the peer the records that it lacks.
    */
   compare(context: Context, requester: ActorAddress, message: SyncKeys): KeyDiff {
     const { partition, leaves, keys, digests } = message;
@@ -149,7 +152,10 @@ export class RangeKeys {
     return { through, wanted, sentCount };
   }
 
-  /** Reads records and reports damaged ones. @returns as {@link RecordWalk.walk} */
+  /**
+   * Reads the records of an interval and reports the corrupt ones.
+   * @returns the last key that was read, or `null` at the end of the interval
+   */
   findCorruption(
     context: Context,
     partition: PartitionId,
@@ -166,7 +172,10 @@ export class RangeKeys {
     });
   }
 
-  /** Sends this node's records of these keys, except missing and damaged ones. @returns how many */
+  /**
+   * Sends the local records of these keys to a peer, skipping missing and corrupt ones.
+   * @returns the number of records sent
+   */
   send(
     context: Context,
     target: ActorAddress,
@@ -184,7 +193,9 @@ export class RangeKeys {
     return sentCount;
   }
 
-  /** Asks for no reply: the comparison is repeated, and finds what did not arrive. */
+  /**
+   * Sends a record without requesting a reply. The next comparison round detects a lost message.
+   */
   private sendRecord(
     context: Context,
     target: ActorAddress,
@@ -207,7 +218,7 @@ export class RangeKeys {
   }
 
   private markCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
-    // The scrub then reads the partition again and has it repaired.
+    // Marking the key makes the scrub rescan the partition and schedule its repair.
     const isNews = this.options.trees.markCorrupt(partition, key);
     context.probe.sometimes('anti-entropy: found a damaged record', isNews);
   }

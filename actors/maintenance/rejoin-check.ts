@@ -1,28 +1,29 @@
 /**
- * The rejoin check: what a node asks the other members before it takes part (Dynamo §4.6 leaves it
- * open). Its store may have been put back to an earlier time.
+ * The rejoin check: before a starting node serves requests, it asks the other members whether its
+ * store has lost committed data (amnesia), for example because it was restored from an old backup.
+ * Dynamo §4.6 leaves this open.
  *
- * 1. The node asks how far the others have heard its store to be. A store that was put back
- *    together with its high-water mark cannot tell by itself, and would give dots out again that
- *    name other writes. Members answer at once. The node waits {@link PROGRESS_MS_MAX} for those
- *    that are not known to be down.
- * 2. If the store has forgotten something, the node asks which collections of deleted keys there
- *    were. It may have agreed to collections that it has forgotten, and hold keys again that these
- *    removed. A member that is not rejoining itself knows every completed collection, because none
- *    completes without all members.
+ * 1. The node asks for the latest commit of its store that each member has seen. A store that was
+ *    rolled back together with its high-water mark cannot detect that itself, and would reuse dots
+ *    that identify other writes. Members reply immediately. The node waits up to
+ *    {@link PROGRESS_MS_MAX} for those that are not known to be down.
+ * 2. If the store has lost data, the node asks for the epochs of tombstone garbage collection (GC).
+ *    It may have lost GC rounds that it confirmed, and store keys again that they removed. Any
+ *    member that is not rejoining itself knows every completed round, because a round needs all
+ *    members.
  *
- * Until such a member has answered, the node answers no request from its store and stores nothing.
- * Requests wait in its mailbox. Then the node gives up its records of each partition in which keys
- * were collected since, and gets them from the other owners. If all members have forgotten
- * something, nobody knows more than they do together, and the node goes by that.
+ * Until such a member has replied, the node neither reads nor writes its store for requests, which
+ * wait in its mailbox. The node then discards its records of every partition that had a GC round in
+ * the meantime, and fetches them from the other replica nodes. If all members have lost data, the
+ * node uses the highest epochs that any of them knows.
  *
  * Invariants:
- * 1. A node that has forgotten something is rejoining until it has learnt the collections, also
- *    after a restart.
- * 2. Waiting ends after {@link WAIT_MS_MAX}. Otherwise no node could go on if the others are gone
- *    for good. The node then takes requests while it is rejoining, and keeps asking. This is the
- *    one case in which a deleted key may come back: the node had forgotten the delete, found no
- *    member that knew of it, and was written to.
+ * 1. A node that has lost data stays in the rejoining state until it has learned the GC epochs,
+ *    even across restarts.
+ * 2. Requests wait at most {@link WAIT_MS_MAX}, because the other nodes may be gone permanently.
+ *    The node then serves requests while it is rejoining, and keeps asking. This is the only case
+ *    in which a deleted key can be resurrected: the node lost the delete, reached no member that
+ *    knew of it, and received a write.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../lib/core/base/address.ts';
 import {
@@ -48,31 +49,37 @@ interface RejoinCheckOptions {
 }
 
 /**
- * The question about collections. If the node finds again that it has forgotten something, it asks
- * a new one: answers to the old one may be too old.
+ * The request for the members' GC epochs. If the node detects another data loss, it starts a new
+ * query, because replies to the old one may be outdated.
  */
 interface EpochQuery {
   readonly requestId: RequestId;
   readonly beganMs: number;
   sentMs: number;
   /**
-   * Members that are rejoining too, and for each partition the latest epoch that one of them knows.
+   * The members that are rejoining too, and the highest GC epoch of each partition that any of them
+   * knows.
    */
   readonly rejoining: Set<ActorAddress>;
   readonly epochs: CollectionEpoch[];
 }
 
-/** Requests wait this long for members to say how far they have heard the store to be. */
+/**
+ * How long requests wait for the members to report the latest commit that they have seen from this
+ * store.
+ */
 export const PROGRESS_MS_MAX = 1000;
-/** Requests then wait this long to hear of collections. */
+/** How long requests wait for the members' GC epochs after a data loss. */
 const WAIT_MS_MAX = 2000;
-/** The question is repeated at this pace while requests wait, and at a slower one afterwards. */
+/** The resend interval of the epoch query while requests wait, and the slower one afterward. */
 const RESEND_MS = 100;
 const SLOW_RESEND_MS = 1000;
 
 export class RejoinCheck {
   private readonly options: RejoinCheckOptions;
-  /** Members that have not said yet how far they have heard this node's store to be. */
+  /**
+   * The members that have not yet reported the latest commit that they have seen from this store.
+   */
   private readonly awaitedMembers = new Set<ActorAddress>();
   private startedMs = 0;
   private query: EpochQuery | null = null;
@@ -82,28 +89,34 @@ export class RejoinCheck {
     this.options = options;
   }
 
-  /** The node has started, and has asked these members how far they have heard its store to be. */
+  /**
+   * Starts waiting for these members to report the latest commit that they have seen from this
+   * store.
+   */
   awaitProgress(context: Context, members: readonly ActorAddress[]): void {
     this.startedMs = context.nowMs;
     for (const member of members) this.awaitedMembers.add(member);
     this.updateWaiting(context);
   }
 
-  /** A member has answered, or is down. */
+  /** Stops waiting for a member that has replied or is down. */
   onProgress(context: Context, member: ActorAddress): void {
     if (this.awaitedMembers.delete(member)) this.updateWaiting(context);
   }
 
   /**
-   * While the node waits it must not rely on its store, and takes control messages only. It also
-   * begins to wait when its replica finds that the store has forgotten something.
+   * Updates whether the node is waiting. A waiting node must not rely on its store, and handles
+   * only control messages. The replica also starts a wait when it detects a data loss.
    */
   private updateWaiting(context: Context): void {
     context.isWaiting =
       this.awaitedMembers.size > 0 || (this.options.metadata.isRejoining && !this.hasWaited);
   }
 
-  /** Call this every now and then, and at the start. */
+  /**
+   * Sends the epoch query if it is due, and applies the timeouts. The node calls this at startup
+   * and periodically.
+   */
   tick(context: Context): void {
     if (context.nowMs - this.startedMs >= PROGRESS_MS_MAX) this.awaitedMembers.clear();
     this.requestEpochs(context);
@@ -144,7 +157,7 @@ export class RejoinCheck {
     this.endIfAllAreRejoining(context, query);
   }
 
-  /** Another node has forgotten something, and asks which collections there were. */
+  /** Replies with this node's GC epochs to a member that has lost data. */
   onRecallEpochs(context: Context, source: ActorAddress, { requestId }: RecallEpochs): void {
     const { metadata, partitionCount } = this.options;
     const epochs = Array.from({ length: partitionCount }, (_, index) =>
@@ -173,13 +186,13 @@ export class RejoinCheck {
     this.applyEpochs(context, epochs);
   }
 
-  /** These epochs count every collection that was completed. */
+  /** Adopts GC epochs that include every completed round, and finishes rejoining. */
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
     const { metadata, replica } = this.options;
     const areSaved = epochs.every((epoch, index) =>
       replica.observeEpoch(context, index as PartitionId, epoch),
     );
-    // If the disk is full the node is still rejoining, and asks again.
+    // If the disk is full, the node remains in the rejoining state and asks again.
     if (!areSaved || !metadata.finishRejoining()) return;
     context.probe.sometimes('recall: a node knows again what was collected', true);
     this.query = null;

@@ -1,16 +1,16 @@
 /**
- * The scrub reads everything that a node has stored, once after its start and then once in every
- * period. So damage is found while other nodes still have the lost records. The store verifies each
- * checksum that it reads, and fails if its file is damaged beyond single records; the scrub takes
- * care of single damaged records.
+ * The scrub: a background scan that reads everything a node stores, once after startup and then
+ * once per period. It finds corruption while other nodes still have intact replicas. The store
+ * verifies the checksum of everything that it reads, and fails if the corruption goes beyond
+ * individual records. The scrub handles individual corrupt records.
  *
- * The scrub also makes the hash trees. The first pass builds them, and each later pass compares
- * them with the records. A partition whose trees were given up is read at once.
+ * The scrub also maintains the Merkle trees. The first pass builds them, and later passes verify
+ * them against the records. A partition whose trees were invalidated is scanned immediately.
  *
  * Invariants:
- * 1. A partition with damage is owed a comparison with its other owners, which brings the lost
- *    records back.
- * 2. A damaged hint is dropped, because it cannot be delivered.
+ * 1. A partition with corrupt records is marked for anti-entropy, which restores them from the
+ *    other replica nodes.
+ * 2. A corrupt hint is dropped, because it cannot be delivered.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { Background } from '../../lib/core/config/background.ts';
@@ -33,7 +33,7 @@ interface ScrubOptions {
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
-  /** From the first call until the first pass. @default 0 */
+  /** The delay between the first tick and the first pass. @default 0 */
   readonly scrubDelayMs?: number | undefined;
 }
 
@@ -85,18 +85,18 @@ type Pass =
     };
 
 /**
- * A slice reads this many times the records that other background work may write in a turn: reading
- * is cheaper.
+ * A scrub step reads this many times the number of records that other background work may write in
+ * a turn, because reads are cheaper.
  */
 const READS_PER_WRITE = 4;
 /**
- * A long record counts as one read for each part of this size. Otherwise a turn that meets long
- * records would take much more time than others.
+ * A large record counts as one extra read per this many bytes. Otherwise, a turn that reads large
+ * records would take much longer than others.
  */
 const BYTES_PER_READ = 4096;
 const HINT_PAGE_COUNT = 16;
 /**
- * Milliseconds until the next call: after a slice, and after a slice that was not admitted.
+ * The delay until the next tick after a step, and after a step that admission control postponed.
  */
 const STEP_MS = 1;
 const RETRY_MS = 25;
@@ -106,13 +106,13 @@ export class Scrub {
   private readonly walk: RecordWalk;
   private pass: Pass = { type: 'waiting', untilMs: 0 };
   private hasStarted = false;
-  /** The pass under way has not checked all rows of the store's file yet. */
+  /** True if the current pass has not yet checked all rows of the store's file. */
   private hasRowsLeft = false;
-  /** Records of the pass under way that belong to other owners. */
+  /** The number of records in the current pass for which this node is not a replica node. */
   private strayCount = 0;
   /**
-   * The partition that is being read is the next one of the pass. Others are read out of turn
-   * because their trees were given up.
+   * True if the current scan is part of the regular pass, and false if it rebuilds invalidated
+   * Merkle trees.
    */
   private isPassScan = false;
   readonly counters: ScrubCounters = {
@@ -135,13 +135,16 @@ export class Scrub {
     return this.hasStarted && this.pass.type === 'waiting' && !hasScan;
   }
 
-  /** How much of the pass under way is done, from 0 to 1; `null` between two passes. */
+  /** The completed fraction of the current pass, from 0 to 1, or `null` between passes. */
   get progress(): number | null {
     if (this.pass.type === 'waiting') return null;
     return this.pass.type === 'hints' ? 1 : this.pass.partition / this.options.partitionCount;
   }
 
-  /** Reads a slice if it is admitted. @returns milliseconds until the next call */
+  /**
+   * Reads the next batch of records if admission control allows it.
+   * @returns the delay until the next tick, in milliseconds
+   */
   tick(context: Context): number {
     const { admission, limits } = this.options;
     if (!this.hasStarted) {
@@ -157,7 +160,8 @@ export class Scrub {
     const isTiny = context.probe.buggify('scrub: slices of one record');
     const countMax = isTiny ? 1 : READS_PER_WRITE * limits.maintainCountMax;
     if (!admission.admit('scrub', countMax, context.nowMs)) return RETRY_MS;
-    // The rows are checked just before their records are read, whose pages are then in memory.
+    // The store's rows are checked just before their records are read, so their pages are still
+    // cached.
     if (this.hasRowsLeft) this.hasRowsLeft = this.options.store.checkRows(countMax);
     for (let count = 0; count < countMax && !this.isIdle; ) {
       count += this.read(context, countMax - count);
@@ -170,7 +174,10 @@ export class Scrub {
     return pass.type === 'waiting' ? Math.max(1, pass.untilMs - nowMs) : STEP_MS;
   }
 
-  /** Reads on from where the last slice ended. @returns how much was read, at least 1 */
+  /**
+   * Continues the scan where the last step ended.
+   * @returns the cost in reads, which is at least 1
+   */
   private read(context: Context, countMax: number): number {
     const { trees } = this.options;
     if (trees.scanned === null) {
@@ -183,7 +190,7 @@ export class Scrub {
     return this.readRecords(context, countMax);
   }
 
-  /** The next partition of the pass; `null` if all were read and hints come next. */
+  /** Returns the next partition of the pass, or `null` once only the hints remain. */
   private nextPartition(): PartitionId | null {
     const { pass } = this;
     if (pass.type !== 'records') return null;

@@ -1,10 +1,10 @@
 /**
- * A sweep compares some partitions with some peers, peer by peer, in steps of
- * {@link RANGE_COUNT_MAX} ranges. It remembers how far it has got and what it has found;
- * `actors/maintenance/anti-entropy.ts` makes the comparisons.
+ * The state of one anti-entropy sweep, which compares a set of partitions with one peer after
+ * another, in batches of {@link RANGE_COUNT_MAX} ranges. The sweep tracks its position and results,
+ * and `actors/maintenance/anti-entropy.ts` runs the comparisons.
  *
- * Invariant: at the end every partition that was not found to be in sync with each of the peers is
- * in {@link Sweep.unsynced}.
+ * Invariant: at the end, {@link Sweep.unsynced} contains every partition that was not found to be
+ * in sync with all peers.
  */
 import type {
   ActorAddress,
@@ -20,7 +20,7 @@ import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';
 
-/** The client that asked for a sweep by hand. */
+/** A client's request for a manual repair. */
 export interface RepairRequest {
   readonly isThorough: boolean;
   readonly client: ActorAddress;
@@ -30,7 +30,7 @@ export interface RepairRequest {
 
 interface SweepOptions {
   readonly self: ActorAddress;
-  /** N of buckets that do not set it. */
+  /** The default replication factor. */
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly trees: Pick<RangeTrees, 'firstFactor' | 'factorsOf' | 'factorMax'>;
@@ -40,22 +40,25 @@ interface SweepOptions {
 export interface SweepPlan {
   readonly type: 'periodic' | 'pending' | 'manual';
   readonly partitions: readonly PartitionId[];
-  /** `null`: all other owners that are up. */
+  /** The peers to compare with, or `null` for all other replica nodes that are up. */
   readonly peers: readonly ActorAddress[] | null;
   readonly interval: KeyInterval;
-  /** `null` unless the sweep is by hand. */
+  /** The client's request for a manual sweep, or `null` for other sweeps. */
   readonly request: RepairRequest | null;
-  /** Requests for a comparison until now. The sweep settles none that comes later. */
+  /**
+   * The number of anti-entropy requests when the sweep began. The sweep does not resolve later
+   * requests.
+   */
   readonly syncRequestCount: number;
 }
 
-/** Damaged keys that a sweep remembers, and its reply names. */
+/** The maximum number of corrupt keys that a sweep records and lists in its reply. */
 const CORRUPT_COUNT_MAX = 1000;
 
 export class Sweep {
   readonly plan: SweepPlan;
   readonly peers: readonly ActorAddress[];
-  /** Partitions with an owner that was down when the sweep began. */
+  /** The partitions with a replica node that was down when the sweep began. */
   readonly waiting = new Set<PartitionId>();
   /** Partitions that were not found to be in sync with one of the peers. */
   readonly unsynced = new Set<PartitionId>();
@@ -63,19 +66,19 @@ export class Sweep {
   sentCount = 0;
   receivedCount = 0;
   /**
-   * The part of this node's own records that a thorough sweep is yet to read. `null`: a comparison has
-   * read all.
+   * The key interval that a thorough sweep still has to scan locally for corruption, or `null` if
+   * nothing is left.
    */
   unread: KeyInterval | null;
   /**
-   * In a repair that a user asked for: the first keys of which an owner has a damaged record. Some
-   * may have been repaired since.
+   * The first keys whose record was corrupt on some replica node, for the reply to a manual repair.
+   * Some may have been repaired since.
    */
   readonly damagedKeys = new Set<RecordKey>();
   private readonly options: SweepOptions;
   private peerIndex = 0;
   private partitionIndex = 0;
-  /** A record arrived that peers which were compared before may lack. */
+  /** True if this node received a record that the previously compared peers may lack. */
   private hasNewRecords = false;
   private isSecondRound = false;
 
@@ -90,7 +93,7 @@ export class Sweep {
     return this.isThorough ? this.plan.interval : null;
   }
 
-  /** It reads all records, and does not trust the trees. */
+  /** True if the sweep reads all records instead of trusting the Merkle trees. */
   get isThorough(): boolean {
     return this.plan.request?.isThorough === true;
   }
@@ -106,7 +109,7 @@ export class Sweep {
     return [...up];
   }
 
-  /** The peer to compare with now; `undefined`: all were compared. */
+  /** The peer that is currently being compared, or `undefined` after the last one. */
   get peer(): ActorAddress | undefined {
     return this.peers[this.peerIndex];
   }
@@ -117,8 +120,8 @@ export class Sweep {
   }
 
   /**
-   * True if this node got records from later peers after it was compared with the first ones. These
-   * may lack the records, so they are compared once more.
+   * True if later peers supplied records that the earlier peers may lack, so all peers must be
+   * compared again.
    */
   get needsSecondRound(): boolean {
     return this.hasNewRecords && !this.isSecondRound;
@@ -133,7 +136,10 @@ export class Sweep {
     this.partitionIndex = 0;
   }
 
-  /** The next ranges that both this node and the peer own. Empty: there are no more. */
+  /**
+   * Returns the next ranges that this node and the current peer both replicate, or an empty array
+   * if none is left.
+   */
   nextRanges(): RangeName[] {
     const { partitions } = this.plan;
     const ranges: RangeName[] = [];
@@ -146,8 +152,9 @@ export class Sweep {
   }
 
   /**
-   * A periodic sweep compares the ranges of which this node has something. Other sweeps compare
-   * all: the node may lack a whole range.
+   * Returns the ranges of a partition to compare with the current peer. A periodic sweep covers
+   * only ranges in which this node has records. Other sweeps cover all, because the node may be
+   * missing a whole range.
    */
   private sharedRanges(partition: PartitionId): RangeName[] {
     const { ring, trees } = this.options;
@@ -159,7 +166,7 @@ export class Sweep {
       .map((replicationFactor) => ({ partition, replicationFactor }));
   }
 
-  /** The peer does not answer: what is left to be compared with it is not in sync. */
+  /** Skips an unresponsive peer, and marks the remaining partitions that it shares as unsynced. */
   skipPeer(): void {
     const { partitions } = this.plan;
     for (; this.partitionIndex < partitions.length; this.partitionIndex++) {
@@ -168,7 +175,7 @@ export class Sweep {
     }
   }
 
-  /** Takes over the results of a comparison with the peer. */
+  /** Adds the results of a comparison with the current peer. */
   add(comparison: RangeComparison): void {
     const { receivedCount } = comparison;
     this.keyCount += comparison.keyCount;
@@ -186,7 +193,7 @@ export class Sweep {
   }
 }
 
-/** The other owners of a partition, for the greatest N that is known. */
+/** Returns the other replica nodes of a partition, for the highest known replication factor. */
 export function otherOwners(
   { ring, trees, replicationFactor, self }: SweepOptions,
   partition: PartitionId,
