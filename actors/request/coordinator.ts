@@ -1,9 +1,9 @@
 /**
- * The coordinator: takes clients' requests, keeps the limits, and runs one timer for all of them
- * (Dynamo §4.5, §5). The requests themselves are in `get-coordinator.ts`, `put-coordinator.ts` and
- * `scan-coordinator.ts`.
+ * The request coordinator: accepts client requests and runs one timer for all their timeouts and
+ * hedging (Dynamo §4.5, §5). The state machines of the requests are in `get-coordinator.ts`,
+ * `put-coordinator.ts` and `scan-coordinator.ts`.
  *
- * Invariant: while a request is under way the timer is set.
+ * Invariant: the timer is set whenever a request is in flight.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import {
@@ -23,19 +23,19 @@ import { PutCoordinator } from './writes/put-coordinator.ts';
 
 export type { CoordinatorCounters, CoordinatorOptions } from './request-services.ts';
 
-/** How often deadlines are checked. A reply may be late by this much. */
+/** How often request deadlines are checked. A timeout can be reported late by this much. */
 const TIMEOUT_CHECK_MS = 20;
 
 export class Coordinator {
   private readonly load = new LoadEstimates();
-  /** This node's load, which its replies carry. */
+  /** This node's load, which it reports in its replies. */
   readonly ownLoad = new OwnLoad();
   private readonly ring: RingView;
   readonly gets: GetCoordinator;
   readonly puts: PutCoordinator;
   readonly scans: ScanCoordinator;
   private timer: TimerId | null = null;
-  /** When the timer is due; Infinity if it is not set. */
+  /** When the timer is due, or Infinity if it is not set. */
   private timerMs = Number.POSITIVE_INFINITY;
   private nextCheckMs = 0;
   readonly counters: CoordinatorCounters = {
@@ -60,7 +60,7 @@ export class Coordinator {
     this.scans = new ScanCoordinator(shared);
   }
 
-  // ------------------------------------------------------------------------- requests of clients
+  // ------------------------------------------------------------------------------ client requests
 
   onClientGet(context: Context, client: ActorAddress, message: ClientGet): void {
     this.ownLoad.add(context.nowMs, COORDINATOR_WORK);
@@ -80,15 +80,15 @@ export class Coordinator {
     this.setTimer(context, TIMEOUT_CHECK_MS);
   }
 
-  /** Sends the questions of the turn's reads, and the copies of its writes. */
+  /** Sends the batched replica requests of this turn's reads and writes. */
   endTurn(context: Context): void {
     if (this.gets.batches.hasPending) this.gets.batches.flush(context);
     if (this.puts.batches.hasPending) this.puts.batches.flush(context);
   }
 
-  // ------------------------------------------------------------------------------------- the clock
+  // ------------------------------------------------------------------------------------- timeouts
 
-  /** Has the timer fire after this time at the latest, unless no request is under way. */
+  /** Ensures that the timer fires within `delayMs`, unless no request is in flight. */
   private setTimer(context: Context, delayMs: number): void {
     const dueMs = context.nowMs + Math.min(TIMEOUT_CHECK_MS, delayMs);
     if (this.timerMs <= dueMs || this.isIdle) return;
@@ -108,26 +108,28 @@ export class Coordinator {
       this.puts.checkTimeouts(context);
       this.scans.checkTimeouts(context);
     }
-    // Only reads need the timer more often than the sweeps.
+    // Only hedged reads need the timer more often than the timeout checks do.
     this.setTimer(context, gets.unanswered.count > 0 ? gets.hedgeAfterMs : TIMEOUT_CHECK_MS);
   }
 
   /**
-   * True if no request is under way, not even an answered one that waits for copies or late
-   * replies.
+   * True if no request is in flight, including those that have responded to the client but still
+   * wait for replicas.
    */
   get isIdle(): boolean {
     return this.gets.isIdle && this.puts.isIdle && this.scans.isIdle;
   }
 
-  // ------------------------------------------------------------------------- the ring and the peers
+  // --------------------------------------------------------------- ring changes and peer failures
 
-  /** True if every unanswered request began under this view of the ring. */
+  /** True if every request that a client still waits for began under this view of the ring. */
   isDrained(view: MembershipView): boolean {
     return [this.gets, this.puts, this.scans].every((requests) => requests.isDrained(view));
   }
 
-  /** The node uses another view of the ring from now on. */
+  /**
+   * Updates the node weights and restarts the reads and scans that were waiting for a newer ring.
+   */
   onRingChanged(context: Context): void {
     this.learnWeights();
     this.gets.onRingChanged(context);
@@ -138,7 +140,7 @@ export class Coordinator {
     for (const { address, weight } of this.ring.members) this.load.onWeight(address, weight);
   }
 
-  /** The host has reported a peer as down. Requests that wait for it go on without it. */
+  /** Lets waiting requests continue without a peer that the host has reported as down. */
   onPeerDown(context: Context, peer: ActorAddress): void {
     this.load.reset(peer);
     this.gets.onPeerDown(context, peer);

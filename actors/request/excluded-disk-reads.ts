@@ -1,17 +1,18 @@
 /**
- * Reads in a ring on two disks, while the nodes of one catch up. The host may have excused them
- * (`lib/core/runtime/disk-redundancy.ts`), and then writes were acknowledged by the other disk alone. Unlike a
- * loss, this breaks no promise only if a read fails when it cannot reach that disk.
+ * The safety check for reads in a cluster on two disks, while the nodes of one disk catch up. The
+ * host may have excluded them from quorums (`lib/core/runtime/disk-redundancy.ts`), so the other
+ * disk may hold the sole replicas of acknowledged writes. Unlike a data loss, an exclusion
+ * preserves all guarantees, provided that a read fails when it cannot reach that disk.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { RingDisks } from '../../lib/core/ring/disks.ts';
 import { isReliableQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**
- * True if the replies may lack what was written while a disk was excused: they are no whole quorum, and
- * on each disk an owner has not answered or is behind.
- *
- * @param behind The slots of the nodes that have said that they are behind.
+ * True if the replies may be missing writes from a time when a disk was excluded. That is the case
+ * if they are not a reliable quorum, and each disk has a replica node that has not replied or is
+ * behind.
+ * @param behind The slots of the nodes that reported that they are behind.
  */
 export function mayMissSoleReplicas(
   disks: RingDisks | null,

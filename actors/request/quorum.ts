@@ -1,20 +1,20 @@
 /**
- * Counts the replies of nodes for a quorum, each node at most once (Dynamo §4.5, §4.6). Reads,
- * writes and scans share this arithmetic. It is plain data without messages or time;
- * `test/property/cluster/quorum.test.ts` compares it with naive counting.
+ * Quorum counting, shared by reads, writes and scans (Dynamo §4.5, §4.6). A tally counts each
+ * node's reply at most once. It is plain data without messages or clocks, and
+ * `test/property/cluster/quorum.test.ts` checks it against a naive count.
  *
- * Each node has a slot: first the primaries, in the order of their preference list, then the
- * fallbacks, in the order in which they were asked.
+ * Each node has a slot. The primaries (replica nodes) come first, in the order of the preference
+ * list, followed by the fallback nodes in the order in which they were contacted.
  *
  * Invariants:
- * 1. A node counts once, by its first reply. A repeated reply changes nothing.
+ * 1. Only a node's first reply counts. A duplicate changes nothing.
  * 2. Once the quorum is met, further replies do not change the outcome.
- * 3. A node that was given up still counts if it replies.
+ * 3. An abandoned node still counts if it replies.
  */
 import { assert } from '../../lib/core/base/assert.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 
-/** While the ring changes a record has the owners of two rings. */
+/** During a ring change, a key has the replica nodes of both rings. */
 const OWNER_COUNT_MAX = 2 * REPLICATION_FACTOR_MAX;
 
 /** The state of one node's reply. */
@@ -30,17 +30,17 @@ export type ReplyState = (typeof ReplyState)[keyof typeof ReplyState];
 
 export interface Tally {
   readonly primaryCount: number;
-  /** The successes needed, and how many of them must be primaries'. */
+  /** The number of successful replies needed, and how many of them must come from primaries. */
   readonly needed: number;
   readonly primariesNeeded: number;
-  /** The state of each slot. */
+  /** The reply state of the node in each slot. */
   readonly states: ReplyState[];
-  /** Expected replies, and how many of them are primaries'. */
+  /** The number of outstanding replies, and how many of them are from primaries. */
   outstanding: number;
   primariesOutstanding: number;
   succeeded: number;
   primariesSucceeded: number;
-  /** Nodes that failed or were given up. */
+  /** The number of nodes that failed or were abandoned. */
   failed: number;
 }
 
@@ -61,12 +61,12 @@ export function createTally(primaryCount: number, needed: number, primariesNeede
   };
 }
 
-/** Adds a fallback. @returns its slot */
+/** Adds a fallback node to the tally and returns its slot. */
 export function addFallback(tally: Tally): number {
   return tally.states.push(ReplyState.unsent) - 1;
 }
 
-/** The node is asked now. */
+/** Records that the request was sent to the node in this slot. */
 export function markSent(tally: Tally, slot: number): void {
   assert(tally.states[slot] === ReplyState.unsent, 'a node is asked once');
   tally.states[slot] = ReplyState.inFlight;
@@ -74,8 +74,8 @@ export function markSent(tally: Tally, slot: number): void {
 }
 
 /**
- * The node's reply is no longer expected, or the node is not asked at all. @returns `false` if that
- * changes nothing
+ * Stops expecting a node's reply, or skips a node that was never contacted.
+ * @returns `false` if the node has already replied or was already abandoned
  */
 export function abandon(tally: Tally, slot: number): boolean {
   const state = tally.states[slot];
@@ -87,7 +87,10 @@ export function abandon(tally: Tally, slot: number): boolean {
   return true;
 }
 
-/** Counts a reply. @returns `false` if the node had replied before: the reply is to be ignored */
+/**
+ * Counts a node's reply.
+ * @returns `false` for a duplicate reply, which the caller must ignore
+ */
 export function countReply(tally: Tally, slot: number, hasSucceeded: boolean): boolean {
   const state = tally.states[slot];
   assert(state !== undefined, 'the slot of a node');
@@ -109,8 +112,8 @@ function addOutstanding(tally: Tally, slot: number, change: 1 | -1): void {
 }
 
 /**
- * `short`: the quorum cannot be reached with the successes and the expected replies. More nodes
- * must be asked.
+ * The state of a quorum. `short` means that the successful and outstanding replies cannot reach it,
+ * so more nodes must be contacted.
  */
 type QuorumOutcome = 'pending' | 'met' | 'short';
 
@@ -123,10 +126,9 @@ export function quorumOutcome(tally: Tally): QuorumOutcome {
 }
 
 /**
- * True if the replies have all that such a quorum has acknowledged: as many as are needed are of
- * nodes that have lost nothing, or all primaries have answered.
- *
- * @param behindCount Successes of nodes that may have lost records.
+ * True if the replies are sure to include every write that an overlapping quorum acknowledged:
+ * either enough of them come from nodes that have lost no data, or all primaries have replied.
+ * @param behindCount The number of successful replies from nodes that may have lost records.
  */
 export function isReliableQuorum(
   { needed, succeeded, primaryCount }: Tally,

@@ -1,6 +1,6 @@
 /**
- * Answers the coordinators of other nodes: reads a record or a page for them, and stores copies
- * (Dynamo §4.5, §4.6).
+ * The replica side of requests: serves reads, scans and replicated writes for the coordinators on
+ * other nodes (Dynamo §4.5, §4.6).
  */
 import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
@@ -33,8 +33,8 @@ import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
 
 /**
- * After this many bytes of records the other answers go in a message of their own. A mailbox that is
- * nearly full takes smaller messages, and one that is lost costs fewer reads their answer.
+ * A reply is split after this many bytes of records. A nearly full mailbox can still accept smaller
+ * messages, and losing one affects fewer reads.
  */
 const REPLY_BYTES_MAX = 256 * 1024;
 
@@ -47,9 +47,9 @@ interface ReplicaServerOptions {
   readonly progress: MemberProgress;
   readonly gossip: Gossip;
   readonly handoff: HintedHandoff;
-  /** Counts the requests that are answered here too. */
+  /** This node's load, which includes the requests that are served here. */
   readonly ownLoad: OwnLoad;
-  /** Called when a new hint can be handed over at once. */
+  /** Called when a new hint can be delivered immediately. */
   readonly onHandoffDue: (context: Context) => void;
 }
 
@@ -91,7 +91,7 @@ export class ReplicaServer {
   private read(context: Context, { partition, key, epoch }: RecordQuestion): RecordAnswer {
     const { replica, metadata } = this.options;
     replica.observeEpoch(context, partition, epoch);
-    // A fallback has no copy of its own, and answers with its hint (Dynamo §4.6).
+    // A fallback node has no record of its own, and replies with its hint (Dynamo §4.6).
     const held = replica.readWithHint(partition, key);
     return {
       record: held === CORRUPT ? null : held,
@@ -122,8 +122,8 @@ export class ReplicaServer {
   }
 
   /**
-   * True if the coordinator chose the owners by an outdated ring. Writes under the settled ring no
-   * longer go to the owners of an older one, so the answer might lack them.
+   * True if the coordinator chose the replica nodes from an outdated ring. Once a ring change is
+   * complete, writes no longer go to the old replica nodes, so this node may have missed some.
    */
   private hasMoved(context: Context, source: ActorAddress, ringEpoch: number): boolean {
     const { ring, gossip } = this.options;
@@ -133,23 +133,23 @@ export class ReplicaServer {
     return hasMoved;
   }
 
-  // --------------------------------------------------------------------------- copies, step by step
+  // ---------------------------------------------------------------------------- replicated writes
 
   onReplicaPut(context: Context, source: ActorAddress, message: ReplicaPut): void {
     const { ownLoad, progress, replica, gossip } = this.options;
     const { requestId, copies } = message;
     ownLoad.add(context.nowMs, copies.length * REPLICA_WORK);
 
-    // 1. If the sender's store ever loses commits, this node can tell how far it had got.
+    // 1. Record the sender's latest commit, so that the sender can later detect a data loss.
     if (message.progress !== null) progress.observe(source, message.progress);
 
-    // 2. Nobody waits for copies of read repair (0; below 0 if traced).
+    // 2. Repairs expect no reply. Their request ID is 0, or negative if they are traced.
     if (requestId <= 0) {
       if (!gossip.isDeparting) this.repair(context, copies);
       return;
     }
 
-    // 3. Each copy is merged into what the node has. `others` names those that were not stored.
+    // 3. Merge each record into the local one. `others` lists those that were not stored.
     const answer = replica.beginReplicaWrites(message.answer);
     const others: OtherCopy[] = [];
     for (let index = 0; index < copies.length; index++) {
@@ -160,7 +160,7 @@ export class ReplicaServer {
     }
     replica.endReplicaWrites();
 
-    // 4. The answer leaves when the turn's commit is synced, or before that if the sender allows it.
+    // 4. The reply is sent after the turn's commit is fsynced, or earlier if the sender allows it.
     const load = ownLoad.report(context.nowMs);
     context.send(source, replicaPutReply({ requestId, load, answer, status: 'stored', others }));
   }
@@ -186,8 +186,8 @@ export class ReplicaServer {
   }
 
   /**
-   * The owner for which this node is to keep the record as a hint; `null` if the node is an owner
-   * itself, and so keeps its own copy.
+   * Returns the replica node for which this node must store the record as a hint, or `null` if this
+   * node is a replica node itself.
    */
   private hintTarget(
     context: Context,
@@ -210,15 +210,15 @@ export class ReplicaServer {
   }
 
   /**
-   * The sender's ring and this node's differ: for the sender this node is an owner, so it counts on
-   * the copy here. The copy is therefore kept as a hint for all owners. A hint for the first owner
-   * alone would not do, because that may be the sender, which has the record already.
+   * Makes all replica nodes the targets of a hint. This is needed if the sender uses a different
+   * ring, in which this node is a replica node. A hint for only the first replica node would not be
+   * enough, because that may be the sender, which already has the record.
    */
   private keepForAll({ partition, key }: RecordCopy): void {
     const { hints, ring } = this.options;
     const held = hints.read(partition, key);
     if (!(held instanceof Uint8Array)) return;
-    // The record held so far may have a greater N than the new one.
+    // The stored hint may have a higher replication factor than the record that just arrived.
     hints.retarget(partition, key, ring.owners(partition, replicationFactorOf(held)));
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Puts together what the requests of a turn have for another node, the questions of reads or the copies
- * of writes, and sends it as one message. Finds the requests again when an answer comes.
+ * Batches the replica reads or writes that one turn has for the same node into a single message,
+ * and matches the reply to the requests that wait for it.
  *
  * Invariants:
- * 1. Everything leaves in the turn that added it.
- * 2. An answer counts only if it comes from the node that was asked.
+ * 1. Every item is sent in the turn that added it.
+ * 2. A reply counts only if it comes from the node that the message was sent to.
  */
 import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
 import type { Message, ReplicaPutReply } from '../../lib/core/protocol/messages.ts';
@@ -14,41 +14,44 @@ import { RequestTable } from '../../lib/core/runtime/request-table.ts';
 import type { RequestServices } from './request-services.ts';
 
 /**
- * After this many bytes the rest goes in another message. A mailbox that is nearly full takes smaller
- * messages, and one that is lost costs fewer requests an answer.
+ * A batch is split after this many bytes. A nearly full mailbox can still accept smaller messages,
+ * and losing one affects fewer requests.
  */
 const MESSAGE_BYTES_MAX = 256 * 1024;
 
-/** Twice as many messages as a node mostly has under way. */
+/** The initial size of the table of sent messages, which is twice the usual number in flight. */
 const TABLE_SIZE_MIN = 64;
 
 type Sender = Pick<Context, 'nowMs' | 'send'>;
 
-/** Each message has a new id. The load estimates and the failure detector hear of all messages. */
+/**
+ * The services that batching uses. Each message gets a new ID, and is reported to the load
+ * estimates and the failure detector.
+ */
 type BatchServices = Pick<RequestServices, 'ids' | 'load' | 'peers'>;
 
-/** The part of a request that is read here. */
+/** The fields of a read or write that batching needs. */
 interface Waiting {
   readonly id: RequestId;
-  /** The replies to it. A read that has started again has another one. */
+  /** The request's reply state. A read replaces this object when it restarts. */
   readonly core: object;
   readonly state: 'unanswered' | 'answered' | 'ended';
 }
 
-/** A request that waits for a node's answer. */
+/** A request that waits for one node's reply. */
 interface Waiter<Request extends Waiting> {
   readonly request: Request;
   readonly core: Request['core'];
-  /** The node's slot in the request. */
+  /** The node's slot in the request's quorum tally. */
   readonly slot: number;
 }
 
-/** A message that this turn will send. */
+/** A batch that will be sent at the end of the current turn. */
 interface Draft<Item, Request extends Waiting, Group> {
   readonly target: ActorAddress;
   readonly group: Group;
   readonly items: Item[];
-  /** In the order of the items. */
+  /** The waiting request for each item, in the same order. */
   readonly waiters: Waiter<Request>[];
   bytes: number;
 }
@@ -60,7 +63,10 @@ interface SentMessage<Request extends Waiting> {
   readonly sentMs: number;
 }
 
-/** @param last The request that added the last item. */
+/**
+ * Creates the message for a batch.
+ * @param last The request that added the last item.
+ */
 type CreateMessage<Item, Request, Group> = (
   requestId: RequestId,
   group: Group,
@@ -73,7 +79,7 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
   private readonly createMessage: CreateMessage<Item, Request, Group>;
   private readonly sent = new RequestTable<SentMessage<Request>>(TABLE_SIZE_MIN);
   private drafts: Draft<Item, Request, Group>[] = [];
-  /** {@link flush} has something to send. */
+  /** True if {@link flush} has something to send. */
   hasPending = false;
 
   constructor(shared: BatchServices, createMessage: CreateMessage<Item, Request, Group>) {
@@ -82,8 +88,9 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
   }
 
   /**
-   * @param slot The target's slot in the request.
-   * @param group Only items of one group share a message.
+   * Adds an item to the batch for a node.
+   * @param slot The target's slot in the request's quorum tally.
+   * @param group Only items of the same group share a message.
    * @param bytes The size of the item.
    */
   add(
@@ -100,7 +107,7 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
     peers.onSent(target, context.nowMs);
     const waiter = { request, core: request.core, slot };
     if (request.id >= TRACED_MIN) {
-      // The trace finds the message by its id, which holds the trace id of this request.
+      // A traced request is sent separately, because the message's ID must carry its trace ID.
       this.send(context, { target, group, items: [item], waiters: [waiter], bytes });
       return;
     }
@@ -116,7 +123,7 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
     this.hasPending = true;
   }
 
-  /** Sends all that was added. Call this at the end of a turn that added something. */
+  /** Sends all pending batches. Call this at the end of every turn that added an item. */
   flush(context: Sender): void {
     const { drafts } = this;
     this.drafts = [];
@@ -135,11 +142,12 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
   }
 
   /**
-   * The message that a reply answers; `null` if there is none, or if it was answered before.
-   *
-   * @param answerCount The items that the reply answers; 0: all. A message that is answered in parts
-   * is kept until its requests have ended.
-   * @param hasWaited The answer waited for others, so the time that it took says nothing about the node.
+   * Returns the sent message that a reply belongs to, or `null` if it is unknown or was already
+   * answered.
+   * @param answerCount The number of items in the reply, or 0 for all. A message with partial
+   * replies is kept until its requests have ended.
+   * @param hasWaited True if the reply was deferred on purpose, so its latency says nothing about
+   * the node.
    */
   matchReply(
     context: Sender,
@@ -161,7 +169,7 @@ export class RequestBatches<Item, Request extends Waiting, Group = number> {
     return message;
   }
 
-  /** Forgets messages whose requests have all ended without their answer. */
+  /** Discards the messages without a reply whose requests have all ended. */
   forgetEnded(): void {
     this.sent.removeIf(({ waiters }) => waiters.every(({ request }) => request.state === 'ended'));
   }

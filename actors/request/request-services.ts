@@ -1,9 +1,6 @@
 /**
- * The parts of the node that the coordinators of reads, writes and scans share, and the choice of the
- * nodes to ask.
- *
- * Invariant: no request is sent to a node that the failure detector considers down. Copies for another
- * disk are the exception: see `writes/disk-rule.ts`.
+ * The services and counters that the coordinators of reads, writes and scans share, and their
+ * common rules for rejecting, resending and reporting stalled requests.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -37,18 +34,15 @@ export interface CoordinatorOptions {
   readonly admission: Admission;
   readonly ids: RequestIds;
   readonly progress: MemberProgress;
-  /** True for nodes on other threads. A message to them wakes that thread. */
+  /** Returns true if a node runs on another thread, which a message to it has to wake. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
-  /** A node keeps its copies when its thread ends. */
+  /** True if a node's records survive the exit of its thread. */
   readonly isDurable: boolean;
-  /** With this many requests under way, new ones are refused. */
+  /** The maximum number of requests in flight. Further requests are rejected. */
   readonly coordinatorCountMax: number;
-  /** The share of reads that ask all N owners. */
+  /** The fraction of reads that query all N replica nodes, for read repair. */
   readonly readRepairSample: number;
-  /**
-   * After how many milliseconds one more replica is asked. -1 uses the 95th percentile of recent
-   * replies.
-   */
+  /** The delay before a hedged read, in milliseconds. -1 uses the p95 of recent response times. */
   readonly hedgeAfterMs: number;
 }
 
@@ -88,19 +82,23 @@ export interface CoordinatorCounters {
   sessionSearchCount: number;
 }
 
-/** {@link CoordinatorOptions}, and the state that all requests of the node share. */
+/** The {@link CoordinatorOptions}, plus the state that all requests on the node share. */
 export interface RequestServices extends CoordinatorOptions {
   /** Estimates of the other nodes' load. */
   readonly load: LoadEstimates;
-  /** This node's load, which its replies carry. It counts the clients that wait for an answer. */
+  /**
+   * This node's load, which it reports in its replies. It includes the clients that wait for a
+   * response.
+   */
   readonly ownLoad: OwnLoad;
   readonly counters: CoordinatorCounters;
 }
 
 /**
- * The reason to refuse a request before anything is stored or sent; `null` if it can begin.
- *
- * @param needed Nodes that must answer, and how many of them must be owners.
+ * Returns the reason to reject a request before anything is stored or sent, or `null` if it can
+ * start.
+ * @param needed The number of nodes that must reply.
+ * @param primariesNeeded How many of those must be replica nodes.
  */
 export function rejectionReason(
   context: Context,
@@ -115,7 +113,8 @@ export function rejectionReason(
   const ownersUp = countUp(peers, owners);
   if (ownersUp < primariesNeeded) return 'unavailable';
   if (ownersUp >= needed) return null;
-  // Fallbacks may stand in for the missing owners, but none has a whole partition to list.
+  // Fallback nodes cannot serve a strict request, nor a scan, because none of them has the whole
+  // partition.
   if (message.kind === MessageKind.ClientScan || message.isStrict) return 'unavailable';
   const { partition, replicationFactor } = message;
   const isWrite = message.kind === MessageKind.ClientPut;
@@ -123,18 +122,17 @@ export function rejectionReason(
   return ownersUp + countUp(peers, fallbacks) < needed ? 'unavailable' : null;
 }
 
-/** The nodes of a request, in the order of their slots in its {@link Tally}. */
+/** The nodes of a request, in the order of their slots in its quorum tally. */
 interface RequestNodes {
   readonly owners: readonly ActorAddress[];
-  /** The fallbacks that were asked. */
+  /** The fallback nodes that were contacted. */
   readonly fallbacks: readonly ActorAddress[];
 }
 
 /**
- * True if too few nodes answer for the quorum of a request, so that another coordinator may get
- * further.
- *
- * @param missingCount Answers that are needed besides those of the quorum.
+ * True if too few nodes are responsive for a request's quorum, so another coordinator might do
+ * better.
+ * @param missingCount The number of replies that are needed in addition to the quorum.
  */
 export function isStalled(
   { peers }: RequestServices,
@@ -158,15 +156,15 @@ export function isStalled(
   return missing > 0 || primariesMissing > 0;
 }
 
-/** The longest time until a node that has not replied gets the same message again. */
+/** The maximum time until a message is first resent to a node that has not replied. */
 const RESEND_MS_MAX = 1000;
 /**
- * The message is sent again after this share of the timeout at the latest, so that the node can
- * still answer.
+ * A message is resent after at most this fraction of the timeout, so that the node still has time
+ * to reply.
  */
 const RESEND_FRACTION_MAX = 1 / 3;
 
-/** After this time without a reply a message counts as lost. */
+/** Returns the time without a reply after which a message is considered lost and is resent. */
 export function resendDelayMs({
   timeoutMs,
 }: Pick<ClientGet | ClientPut | ClientScan, 'timeoutMs'>): number {
@@ -181,9 +179,9 @@ interface WaitingRead {
 }
 
 /**
- * True while an owner was asked and may still answer. Requests wait for that if their quorum has nodes
- * that have lost records: another owner may have the only copy of what these had acknowledged. They wait
- * until a repeated question should have been answered too.
+ * True while a queried replica node may still reply. A read waits for it if the quorum includes
+ * nodes that have lost records, because it may have the only replica of a write that they
+ * acknowledged. The wait ends once a resent request should also have been answered.
  */
 export function awaitsOwner(
   { peers }: RequestServices,
@@ -197,7 +195,7 @@ export function awaitsOwner(
   );
 }
 
-/** The number of these nodes that are not down. */
+/** Returns how many of these nodes are not marked down. */
 export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]): number {
   let count = 0;
   for (let index = 0; index < nodes.length; index++) if (!peers.isDown(nodes[index]!)) count++;
@@ -205,8 +203,8 @@ export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]):
 }
 
 /**
- * The owners that may be asked next: those that are up and were not asked yet. If there are none,
- * those that are slow.
+ * Returns the replica nodes to query next: the healthy ones that were not queried yet, or else the
+ * slow ones.
  */
 export function unqueriedOwners(
   { self, peers }: RequestServices,
@@ -226,8 +224,8 @@ export function unqueriedOwners(
 }
 
 /**
- * The first unused fallback that is up; if there is none, the first that is slow; `null` if all are
- * down.
+ * Returns the first unused fallback node that is healthy, or else the first slow one, or `null` if
+ * all are down.
  */
 export function nextFallback(
   peers: FailureDetector,
@@ -244,12 +242,15 @@ export function nextFallback(
   return slow;
 }
 
-/** The node of a slot. */
+/** Returns the node in a slot of a request's quorum tally. */
 export function nodeAt({ owners, fallbacks }: RequestNodes, slot: number): ActorAddress {
   return slot < owners.length ? owners[slot]! : fallbacks[slot - owners.length]!;
 }
 
-/** The slot of a node; -1 if the node takes no part. */
+/**
+ * Returns a node's slot in a request's quorum tally, or -1 if the request does not involve the
+ * node.
+ */
 export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress): number {
   const owner = owners.indexOf(node);
   if (owner >= 0) return owner;
@@ -258,23 +259,23 @@ export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress):
 }
 
 /**
- * The size of a step as a part of the estimate. Larger steps make the estimate restless; with
- * smaller ones it follows a change only after many hundred samples.
+ * The step size as a fraction of the estimate. Larger steps make the estimate noisy, and smaller
+ * ones need many hundreds of samples to follow a change.
  */
 const STEP_FRACTION = 0.02;
 const MS_MIN = 0.05;
 
 /**
- * Estimates one quantile of recent latencies in constant space. Each sample moves the estimate a
- * step up or down. The sizes of the steps are chosen so that they balance at the quantile.
+ * Estimates one quantile of recent latencies in constant space. Each sample moves the estimate one
+ * step up or down, and the step sizes are chosen to balance at the quantile.
  */
 export class LatencyQuantile {
   private readonly quantile: number;
-  /** The estimate in milliseconds. */
+  /** The estimated quantile, in milliseconds. */
   value: number;
 
   /**
-   * @param quantile Between 0 and 1, exclusive.
+   * @param quantile The quantile to estimate, strictly between 0 and 1.
    * @param startMs The estimate before the first sample.
    */
   constructor(quantile: number, startMs: number) {

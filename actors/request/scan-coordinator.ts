@@ -1,27 +1,28 @@
 /**
- * Coordinates scans: one state machine per page of a partition that a client asks for.
- * `get-coordinator.ts` reads one key from R nodes; this reads all keys of an interval from R
- * owners.
+ * Coordinates scans, with one state machine for each page of a partition that a client requests.
+ * Whereas `get-coordinator.ts` reads one key from R nodes, this reads all keys of an interval from
+ * R replica nodes.
  *
- *     asking ── R owners have replied ──> answered with their merged pages
- *       │ └──── too few owners are left ──> refused
- *       ├─ an owner uses a later ring: waits for that ring, then asks its owners
- *       ├─ an owner knows of a later collection: asks all owners again
- *       ├─ an owner has a value where another left out deleted keys: asks for all from there on
- *       └─ the deadline passes ──> refused
+ *     querying ── R nodes have replied ──> responds with their merged pages
+ *        │ └──── too few nodes are left ──> fails
+ *        ├─ a node uses a newer ring: waits for that ring, then queries its replica nodes
+ *        ├─ a node knows a later GC epoch: queries the nodes again
+ *        ├─ a node has a value where another skipped tombstones: rescans from there in full
+ *        └─ the deadline passes ──> fails
  *
- * After a collection the owners are asked again because the first pages may have records that were
- * collected since.
+ * A later GC epoch restarts the scan because the earlier pages may contain records that have since
+ * been garbage-collected.
  *
- * Fallbacks are not asked: their hints are not all records of the interval. So a scan shows a hint
- * only after it was handed over. Scans repair nothing, because anti-entropy compares whole ranges
- * for less.
+ * Fallback nodes are not queried, because their hints do not cover the whole interval. A scan
+ * therefore sees a hint only after its handoff. Scans do no read repair, because anti-entropy
+ * compares whole ranges more cheaply.
  *
  * Invariants:
- * 1. Every scan gets exactly one reply, by its deadline.
- * 2. A page merges what R owners hold, up to where each of them has looked. If R + W > N, it
- *    therefore has the last version of each key that W owners acknowledged before the request.
- * 3. A page that announces more has got beyond the point where it began.
+ * 1. Every scan gets exactly one response, by its deadline.
+ * 2. A page merges the records of R replica nodes, up to the last key that all of them cover. If R
+ *    + W > N, it therefore has the latest version of each key that W replica nodes acknowledged
+ *    before the request.
+ * 3. A page that is not the last one has advanced beyond its start.
  */
 import { type ActorAddress, keyAfter, type RequestId } from '../../lib/core/base/address.ts';
 import {
@@ -59,40 +60,46 @@ import {
 } from './request-services.ts';
 
 interface ScanRequest {
-  /** The id of the questions to the owners. It changes when the scan starts again. */
+  /** The ID of the requests to the replica nodes. It changes when the scan restarts. */
   id: RequestId;
-  /** The part of the page that is still to be read. It begins later than in the message if there is no value before. */
+  /**
+   * The part of the page that remains to be read. It starts later than the client's request if
+   * there is no value before that point.
+   */
   wanted: PageRequest;
-  /** Owners may leave out deleted keys. */
+  /** True if the replica nodes may omit leading tombstones. */
   passesDeleted: boolean;
   readonly client: ActorAddress;
   readonly message: ClientScan;
   readonly startedMs: number;
   readonly deadlineMs: number;
-  /** When one more owner is asked, and the delay that led there. */
+  /** When the next hedged request is sent, and the current delay between such requests. */
   nextHedgeMs: number;
   hedgeDelayMs: number;
-  /** The client was told that too few owners answer. */
+  /** True if the client was notified that too few replica nodes respond. */
   isStalled: boolean;
-  /** The view of the ring from which the owners were taken. */
+  /** The view of the ring from which the replica nodes were chosen. */
   view: MembershipView;
-  /** An owner uses a later ring. This node is about to hear of that ring too. */
+  /** True if a replica node uses a newer ring, which this node is about to receive. */
   awaitsRing: boolean;
   owners: readonly ActorAddress[];
   tally: Tally;
-  /** The pages of the owners that have replied, in any order. */
+  /** The pages that the replica nodes have returned, in any order. */
   pages: OwnerPage[];
-  /** The slots of nodes that may have lost records. */
+  /** The slots of the nodes that may have lost records. */
   behind: number[];
   overloadedCount: number;
-  /** The collection epoch in which the owners were asked, and the latest one that an owner knew. */
+  /**
+   * The GC epoch in which the replica nodes were queried, and the highest epoch that any of them
+   * reported.
+   */
   epoch: CollectionEpoch;
   epochMax: CollectionEpoch;
 }
 
 /**
- * After this time one more owner is asked, then after twice as long, and so on. It is longer than
- * for single reads, because a page takes longer.
+ * The delay before a scan's first hedged request, which doubles for each further one. It is longer
+ * than for single reads, because a page takes longer to read.
  */
 const HEDGE_DELAY_MS = 100;
 
@@ -150,7 +157,7 @@ export class ScanCoordinator {
     this.begin(context, scan);
   }
 
-  /** Reads this node's own page, if it is an owner, and asks for the missing ones. */
+  /** Reads the local page if this node is a replica node, and requests the remaining pages. */
   private begin(context: Context, scan: ScanRequest): void {
     const { replica, pages, metadata } = this.shared;
     const { wanted } = scan;
@@ -171,7 +178,7 @@ export class ScanCoordinator {
     const { load, peers } = this.shared;
     const { requestId, status, begin, page, epoch, isBehind } = message;
     load.onReply(source, message.load);
-    // The time that a page takes says little about the node: it depends on the page's size.
+    // The latency is not reported, because it depends more on the page's size than on the node.
     peers.onReply(source, context.nowMs, null);
     const scan = this.scans.get(requestId);
     const slot = scan === undefined ? -1 : scan.owners.indexOf(source);
@@ -187,7 +194,7 @@ export class ScanCoordinator {
     this.advance(context, scan);
   }
 
-  /** The scans that wait for this peer go on without it. */
+  /** Lets the scans that wait for a stopped peer continue without it. */
   onPeerDown(context: Context, peer: ActorAddress): void {
     for (const scan of [...this.scans.values()]) {
       const slot = scan.owners.indexOf(peer);
@@ -197,13 +204,16 @@ export class ScanCoordinator {
     }
   }
 
-  /** Asks more owners until there are enough replies, or no owner is left. */
+  /**
+   * Queries more replica nodes if the quorum needs them, and finishes or restarts the scan once its
+   * outcome is decided.
+   */
   private advance(context: Context, scan: ScanRequest): void {
     const { tally, awaitsRing } = scan;
     while (quorumOutcome(tally) === 'short' && this.queryNext(context, scan));
     const outcome = quorumOutcome(tally);
-    // The owners of an outdated ring may lack the latest writes. The present ones are asked as soon
-    // as this node hears of their ring.
+    // The replica nodes of an outdated ring may be missing the latest writes, so the scan waits and
+    // restarts when the newer ring arrives.
     if (outcome === 'pending' || awaitsRing) return;
     if (outcome === 'short') {
       const isOverloaded = scan.overloadedCount > 0 && scan.overloadedCount === tally.failed;
@@ -213,7 +223,8 @@ export class ScanCoordinator {
       !this.awaitsOwners(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
-      // A scan of a single copy promises nothing.
+      // A scan of a single replica gives no consistency guarantee, so it skips the check of the
+      // disks.
       const { disks } = this.shared.ring;
       const isShort =
         tally.needed > 1 && mayMissSoleReplicas(disks, scan.owners, tally, scan.behind);
@@ -221,7 +232,10 @@ export class ScanCoordinator {
     }
   }
 
-  /** Asks all owners if nodes that answered have lost records. @returns `false` if that is not necessary */
+  /**
+   * Queries all replica nodes if some of the nodes that replied have lost records.
+   * @returns `true` if the scan should wait for another reply
+   */
   private awaitsOwners(context: Context, scan: ScanRequest): boolean {
     if (isReliableQuorum(scan.tally, scan.behind.length)) return false;
     while (this.queryNext(context, scan));
@@ -231,10 +245,9 @@ export class ScanCoordinator {
   }
 
   /**
-   * Starts the scan again if an owner knows of a later collection than the others were asked in:
-   * their pages may have records that were collected since.
-   *
-   * @returns `false` if that is not necessary
+   * Restarts the scan if a node reports a later GC epoch, because the other pages may contain
+   * records that have since been collected.
+   * @returns `false` if the scan was not restarted
    */
   private restartForGc(context: Context, scan: ScanRequest): boolean {
     const { replica } = this.shared;
@@ -247,10 +260,9 @@ export class ScanCoordinator {
   }
 
   /**
-   * Starts the scan again if an owner has a value of a key that another has left out. From that key on
-   * the owners leave out nothing. Before it no owner has a value.
-   *
-   * @returns `false` if that is not necessary
+   * Restarts the scan if one node has a value for a key that another omitted as deleted. The new
+   * scan starts at that key, before which no node has a value, and omits nothing.
+   * @returns `false` if the scan was not restarted
    */
   private restartForValue(context: Context, scan: ScanRequest): boolean {
     const { wanted } = scan;
@@ -267,7 +279,7 @@ export class ScanCoordinator {
     return true;
   }
 
-  /** Scans that were asked by an outdated ring start again, with the owners of the present one. */
+  /** Restarts the scans that used an outdated ring, with the replica nodes of the current ring. */
   onRingChanged(context: Context): void {
     const { ring } = this.shared;
     for (const scan of [...this.scans.values()]) {
@@ -281,7 +293,10 @@ export class ScanCoordinator {
     }
   }
 
-  /** Forgets all replies. Those that are still to come have the old id and are ignored. */
+  /**
+   * Discards all replies and starts the scan again. Outstanding replies have the old ID and are
+   * ignored.
+   */
   private restart(context: Context, scan: ScanRequest): void {
     this.scans.delete(scan.id);
     scan.id = this.shared.ids.take();
@@ -292,7 +307,10 @@ export class ScanCoordinator {
     this.begin(context, scan);
   }
 
-  /** @returns `false` if all owners that are up were asked */
+  /**
+   * Queries one more replica node.
+   * @returns `false` if all replica nodes that are up were already queried
+   */
   private queryNext(context: Context, scan: ScanRequest): boolean {
     const { load, needsOtherThread } = this.shared;
     const candidates = unqueriedOwners(this.shared, scan.owners, scan.tally);
@@ -312,13 +330,11 @@ export class ScanCoordinator {
     context.send(node, replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted }));
   }
 
-  /**
-   * Asks one more owner for scans that have waited too long, and ends those whose deadline has
-   * passed.
-   */
+  /** Sends hedged requests for slow scans, and times out those whose deadline has passed. */
   checkTimeouts(context: Context): void {
     for (const scan of [...this.scans.values()]) {
-      // It may wait for an owner that has fallen silent.
+      // A scan that has its quorum may be waiting for a replica node that has since become
+      // unresponsive.
       if (quorumOutcome(scan.tally) === 'met') this.advance(context, scan);
       if (this.scans.get(scan.id) !== scan) continue;
       if (context.nowMs >= scan.deadlineMs) {
@@ -335,7 +351,10 @@ export class ScanCoordinator {
     }
   }
 
-  /** Tells the client if too few owners answer: another coordinator may reach them. */
+  /**
+   * Notifies the client if too few replica nodes respond, because another coordinator may be able
+   * to reach them.
+   */
   private reportIfStalled(context: Context, scan: ScanRequest): void {
     const nodes = { owners: scan.owners, fallbacks: [] };
     if (scan.isStalled || !isStalled(this.shared, context, nodes, scan.tally)) return;
@@ -345,7 +364,10 @@ export class ScanCoordinator {
     context.send(scan.client, requestStalled({ requestId, made: null }));
   }
 
-  /** Asks the owners again that have not replied: the question or the reply may be lost. */
+  /**
+   * Resends the request to the replica nodes that have not replied, in case the request or the
+   * reply was lost.
+   */
   private resend(context: Context, scan: ScanRequest): void {
     context.probe.sometimes('coordinator: a scan asks the same owner once more', true);
     for (const [slot, state] of scan.tally.states.entries()) {

@@ -1,8 +1,8 @@
 /**
- * Answers equal reads of one turn together: the first one asks the replicas, and its answer goes to
- * all clients. So a key that every client reads costs little more than any other. There are no extra
- * copies of such keys on further nodes: with W=N a read of one copy sees every acknowledged write, and
- * an extra copy would break that.
+ * Read coalescing: identical reads that arrive in the same turn share one quorum read, whose
+ * response goes to all their clients. A hot key therefore costs little more than any other. Hot
+ * keys get no additional replicas, because with W=N a read of any one replica must see every
+ * acknowledged write.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { ClientGet } from '../../../lib/core/protocol/messages.ts';
@@ -10,33 +10,32 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinatedGet } from './coordinated-get.ts';
 
-/** This many reads can be joined at a time. */
+/** The number of entries in the table of reads that others can join. */
 const JOINABLE_COUNT = 256;
 
 export class CoalescedReads {
-  /** The latest read of each index, until it is answered. */
+  /** The latest read for each table index, until it responds. */
   private readonly latest = new Array<CoordinatedGet | null>(JOINABLE_COUNT).fill(null);
 
-  /** From now on equal reads can join this one. */
+  /** Allows identical reads to join this read. */
   open(request: CoordinatedGet): void {
     this.latest[indexOf(request.message)] = request;
   }
 
-  /** The read is answered, so none can join it. */
+  /** Stops other reads from joining this read, which has responded. */
   close(request: CoordinatedGet): void {
     const index = indexOf(request.message);
     if (this.latest[index] === request) this.latest[index] = null;
   }
 
   /**
-   * Adds a client to an equal read that began in the same turn.
+   * Adds a client to an identical read that began in the same turn.
    *
-   * The client misses no write by that. Its request was in the mailbox when the turn began. So
-   * every write that was acknowledged before the request was sent had reached W nodes before this
-   * turn. The other read looks at this node's copy in this turn and asks the replicas after it, so
-   * it finds such a write. In a later turn that does not hold: a write may be acknowledged between
-   * a replica's answer and the next read.
-   *
+   * The client cannot miss a write. Its request was in the mailbox when the turn began, so every
+   * write that was acknowledged before the request had reached W nodes before this turn. The other
+   * read accesses the local replica in this turn and the other replicas after it, so it finds such
+   * a write. That does not hold in a later turn, because a write can be acknowledged between a
+   * replica's reply and the next read.
    * @returns `false` if there is no such read
    */
   join(context: Context, client: ActorAddress, message: ClientGet, view: MembershipView): boolean {
@@ -52,12 +51,17 @@ export class CoalescedReads {
   }
 }
 
-/** The keys of a partition share an index. Reads of a popular key still meet there often enough. */
+/**
+ * Returns the table index for a read. All keys of a partition share an index, which still coalesces
+ * reads of a hot key often enough.
+ */
 function indexOf({ partition }: ClientGet): number {
   return partition % JOINABLE_COUNT;
 }
 
-/** True if both reads ask for the same, with the same timeout. */
+/**
+ * True if both reads have the same key, quorums and timeout, and `b` has no session requirement.
+ */
 function isEqual(a: ClientGet, b: ClientGet): boolean {
   return (
     a.key === b.key &&

@@ -1,4 +1,4 @@
-/** The state of one read at its coordinator, with the decisions that depend on this state alone. */
+/** The state of one read on its coordinator, and the decisions that depend only on that state. */
 import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
 import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
@@ -8,70 +8,81 @@ import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';
 
-/** A client that waits for the read. */
+/** A client that waits for the result of a coalesced read. */
 interface WaitingClient {
   readonly client: ActorAddress;
   readonly requestId: RequestId;
 }
 
 /**
- * A read under way. Once answered it stays for a while if replies are outstanding, for read repair.
+ * A read in flight. After the response to the client, it remains for a short time to collect
+ * outstanding replies for read repair.
  */
 export interface CoordinatedGet extends Linked<CoordinatedGet> {
   readonly id: RequestId;
   readonly client: ActorAddress;
   /** The client's request. */
   readonly message: ClientGet;
-  /** The turn in which the request arrived. Only reads of one turn are joined. */
+  /** The turn in which the request arrived. Only reads of the same turn are coalesced. */
   readonly turn: number;
-  /** Other clients that get the same answer; `null` if there are none. */
+  /** The other clients whose reads were coalesced with this one, or `null` if there are none. */
   joined: WaitingClient[] | null;
   owners: readonly ActorAddress[];
-  /** The view of the ring from which the owners were taken. */
+  /** The view of the ring from which the replica nodes were chosen. */
   view: MembershipView;
-  /** A node that was asked uses a later ring. This node is about to hear of that ring too. */
+  /** True if a queried node uses a newer ring, which this node is about to receive. */
   awaitsRing: boolean;
-  /** The collection epoch of this node when the read began, or began anew. */
+  /** This node's GC epoch when the read began or last started over. */
   epoch: CollectionEpoch;
-  /** The fallbacks that were asked, in the order of their slots. */
+  /** The fallback nodes that were queried, in slot order. */
   fallbacks: readonly ActorAddress[];
-  /** The replies. It is another one once the read starts again. */
+  /** The replies so far. The object is replaced when the read restarts. */
   core: GetCore;
   readonly startedMs: number;
-  /** When a node was last asked. */
+  /** When the read last sent a request to a node. */
   sentMs: number;
-  /** After this long without an answer the nodes are asked again, and then after twice as long. */
+  /** The time without a reply after which the requests are resent. It doubles with each resend. */
   resendDelayMs: number;
-  /** Until the answer, the client's deadline. After it, the end of the wait for late replies. */
+  /**
+   * The client's deadline, or, after the response, the time until which the read waits for late
+   * replies.
+   */
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';
   /**
-   * The node whose record came first, which is this node if it has a sound copy. The client's next
-   * write goes there.
+   * The node that replied first, which is this node unless its record is corrupt. The client sends
+   * its next write there.
    */
   fastest: ActorAddress | null;
   isHedged: boolean;
-  /** The clients were told that too few nodes answer. */
+  /** True if the clients were notified that too few nodes respond. */
   isStalled: boolean;
-  /** The read has its quorum, and asks further nodes for what its session has seen. */
+  /**
+   * True if the read has its quorum and is querying more nodes for a version that its session has
+   * seen.
+   */
   isSearching: boolean;
-  /** The merged record of the first round, once all owners are asked a second time. */
+  /**
+   * The merged record of the first round, if a session's read is querying all replica nodes a
+   * second time.
+   */
   firstRound: { readonly record: Uint8Array | null } | null;
-  /** A node that replied has lost some of the partition, and has not been repaired yet. */
+  /** True if a node that replied has lost data in the partition and has not been repaired yet. */
   hasLoss: boolean;
 }
 
-/** The value of {@link CoordinatedGet.fallbacks} at first. */
+/** The initial value of {@link CoordinatedGet.fallbacks}. */
 export const NO_FALLBACKS: readonly ActorAddress[] = Object.freeze([]);
 
 /**
- * True if a fallback may stand in for an owner that is down or has failed. No fallback makes up for
- * a damaged record.
+ * True if a fallback node may replace a replica node that is down or has failed. A corrupt record
+ * does not justify a fallback.
  */
 export function mayQueryFallback({ message, owners, fallbacks, core }: CoordinatedGet): boolean {
   if (message.isStrict) return false;
   const { states, needed } = core.tally;
-  // If members were removed there may be fewer owners than copies, until the ring changes.
+  // After members were removed, there may be fewer replica nodes than the quorum needs until the
+  // ring changes.
   let absentCount = Math.max(0, needed - owners.length);
   for (let owner = 0; owner < owners.length; owner++) {
     const isPresent =
@@ -82,14 +93,15 @@ export function mayQueryFallback({ message, owners, fallbacks, core }: Coordinat
 }
 
 /**
- * True if what the session has seen may have been deleted and collected since. That is impossible
- * if the partition never had a collection. It cannot be decided while a node has lost something.
+ * True if the version that the session has seen may have been deleted and garbage-collected since.
+ * That is impossible if the partition never had a GC round, and cannot be decided while a node has
+ * lost data.
  */
 export function mayBeCollected({ core, hasLoss }: CoordinatedGet): boolean {
   return core.epochMax > 0 && !hasLoss;
 }
 
-/** The merge of everything that was received, in both rounds. */
+/** Returns the merge of all records that the read received in both rounds. */
 export function mergedOf({ core, firstRound }: CoordinatedGet): Uint8Array | null {
   const merged = mergedRecord(core);
   const earlier = firstRound === null ? null : firstRound.record;

@@ -1,28 +1,29 @@
 /**
- * Coordinates reads: one state machine per client request (Dynamo §4.5, §4.6, §5).
+ * Coordinates quorum reads, with one state machine per client request (Dynamo §4.5, §4.6, §5).
  *
- * 1. The coordinator reads its own copy and asks as many other owners as R needs. For a sample of
- *    reads it asks all of them.
- * 2. If the replies are slow it asks one more owner (hedging). For an owner that is down or fails
- *    it asks a fallback, which answers with the hints that it holds. If a node that replied has lost
- *    records it asks all owners.
- * 3. With R replies it merges the records and answers the client.
- * 4. It waits a little longer for the other replies. Then read repair sends the merged record to
- *    the nodes that lack some of it.
+ * 1. The coordinator reads its local replica and queries as many other replica nodes as R requires.
+ *    For a sample of reads, it queries all of them.
+ * 2. If the replies are slow, it sends a hedged request to one more replica node. In place of a
+ *    node that is down or fails, it queries a fallback node, which replies with its hint. If a node
+ *    that replied has lost records, it queries all replica nodes.
+ * 3. With R replies, it merges the records and responds to the client.
+ * 4. It waits briefly for the remaining replies. Read repair then sends the merged record to the
+ *    stale replicas.
  *
- * The answer to a session's read must include everything that the session has seen. If the merged
- * record does not, the read asks further nodes, in the end every member.
+ * The response to a session's read must include everything that the session has seen. If the merged
+ * record does not, the read queries more nodes, and eventually every member.
  *
  * Invariants:
- * 1. Every read gets exactly one reply, by its deadline.
- * 2. The answer merges the records of at least R distinct nodes, PR of them owners.
- * 3. Read repair starts after the answer, and sends a node only what it lacks.
- * 4. An answered read waits only a short time for late replies, and takes no room from new
- *    requests.
- * 5. A session gets less than it has seen only if every member has said that it holds no more.
- * 6. No read is answered with records that were read before it began.
- * 7. Nodes that have lost records count for the quorum only if all other owners have answered or
- *    fallen silent.
+ * 1. Every read gets exactly one response, by its deadline.
+ * 2. The response merges the records of at least R distinct nodes, of which PR are replica nodes.
+ * 3. Read repair starts after the response, and writes only to stale replicas.
+ * 4. After its response, a read waits only briefly for late replies, and does not count against the
+ *    limit for new requests.
+ * 5. A session gets less than it has seen only if every member has confirmed that it stores nothing
+ *    newer.
+ * 6. A response never contains records that were read before the request arrived.
+ * 7. Nodes that have lost records count toward the quorum only if all other replica nodes have
+ *    replied or are unresponsive.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { vectorOf } from '../../../lib/core/clock/version-set.ts';
@@ -69,21 +70,24 @@ import {
 import { ReadTargets } from './read-targets.ts';
 
 /**
- * Hedging never starts earlier than this. On one machine a reply may take this long merely because
- * its node's turn has not come.
+ * The minimum delay before a hedged request. On one machine, a reply can take this long just
+ * because its node is waiting for its turn.
  */
 const HEDGE_MS_MIN = 2;
 const HEDGE_MS_MAX = 1000;
-/** How long an answered read waits for late replies (Dynamo §5: "a small period of time"). */
+/**
+ * How long a read waits for late replies after responding to the client (Dynamo §5: "a small period
+ * of time").
+ */
 const LATE_REPLY_MS = 500;
 
 export class GetCoordinator {
   private readonly shared: RequestServices;
-  /** Questions to other nodes. */
+  /** Batches the read requests to other nodes. */
   readonly batches: RequestBatches<RecordQuestion, CoordinatedGet>;
-  /** The read that began first comes first. */
+  /** The reads that a client still waits for, oldest first. */
   readonly unanswered = new RequestList<CoordinatedGet>();
-  /** Answered reads that wait for late replies. The oldest answer comes first. */
+  /** The reads that have responded and still wait for late replies, oldest response first. */
   private readonly answered = new RequestList<CoordinatedGet>();
   private readonly latency = new LatencyQuantile(0.95, 5);
   private readonly targets: ReadTargets;
@@ -105,13 +109,13 @@ export class GetCoordinator {
     return this.unanswered.all().every((request) => request.view === view);
   }
 
-  /** After how many milliseconds one more node is asked. */
+  /** The delay in milliseconds after which a read sends a hedged request to one more node. */
   get hedgeAfterMs(): number {
     if (this.shared.hedgeAfterMs >= 0) return this.shared.hedgeAfterMs;
     return Math.min(HEDGE_MS_MAX, Math.max(HEDGE_MS_MIN, this.latency.value));
   }
 
-  // -------------------------------------------------------------------------- a read, step by step
+  // -------------------------------------------------------------------------- the steps of a read
 
   onClientGet(context: Context, client: ActorAddress, message: ClientGet): void {
     const { shared } = this;
@@ -119,7 +123,7 @@ export class GetCoordinator {
     const { partition, replicationFactor, readQuorum, primaryQuorum, fanout } = message;
     counters.getCount++;
 
-    // 1. What cannot succeed is refused at once.
+    // 1. Reject the read immediately if it cannot succeed.
     const owners = ring.readers(partition, replicationFactor);
     const rejection = rejectionReason(context, shared, message, owners, readQuorum, primaryQuorum);
     if (rejection !== null) {
@@ -129,21 +133,23 @@ export class GetCoordinator {
       return;
     }
 
-    // 2. The client may get the answer to an equal read of this turn.
+    // 2. Coalesce the read with an identical one from the same turn, if possible.
     if (this.joined.join(context, client, message, ring.present)) {
       counters.joinedCount++;
       ownLoad.waitingCount++;
       return;
     }
 
-    // 3. The node reads its own copy. A sample of reads asks all other owners, for read repair.
+    // 3. Read the local replica. A sample of reads queries all other replica nodes, for read
+    //    repair.
     const request = this.createRequest(context, client, message, owners);
     this.targets.readLocally(context, request);
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const asksAll = fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
     if (asksAll) this.targets.queryAll(context, request);
 
-    // 4. Other reads ask as many nodes as the quorum lacks. The questions leave when the turn ends.
+    // 4. Query as many nodes as the quorum still needs. The requests are sent at the end of the
+    //    turn.
     this.unanswered.add(request);
     ownLoad.waitingCount++;
     if (message.required.length === 0) this.joined.open(request);
@@ -196,7 +202,7 @@ export class GetCoordinator {
     const end = isRefused ? waiters.length : first + answers.length;
     for (let index = first; index < end; index++) {
       const { request, core, slot } = waiters[index]!;
-      // The answer may be for a read that has ended or started again.
+      // The reply may belong to a read that has since ended or restarted.
       if (request.state === 'ended' || request.core !== core) continue;
       if (status === 'moved') request.awaitsRing = true;
       const answer = isRefused ? null : answers[index - first]!;
@@ -204,7 +210,10 @@ export class GetCoordinator {
     }
   }
 
-  /** @param answer `null` if the node refuses to answer. */
+  /**
+   * Adds one node's response to a read.
+   * @param answer The response, or `null` if the node rejected the request.
+   */
   private onResponse(
     context: Context,
     source: ActorAddress,
@@ -222,7 +231,7 @@ export class GetCoordinator {
     this.advance(context, request);
   }
 
-  /** The reads that wait for this peer go on without it. */
+  /** Lets the reads that wait for a stopped peer continue without it. */
   onPeerDown(context: Context, peer: ActorAddress): void {
     for (const request of [...this.answered.all(), ...this.unanswered.all()]) {
       if (request.state === 'ended') continue;
@@ -234,11 +243,11 @@ export class GetCoordinator {
     }
   }
 
-  // --------------------------------------------------------------------------------------------- ends
+  // ------------------------------------------------------------------------- deciding the outcome
 
   /**
-   * Moves a read on after any change: asks more nodes if the quorum cannot be reached otherwise,
-   * answers when the outcome is decided, and ends an answered read when no reply is outstanding.
+   * Advances a read after any change. It queries more nodes if the quorum needs them, responds once
+   * the outcome is decided, and ends the read when no reply is outstanding.
    */
   private advance(context: Context, request: CoordinatedGet): void {
     if (request.state === 'unanswered') {
@@ -246,8 +255,8 @@ export class GetCoordinator {
       if (this.restartForGc(context, request)) return;
       const status = this.statusOf(context, request);
       if (status === 'pending') return;
-      // This node will soon hear of the later ring, and then ask its owners: see
-      // {@link onRingChanged}.
+      // This node will soon receive the newer ring, and {@link onRingChanged} then restarts the
+      // read.
       if (request.awaitsRing && status !== 'found') return;
       this.finish(context, request, status);
     } else if (request.core.tally.outstanding === 0) {
@@ -256,15 +265,15 @@ export class GetCoordinator {
   }
 
   /**
-   * Starts the read again if a collection began between its replies. One of the records may then
-   * have a version that was deleted and collected, and no other reply shows that it was replaced.
-   * From then on all nodes answer in the new epoch, unless there is yet another collection.
-   *
-   * @returns `false` if that is not necessary
+   * Restarts the read if a GC round began between its replies. One record may then contain a
+   * version that was deleted and collected, and no other reply shows that it was replaced. After
+   * the restart, all nodes reply in the new epoch unless another round begins.
+   * @returns `false` if the read was not restarted
    */
   private restartForGc(context: Context, request: CoordinatedGet): boolean {
     const { message, core, firstRound, epoch } = request;
-    // A node that cannot note an epoch answers in an earlier one, however often it is asked.
+    // Only a newer epoch causes a restart, because a node that cannot store an epoch keeps replying
+    // with an older one.
     if (core.epochMax <= epoch) return false;
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
     if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
@@ -273,7 +282,7 @@ export class GetCoordinator {
     return true;
   }
 
-  /** Reads that were asked by an outdated ring start again, with the owners of the present one. */
+  /** Restarts the reads that used an outdated ring, with the replica nodes of the current ring. */
   onRingChanged(context: Context): void {
     const { ring } = this.shared;
     for (const request of this.unanswered.all()) {
@@ -298,7 +307,10 @@ export class GetCoordinator {
     this.advance(context, request);
   }
 
-  /** Forgets all replies. Those that are still to come belong to the old core and are ignored. */
+  /**
+   * Discards all replies and queries the nodes again. Outstanding replies belong to the old `core`
+   * and are ignored.
+   */
   private restart(context: Context, request: CoordinatedGet, core: GetCore): void {
     request.core = core;
     request.fallbacks = NO_FALLBACKS;
@@ -316,21 +328,28 @@ export class GetCoordinator {
     const record = mergedOf(request);
     const isSeen = isMet && descends(vectorOf(record), required);
     if (request.firstRound !== null) {
-      // Both rounds have asked all owners, so nobody has more, unless a node could not answer.
+      // Both rounds queried all replica nodes, so no node has a newer version unless one of them
+      // failed to reply.
       if (!isMet || !(isSeen || mayBeCollected(request))) return 'behind';
       return record === null ? 'missing' : 'found';
     }
     return isMet && !isSeen ? this.searchForSession(context, request, status) : status;
   }
 
-  /** See {@link mayMissSoleReplicas}. Only strict reads of a quorum promise to find every write. */
+  /**
+   * True if a strict quorum read may miss writes whose only replicas are on one disk (see
+   * {@link mayMissSoleReplicas}). Other reads do not guarantee to find every write.
+   */
   private mayMissWrites({ message, owners, core }: CoordinatedGet): boolean {
     const { disks } = this.shared.ring;
     if (disks === null || !message.isStrict || message.fanout === 'copy') return false;
     return mayMissSoleReplicas(disks, owners, core.tally, core.behind);
   }
 
-  /** Asks all owners, because nodes that answered have lost records. @returns `false` if none is left */
+  /**
+   * Queries all replica nodes, because some of the nodes that replied have lost records.
+   * @returns `true` if the read should wait for another reply
+   */
   private awaitsOwners(context: Context, request: CoordinatedGet): boolean {
     while (this.targets.queryOwner(context, request));
     const { owners, startedMs, message, core } = request;
@@ -340,9 +359,9 @@ export class GetCoordinator {
     return isAwaited;
   }
 
-  // -------------------------------------------------------------------------------------------- sessions
+  // --------------------------------------------------------------------------- session guarantees
 
-  /** Asks the remaining nodes one by one for what the session has seen. */
+  /** Queries the remaining nodes one by one for the version that the session has seen. */
   private searchForSession(
     context: Context,
     request: CoordinatedGet,
@@ -369,23 +388,24 @@ export class GetCoordinator {
   }
 
   /**
-   * No member holds what the session has seen. Either the key was deleted and collected since, or
-   * the read missed a hint on its way: an owner answered, then a fallback handed its hint over to
-   * that owner, then the fallback answered. So all owners are asked once more.
+   * Queries all replica nodes a second time, because no member had the version that the session has
+   * seen. Either the key was deleted and garbage-collected, or the read raced with hinted handoff:
+   * a replica node replied, then a fallback delivered its hint to that node, and then the fallback
+   * replied.
    */
   private queryOwnersAgain(context: Context, request: CoordinatedGet): 'pending' {
     context.probe.sometimes('coordinator: a read asks the owners once more', true);
     const { length: count } = request.owners;
     request.firstRound = { record: mergedRecord(request.core) };
     this.restart(context, request, createGetCore(count, count, count));
-    // This node may be the only owner, and then has answered already.
+    // If this node is the only replica node, the second round is already complete.
     this.advance(context, request);
     return 'pending';
   }
 
-  // --------------------------------------------------------------------------------------------- answers
+  // ------------------------------------------------------------------------------------ responses
 
-  /** Answers the client. If replies are outstanding the read waits for them, for read repair. */
+  /** Responds to the client. The read then waits for any outstanding replies, for read repair. */
   private finish(context: Context, request: CoordinatedGet, status: GetStatus): void {
     const { ownLoad, admission } = this.shared;
     const { client, message, joined, core, startedMs } = request;
@@ -418,8 +438,9 @@ export class GetCoordinator {
   }
 
   /**
-   * False if a strict read has found its record on one disk only, although an owner on another is not
-   * away. The cluster may go on without that disk, and later reads would then find less.
+   * False if a strict read found its record on only one disk, although a replica node on another
+   * disk is not confirmed down. If the cluster then continued without the first disk, later reads
+   * would return an older value.
    */
   private isOnTwoDisks(
     { nowMs }: Context,
@@ -439,7 +460,10 @@ export class GetCoordinator {
     );
   }
 
-  /** If too many reads wait already, the oldest one is ended. */
+  /**
+   * Keeps a read open for late replies. If too many reads are already waiting, the oldest one is
+   * ended.
+   */
   private awaitLateReplies(context: Context, request: CoordinatedGet): void {
     if (this.answered.count >= this.shared.coordinatorCountMax) {
       context.probe.sometimes('coordinator: the oldest late read gives way', true);
@@ -456,9 +480,9 @@ export class GetCoordinator {
     this.shared.readRepair.repair(context, request);
   }
 
-  // ------------------------------------------------------------------------------------------- the clock
+  // ------------------------------------------------------------------------- hedging and timeouts
 
-  /** Asks one more node for reads that have waited too long. */
+  /** Sends a hedged request to one more node for each read that has waited too long. */
   hedge(context: Context): void {
     if (context.probe.buggify('coordinator: hedge later')) return;
     const isEarly = context.probe.buggify('coordinator: hedge at once');
@@ -466,7 +490,7 @@ export class GetCoordinator {
     let following = this.unanswered.first;
     while (following !== null && following.startedMs <= beforeMs) {
       const request = following;
-      // This is read first, because the read may be answered here.
+      // The next link is saved first, because the read may finish and leave the list below.
       following = request.next;
       if (request.isSearching ? request.sentMs > beforeMs : request.isHedged) continue;
       request.isHedged = true;
@@ -479,8 +503,8 @@ export class GetCoordinator {
   }
 
   /**
-   * Asks a fallback for an owner that does not answer. If too few nodes do, tells the clients of the
-   * read: another coordinator may reach them.
+   * Handles a read for which too few nodes respond. It tries a fallback node first, and otherwise
+   * notifies the clients, because another coordinator may be able to reach the nodes.
    */
   private reportIfStalled(context: Context, request: CoordinatedGet): void {
     const { client, message, joined, isSearching, core } = request;
@@ -496,14 +520,15 @@ export class GetCoordinator {
     }
   }
 
-  /** Ends the reads whose deadline has passed. */
+  /** Times out the reads whose deadline has passed, and resends the requests that have no reply. */
   checkTimeouts(context: Context): void {
     const { answered } = this;
     while (answered.first !== null && context.nowMs >= answered.first.deadlineMs) {
       this.end(context, answered.first);
     }
     for (const request of this.unanswered.all()) {
-      // It may wait for an owner that has fallen silent.
+      // A read that has its quorum may be waiting for a replica node that has since become
+      // unresponsive.
       if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {

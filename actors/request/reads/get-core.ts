@@ -1,11 +1,11 @@
 /**
- * The replies to a read as a plain value: whether they decide it, the merge of their records, and
- * the nodes that lack something (Dynamo §4.5). It has no messages and no time, so tests can try every
- * order of replies.
+ * The replies to a read as plain data, and the functions that derive its outcome, the merged record
+ * and the stale replicas (Dynamo §4.5). There are no messages or clocks here, so tests can try
+ * every order of replies.
  *
  * Invariants:
- * 1. The merged record contains every version of every record received. Nothing is trimmed.
- * 2. The merged record's collection epoch is the least epoch of its parts.
+ * 1. The merged record contains every version of every record received. Nothing is truncated.
+ * 2. The merged record's GC epoch is the lowest epoch of its inputs.
  */
 import { equalBytes } from '../../../lib/core/base/bytes.ts';
 import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
@@ -27,16 +27,18 @@ import {
 export interface GetCore {
   readonly tally: Tally;
   /**
-   * For each slot the node's record: `null` if it has none, {@link CORRUPT} if it is damaged,
-   * `undefined` while it has said neither.
+   * The record from the node in each slot: `null` if it has none, {@link CORRUPT} if it is corrupt,
+   * or `undefined` if the node has reported neither.
    */
   readonly records: (StoredRecord | undefined)[];
-  /** The least epoch in which a record was read, and the greatest epoch that a node knew. */
+  /**
+   * The lowest GC epoch in which a record was read, and the highest epoch that any node reported.
+   */
   epoch: CollectionEpoch;
   epochMax: CollectionEpoch;
   corruptCount: number;
   overloadedCount: number;
-  /** The slots of nodes that may have lost records of the partition. */
+  /** The slots of the nodes that may have lost records of the partition. */
   readonly behind: number[];
 }
 
@@ -52,15 +54,15 @@ export function createGetCore(n: number, r: number, pr: number): GetCore {
   };
 }
 
-/** Adds a fallback to the nodes that are asked. @returns its slot */
+/** Adds a fallback node to the read and returns its slot. */
 export function addReader(core: GetCore): number {
   core.records.push(undefined);
   return addFallback(core.tally);
 }
 
 /**
- * Adds a node's answer, `null` if the node refuses to answer. @returns `false` if it had replied
- * before
+ * Adds a node's response, which is `null` if the node rejected the request.
+ * @returns `false` for a duplicate reply
  */
 export function addResponse(core: GetCore, slot: number, answer: RecordAnswer | null): boolean {
   if (answer === null) return addGetFailure(core, slot, 'overloaded');
@@ -70,7 +72,8 @@ export function addResponse(core: GetCore, slot: number, answer: RecordAnswer | 
 }
 
 /**
- * A node replied with its record, or that it has none. @returns `false` if it had replied before
+ * Adds a node's record, which is `null` if it has none.
+ * @returns `false` for a duplicate reply
  */
 export function addRecord(
   core: GetCore,
@@ -86,8 +89,8 @@ export function addRecord(
 }
 
 /**
- * Returns the earlier record if it has the same bytes. Comparing the two is then a comparison of
- * references.
+ * Returns the first record received if it has the same bytes, so that later comparisons need only
+ * compare references.
  */
 function knownAs({ records }: GetCore, record: Uint8Array): Uint8Array {
   for (const known of records) {
@@ -96,7 +99,10 @@ function knownAs({ records }: GetCore, record: Uint8Array): Uint8Array {
   return record;
 }
 
-/** A node replied that it cannot answer. @returns `false` if it had replied before */
+/**
+ * Records that a node could not serve the read.
+ * @returns `false` for a duplicate reply
+ */
 export function addGetFailure(
   core: GetCore,
   slot: number,
@@ -112,8 +118,9 @@ export function addGetFailure(
 }
 
 /**
- * The outcome of the read when no more nodes can be asked. If nodes have replied that they hold
- * nothing, a damaged record still makes it `corrupt`: what it held may be nowhere else yet.
+ * Returns the outcome of the read, assuming that no more nodes can be queried. If the quorum found
+ * nothing but one record is corrupt, the status is `corrupt`, because that record may have been the
+ * only replica.
  */
 export function getStatus(core: GetCore): GetStatus | 'pending' {
   const { tally, records, corruptCount, overloadedCount } = core;
@@ -124,7 +131,8 @@ export function getStatus(core: GetCore): GetStatus | 'pending' {
       if (records.some((record) => record instanceof Uint8Array)) return 'found';
       return corruptCount > 0 ? 'corrupt' : 'missing';
     case 'short':
-      // With less damage the record can be read once the other owners answer.
+      // With fewer corrupt replicas, the read can still succeed once the other replica nodes
+      // respond.
       if (corruptCount > tally.primaryCount - tally.needed) return 'corrupt';
       return overloadedCount > 0 && overloadedCount === tally.failed
         ? 'overloaded'
@@ -133,15 +141,16 @@ export function getStatus(core: GetCore): GetStatus | 'pending' {
 }
 
 /**
- * True if a record was read before a collection that another node knows of. It may contain versions
- * that were collected since.
+ * True if a record was read before a GC round that another node knows of. Such a record may contain
+ * versions that have since been collected.
  */
 export function hasOldRecord({ epoch, epochMax }: GetCore): boolean {
   return epoch < epochMax;
 }
 
 /**
- * The merge of all records received; `null` if there are none. Equal records are not even decoded.
+ * Returns the merge of all records received, or `null` if there are none. Identical records are not
+ * decoded.
  */
 export function mergedRecord(core: GetCore): Uint8Array | null {
   let merged: Uint8Array | null = null;
@@ -152,14 +161,16 @@ export function mergedRecord(core: GetCore): Uint8Array | null {
   return merged;
 }
 
-/** See {@link isReliableQuorum}. */
+/**
+ * True if the replies form a quorum that no data loss has weakened. See {@link isReliableQuorum}.
+ */
 export function isReliable({ tally, behind }: GetCore): boolean {
   return isReliableQuorum(tally, behind.length);
 }
 
 /**
- * True if as many nodes as the read needs hold exactly this, and have lost nothing. `null` stands for
- * no record.
+ * True if at least R nodes store exactly the merged record (or no record, for `null`) and have lost
+ * no data.
  */
 export function isOnQuorum(core: GetCore, merged: Uint8Array | null): boolean {
   let count = 0;
@@ -167,7 +178,7 @@ export function isOnQuorum(core: GetCore, merged: Uint8Array | null): boolean {
   return count >= core.tally.needed;
 }
 
-/** True if the node of a slot holds exactly this, and has lost nothing. */
+/** True if the node in this slot stores exactly the merged record and has lost no data. */
 export function agrees(
   { records, behind }: GetCore,
   slot: number,
@@ -181,8 +192,8 @@ export function agrees(
 }
 
 /**
- * The slots of the nodes that lack part of `merged`: owners that lack anything or have a damaged
- * record, and fallbacks that have an incomplete record.
+ * Returns the slots of the nodes that need read repair: replica nodes whose record is outdated,
+ * missing or corrupt, and fallback nodes whose hint is outdated.
  */
 export function staleSlots({ tally, records }: GetCore, merged: Uint8Array): number[] {
   const stale: number[] = [];

@@ -1,14 +1,14 @@
 /**
- * Read repair (Dynamo §5). When all nodes that a read asked have replied, or time is up, the merged
- * record goes to those that lack part of it. Owners store it as their own copy. Fallbacks only
- * complete a hint that they already hold.
+ * Read repair (Dynamo §5). Once all nodes of a read have replied or timed out, the merged record is
+ * sent to the stale ones. Replica nodes store it as their own record. Fallback nodes only update a
+ * hint that they already hold.
  *
- * If the bucket now keeps more copies than when the record was written, repair writes the new N
- * into the record. Otherwise its new owners would take it for a record of other nodes.
+ * If the bucket's replication factor has grown since the record was written, the repair writes the
+ * new factor into the record. Otherwise, the new replica nodes would treat it as misplaced.
  *
  * Invariants:
  * 1. If all replies agree, nothing is sent and nothing is written.
- * 2. No size limit stops a repair, and no version is trimmed.
+ * 2. No size limit prevents a repair, and no version is truncated.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { copyBytes } from '../../../lib/core/base/bytes.ts';
@@ -23,7 +23,7 @@ import { hasOldRecord, mergedRecord, staleSlots } from './get-core.ts';
 
 export class ReadRepair {
   private readonly replica: Replica;
-  /** Copies that were sent to nodes that lacked them. */
+  /** The number of records that were sent to stale replicas. */
   repairCount = 0;
 
   constructor(replica: Replica) {
@@ -34,8 +34,8 @@ export class ReadRepair {
     const { id, message, owners, fallbacks, core } = read;
     const { partition, key, replicationFactor } = message;
     if (core.tally.succeeded + core.corruptCount < 2) return;
-    // A record from before a collection is refused by nodes that know of the collection. It may
-    // also look concurrent with the version that replaced it.
+    // Nodes that know of a GC round reject records from before it. Such a record may also appear
+    // concurrent with the version that replaced it.
     const isOld = hasOldRecord(core);
     context.probe.sometimes('read repair: a collection came between the answers', isOld);
     if (isOld) return;
@@ -46,7 +46,8 @@ export class ReadRepair {
     const stale = staleSlots(core, merged);
     if (stale.length === 0) return;
     context.probe.sometimes('read repair: a replica was behind', true);
-    // The merged record may be a view of a received frame. The message must outlive the frame.
+    // The merged record may be a view into a received frame, and the message must outlive that
+    // frame.
     const record = copyBytes(merged);
     for (const slot of stale) {
       const isOwner = slot < owners.length;
@@ -73,8 +74,8 @@ export class ReadRepair {
 }
 
 /**
- * The owner that a completed hint is for, besides the hint's own targets: one that has not
- * answered, if there is one.
+ * Returns the target to add to a repaired hint, preferably a replica node that did not reply
+ * successfully.
  */
 function absentOwner({ owners, core }: CoordinatedGet): ActorAddress {
   const { states } = core.tally;

@@ -1,4 +1,7 @@
-/** Chooses the nodes that a read asks, and asks them. */
+/**
+ * Chooses the nodes that a read queries, and sends the requests to them. Replica nodes come first,
+ * balanced by load, and fallback nodes replace those that are down.
+ */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
@@ -24,8 +27,8 @@ export class ReadTargets {
   }
 
   /**
-   * Reads this node's own copy. If the node is not an owner, a hint that it holds counts as the
-   * reply of a fallback.
+   * Reads the local replica. If this node is not a replica node, a hint that it holds counts as a
+   * fallback's reply.
    */
   readLocally(context: Context, request: CoordinatedGet): void {
     const { message, owners } = request;
@@ -64,12 +67,12 @@ export class ReadTargets {
     addRecord(request.core, slot, record, replica.epochOf(partition));
   }
 
-  /** Asks all owners, and a fallback for each owner that is down. */
+  /** Queries all replica nodes, and a fallback node for each one that is down. */
   queryAll(context: Context, request: CoordinatedGet): void {
     while (this.queryNext(context, request));
   }
 
-  /** Asks nodes until the quorum can be reached, or no node is left. */
+  /** Queries more nodes until the quorum is reachable or no node is left. */
   queryForQuorum(context: Context, request: CoordinatedGet): void {
     const { tally } = request.core;
     while (quorumOutcome(tally) === 'short') {
@@ -82,16 +85,18 @@ export class ReadTargets {
     }
   }
 
-  /** Asks the best remaining node. @returns `false` if there is none */
+  /**
+   * Queries the best remaining node.
+   * @returns `false` if there is none
+   */
   private queryNext(context: Context, request: CoordinatedGet): boolean {
     if (this.queryOwner(context, request)) return true;
     return mayQueryFallback(request) && this.queryFallback(context, request);
   }
 
   /**
-   * Asks the better of two random owners that were not asked yet. Slow owners are asked only if no
-   * other is left.
-   *
+   * Queries the less loaded of two random replica nodes that have not been queried yet. Slow nodes
+   * are used only if no other is left.
    * @returns `false` if there is none
    */
   queryOwner(context: Context, request: CoordinatedGet): boolean {
@@ -105,7 +110,10 @@ export class ReadTargets {
     return true;
   }
 
-  /** The first owner that a strict read asks is on another disk, so that two disks can agree. */
+  /**
+   * Restricts a strict read's first remote request to nodes on another disk, so that the record can
+   * be confirmed on two disks.
+   */
   private preferSecondDisk(
     { message, owners, core }: CoordinatedGet,
     candidates: readonly ActorAddress[],
@@ -124,7 +132,7 @@ export class ReadTargets {
     const { peers, ring, replica } = this.shared;
     const { message, owners, fallbacks } = request;
     const { partition, key, replicationFactor } = message;
-    // Uses the present ring: it may have changed since the read began.
+    // The fallbacks come from the current ring, which may have changed since the read began.
     const candidates = ring
       .readFallbacks(partition, replicationFactor)
       .filter((candidate) => !owners.includes(candidate));
@@ -139,9 +147,9 @@ export class ReadTargets {
   }
 
   /**
-   * Asks a fallback in place of an owner that does not answer, and is not known to be down yet.
-   *
-   * @returns `false` if that is not allowed, or no fallback is left
+   * Queries a fallback node in place of a replica node that is unresponsive but not yet marked
+   * down.
+   * @returns `false` if that is not allowed or no fallback is left
    */
   queryForUnresponsive(context: Context, request: CoordinatedGet): boolean {
     const { message, owners, fallbacks, core, isSearching } = request;
@@ -153,7 +161,10 @@ export class ReadTargets {
     return this.queryFallback(context, request);
   }
 
-  /** Asks the nodes again that have not replied: the question or the reply may be lost. */
+  /**
+   * Resends the request to the nodes that have not replied, in case the request or the reply was
+   * lost.
+   */
   resend(context: Context, request: CoordinatedGet): void {
     for (const [slot, state] of request.core.tally.states.entries()) {
       if (state !== ReplyState.inFlight) continue;
@@ -177,7 +188,7 @@ export class ReadTargets {
     const { partition, key } = request.message;
     request.sentMs = context.nowMs;
     const enqueue = { partition, key, epoch: replica.epochOf(partition) };
-    // A node answers by the ring from which it was chosen, or says that it has a later one.
+    // The request carries the ring epoch, so that the node can report that it has a newer ring.
     this.batches.add(context, node, request, slot, ring.ring.epoch, enqueue, key.length);
   }
 

@@ -1,4 +1,4 @@
-/** A write under way at its coordinator. */
+/** The state of one write on its coordinator. */
 import type {
   ActorAddress,
   PartitionId,
@@ -12,8 +12,9 @@ import type { Linked } from '../../../lib/core/runtime/request-list.ts';
 import { addFallbackSlot, type PutCore } from './put-core.ts';
 
 /**
- * It outlives its answer for a while if copies are still under way. The client's message is not kept,
- * because its value is a view of a much larger buffer.
+ * A write in flight. After the response to the client, it remains for a short time while replicas
+ * are outstanding. The client's message is not kept, because its value is a view into a much larger
+ * buffer.
  */
 export interface CoordinatedPut extends Linked<CoordinatedPut> {
   readonly id: RequestId;
@@ -24,44 +25,53 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   readonly replicationFactor: number;
   readonly isStrict: boolean;
   readonly owners: readonly ActorAddress[];
-  /** The ring that gave the owners. */
+  /** The view of the ring from which the replica nodes were chosen. */
   readonly view: MembershipView;
   /**
-   * The fallbacks that were asked, in the order of their slots. If this node is no owner, it is the
-   * first.
+   * The fallback nodes that were contacted, in slot order. If this node is not a replica node, it
+   * comes first.
    */
   readonly fallbacks: ActorAddress[];
   readonly core: PutCore;
-  /** The context after the write; empty if siblings remain that its writer has not seen. */
+  /**
+   * The context after the write, which is empty if siblings remain that the writer has not seen.
+   */
   readonly after: VersionVector;
   readonly dot: VersionVectorEntry;
-  /** This node's store with the commit that has the write. */
+  /** This store's incarnation and the number of the commit that contains the write. */
   readonly progress: StoreProgress;
   readonly startedMs: number;
   /**
-   * When the client must have its answer. After the answer: when the write no longer waits for
-   * copies.
+   * The client's deadline, or, after the response, the time until which the write waits for
+   * outstanding replicas.
    */
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';
   /**
-   * When copies that are not safe by then go to fallbacks too, and how long after that to the next
-   * fallbacks.
+   * When unacknowledged replicas are also sent to fallback nodes, and the current delay between
+   * such attempts.
    */
   handOffMs: number;
   handOffDelayMs: number;
-  /** A node has been silent for so long that a fallback was asked. */
+  /**
+   * True if a node has been unresponsive for long enough that the write has tried fallback nodes.
+   */
   hasUnresponsive: boolean;
-  /** The client was told that too few nodes answer. */
+  /** True if the client was notified that too few nodes respond. */
   isStalled: boolean;
-  /** When copies that were not answered are sent again, and how long after that once more. */
+  /**
+   * When the record is next resent to nodes that have not replied, and the current resend delay.
+   */
   resendMs: number;
   resendDelayMs: number;
-  /** Nodes that were sent the record again in a later collection epoch, once for each time. */
+  /** The nodes to which the record was resent in a later GC epoch, with one entry per resend. */
   resent: readonly ActorAddress[];
 }
 
-/** From now on a fallback stands in for an owner. @returns the fallback's slot */
+/**
+ * Adds a fallback node that replaces the replica node in slot `owner`, and returns the fallback's
+ * slot.
+ */
 export function addFallbackFor(
   { fallbacks, core }: CoordinatedPut,
   fallback: ActorAddress,

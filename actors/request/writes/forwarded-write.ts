@@ -1,8 +1,9 @@
 /**
- * Takes over a write from a coordinator that could not reach enough nodes.
+ * Coordinator failover for writes: adopts a write that the client forwarded from a coordinator that
+ * could not reach enough nodes.
  *
- * Invariant: the write keeps the dot that its first coordinator gave it. So it takes effect once,
- * also if that coordinator gets on with it later.
+ * Invariant: the write keeps the dot from its first coordinator. It is therefore idempotent, and
+ * takes effect once even if that coordinator completes it later.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
@@ -11,7 +12,10 @@ import type { ClientPut, MadeWrite } from '../../../lib/core/protocol/messages.t
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinateResult, Replica } from '../../replica/replica.ts';
 
-/** Stores the record of a write that was made elsewhere. @param hintFor as for `Replica.coordinate` */
+/**
+ * Stores the record of a write that another coordinator created.
+ * @param hintFor See `Replica.coordinate`.
+ */
 export function adoptForwardedWrite(
   context: Context,
   replica: Replica,
@@ -23,8 +27,8 @@ export function adoptForwardedWrite(
   if (status !== 'stored' && status !== 'stale') return { status };
   const held = replica.readWithHint(partition, key);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
-  // A record from before a collection can only be read anew by the node that sent it. But the first
-  // coordinator's own copy may have come before the collection.
+  // Only the original sender could reread a record from before a GC round. However, this node may
+  // have received the write from the first coordinator before that round.
   const isKnown = counterOf(contextOf(decodeVersionSet(held)), dot.actor) >= dot.counter;
   if (status === 'stale' && !isKnown) return { status: 'unavailable' };
   return { status: 'stored', record: held, epoch: replica.epochOf(partition), after, dot };

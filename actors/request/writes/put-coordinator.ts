@@ -1,26 +1,32 @@
 /**
- * Writes at their coordinator (Dynamo §4.5, §4.6, §5). If all nodes answer, a write goes this way:
+ * Coordinates quorum writes (Dynamo §4.5, §4.6, §5). If all nodes respond, a write takes these
+ * steps:
  *
- *     onClientPut ── own copy, copies for the other owners
- *          │ the turn ends: the copies leave
- *     onReplicaPutReply ── W copies are stored ──> the client is answered
+ *     onClientPut ── stores the record locally, queues it for the other replica nodes
+ *          │ the turn ends, and the batches are sent
+ *     onReplicaPutReply ── W replicas are stored ──> responds to the client
  *          │
- *     end ── every owner has its copy
+ *         end ── every replica node has the record
  *
- * If an owner is down, refuses, or is silent for too long, a fallback gets its copy with a hint: see
- * `put-targets.ts`. So a write goes on until W nodes have it, and then until each owner's copy is at
- * its owner or at a fallback.
+ * If a replica node is down, rejects the write or is unresponsive for too long, a fallback node
+ * stores a hint for it (sloppy quorum, see `put-targets.ts`). A write thus continues until W nodes
+ * have it, and then until every replica node or a fallback for it has the record.
+ *
+ * Under a steady stream of writes, the replicas that W does not need are deferred (`late`) for a
+ * few milliseconds, so that they can be sent and fsynced in batches.
  *
  * Invariants:
- * 1. Every write gets exactly one reply to its client, by its deadline.
- * 2. A write is acknowledged only with W distinct copies, DW of them durable and PW at owners. The
- *    coordinator's own copy counts, and is always one of the durable ones. While the ring changes, W
- *    owners of each ring are waited for; if fallbacks may stand in, only as long as all of them
- *    answer.
- * 3. A refusal that claims to be definite was decided before anything was stored or sent.
- * 4. If a copy is neither at its owner nor at a fallback in the end, anti-entropy has to bring it.
- * 5. An answered write goes on for a short time only, and takes no room from new requests.
- * 6. In a ring on several disks a write also waits for a second disk: see `second-disk.ts`.
+ * 1. Every write gets exactly one response, by its deadline.
+ * 2. A write is acknowledged only with W distinct replicas, of which DW are durable and PW are on
+ *    replica nodes. The coordinator's own replica counts, and is always durable. During a ring
+ *    change, the write waits for W replica nodes of each ring. A sloppy write does so only while
+ *    all of them respond.
+ * 3. A rejection is reported as definite only if nothing was stored or sent.
+ * 4. If neither a replica node nor a fallback for it has the record in the end, a repair is
+ *    scheduled.
+ * 5. After its response, a write continues only briefly, and does not count against the limit for
+ *    new requests.
+ * 6. In a cluster on several disks, a write also waits for a second disk (see `second-disk.ts`).
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
@@ -68,39 +74,42 @@ import { PutTargets, type ReplicaBatches } from './put-targets.ts';
 import { FullNodes, secondDiskOf } from './second-disk.ts';
 
 /**
- * An owner may be silent for this many times the 95th percentile of recent answers, within the two
- * limits below. Then a fallback gets its copy too.
+ * If a replica node has not replied within this multiple of the recent p95 response time, clamped
+ * to the two limits below, the record also goes to a fallback node.
  */
 const HANDOFF_FACTOR = 4;
 const HANDOFF_MS_MIN = 20;
 const HANDOFF_MS_MAX = 1000;
 /**
- * After a pause of this length no copy is late: nothing may follow with which it could leave or be synced.
+ * A write that follows a gap of this length defers no replica, because there may be no further
+ * writes to batch it with.
  */
 const IDLE_GAP_MS = 20;
-/** Late copies may take this much longer until they are acknowledged. */
+/** The additional time that a deferred replica may take to be acknowledged. */
 const DEFERRED_WRITE_MS = 15;
-/** An answered write waits this long for the copies that are still under way. */
+/** How long a write waits for outstanding replicas after responding to the client. */
 const LATE_PUT_MS = 3000;
-/** An owner that has refused the copy for a second disk is asked again after this time. */
+/**
+ * The retry delay after a replica node on a second disk has rejected a write that needs that disk.
+ */
 const REJECTED_RETRY_MS = 250;
-/** The value of {@link CoordinatedPut.resent} at first. */
+/** The initial value of {@link CoordinatedPut.resent}. */
 const NOT_RESENT: readonly ActorAddress[] = Object.freeze([]);
 
-/** The node's own copy of a write that has begun. */
+/** The result of storing a write on its coordinator. */
 type StoredWrite = Extract<CoordinateResult, { readonly status: 'stored' }>;
 
 export class PutCoordinator {
   private readonly shared: RequestServices;
-  /** Copies for other nodes. */
+  /** Batches the replicated writes to other nodes. */
   readonly batches: ReplicaBatches;
   private readonly targets: PutTargets;
   private readonly unanswered = new RequestList<CoordinatedPut>();
-  /** Answered writes whose copies are under way. The oldest answer comes first. */
+  /** The writes that have responded and still wait for replicas, oldest response first. */
   private readonly answered = new RequestList<CoordinatedPut>();
   private readonly latency = new LatencyQuantile(0.95, HANDOFF_MS_MIN / HANDOFF_FACTOR);
   private readonly fullNodes = new FullNodes();
-  /** When the last write began. */
+  /** When the previous write began. */
   private lastMs = Number.NEGATIVE_INFINITY;
 
   constructor(shared: RequestServices) {
@@ -119,7 +128,7 @@ export class PutCoordinator {
     return this.unanswered.all().every((request) => request.view === view);
   }
 
-  // ------------------------------------------------------------------------- a write, step by step
+  // ------------------------------------------------------------------------- the steps of a write
 
   onClientPut(context: Context, client: ActorAddress, message: ClientPut): void {
     const { ring, replica, ownLoad, counters } = this.shared;
@@ -129,15 +138,15 @@ export class PutCoordinator {
     const ownSlot = owners.indexOf(context.self);
     const isOwner = ownSlot >= 0;
 
-    // 1. What cannot succeed is refused before anything is stored or sent.
+    // 1. Reject a write that cannot succeed before anything is stored or sent.
     const rejection = this.rejectionOf(context, message, owners, quorum, isOwner);
     if (rejection !== null) {
       context.send(client, refusalOfPut(message, rejection, ownLoad.report(context.nowMs)));
       return;
     }
 
-    // 2. The node writes its own copy, which gives the write its dot. A node that is no owner stands
-    //    in for the first one that is down: it keeps the copy as a hint.
+    // 2. Store the write locally, which assigns its dot. A coordinator that is not a replica node
+    //    stores it as a hint for the first replica node that is down.
     const absent = isOwner ? -1 : this.firstDown(owners);
     const hintFor = isOwner ? null : owners[absent]!;
     const own =
@@ -151,21 +160,24 @@ export class PutCoordinator {
     const core = createPutCore(owners.length, quorum);
     const request = this.createRequest(context, client, message, owners, core, own);
     context.probe.sometimes('coordinator: a write begins at a fallback', !isOwner);
-    // The copy counts before its commit, because the answer waits in the node's outbox for the sync.
+    // The local replica counts before its commit, because the outbox holds the response until the
+    // fsync.
     const slot = isOwner ? ownSlot : addFallbackFor(request, context.self, absent);
     addAcknowledgement(core, slot, true);
 
-    // 3. The other owners get copies, which leave when the turn ends.
+    // 3. Queue the record for the other replica nodes. It is sent at the end of the turn.
     this.replicate(context, request, own, message);
 
-    // 4. The node's own copy is the first that counts, and may be all that the write needs. Otherwise
-    //    the client is answered once enough owners have replied.
+    // 4. The local replica may already satisfy the quorum. Otherwise, the client gets its response
+    //    once enough nodes have replied.
     this.unanswered.add(request);
     ownLoad.waitingCount++;
     this.advance(context, request);
   }
 
-  /** Sends the record to all other owners. A fallback gets the copy of one that is down. */
+  /**
+   * Sends the record to all other replica nodes, or to a fallback node for each one that is down.
+   */
   private replicate(
     context: Context,
     request: CoordinatedPut,
@@ -174,13 +186,15 @@ export class PutCoordinator {
   ): void {
     const { partition, key, owners, core } = request;
     const { record, epoch } = own;
-    // This many copies may count before they are synced: one with W=3 and DW=2. Whichever W copies
-    // are there first, DW of them are then synced. For DW=1 the coordinator's own copy is enough.
+    // This many replicas may be acknowledged before their fsync, such as one with W=3 and DW=2. Any
+    // W acknowledgments then include DW durable ones. With DW=1, the coordinator's own replica is
+    // enough.
     const earlyCount = writeQuorum - durableQuorum;
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
     const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
     if (mayDefer) request.handOffMs += DEFERRED_WRITE_MS;
-    // The owner on another disk has to be awaited anyway, so one of the others may be late instead.
+    // The write has to wait for a replica node on another disk anyway, so one more of the others
+    // can be deferred.
     const { peers, ring } = this.shared;
     const secondDiskOwner = mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(owners) : null;
     let awaitedLeft = core.quorum.needed - (secondDiskOwner === null ? 1 : 2);
@@ -207,9 +221,10 @@ export class PutCoordinator {
   }
 
   /**
-   * True if enough owners run on this thread for the answer to the client, and writes follow each other.
-   * Then the copies for the others can leave together, and be synced together. Not if nodes lose
-   * everything with their thread: the copies on other threads are all that is left then.
+   * True if the replicas on other threads may be deferred, so that they are sent and fsynced in
+   * batches. That requires a steady stream of writes and a quorum of replica nodes on this thread.
+   * In-memory nodes never defer, because only the replicas on other threads survive a crash of this
+   * thread.
    */
   private mayDefer(context: Context, { owners, core }: CoordinatedPut): boolean {
     const gapMs = context.nowMs - this.lastMs;
@@ -224,18 +239,21 @@ export class PutCoordinator {
     return mayDefer;
   }
 
-  /** True if a node of this thread should answer soon. */
+  /** True if the node runs on this thread and is healthy, so it should reply soon. */
   private isLocalAndUp(node: ActorAddress): boolean {
     return !this.shared.needsOtherThread(node) && this.shared.peers.healthOf(node) === 'up';
   }
 
-  /** True if the ring is on several disks, and a node is on another one than this node. */
+  /** True if the cluster uses several disks and the node is on a different disk than this node. */
   private isOnOtherDisk(node: ActorAddress): boolean {
     const { ring, self } = this.shared;
     return ring.disks?.areApart(self, node) === true;
   }
 
-  /** The owner on another disk that should answer first; `null` if all of them are down. */
+  /**
+   * Returns the replica node on another disk that is likely to reply first, or `null` if all such
+   * nodes are down.
+   */
   private secondDiskOwnerOf(owners: readonly ActorAddress[]): ActorAddress | null {
     let secondDiskOwner: ActorAddress | null = null;
     for (let owner = 0; owner < owners.length; owner++) {
@@ -247,7 +265,10 @@ export class PutCoordinator {
     return secondDiskOwner;
   }
 
-  /** A node has stored the copies of a message, or refuses some of them. */
+  /**
+   * Handles a node's reply to a batch of replicated writes, each of which it has stored or
+   * rejected.
+   */
   onReplicaPutReply(context: Context, source: ActorAddress, reply: ReplicaPutReply): void {
     const isLate = reply.answer === 'late';
     const message = this.batches.matchReply(context, source, reply, 0, isLate);
@@ -264,11 +285,11 @@ export class PutCoordinator {
       const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfCopy(reply, index);
-      // If a collection has begun since the record was read, the node gets the present record.
+      // If a GC round has begun since the record was read, the node is sent the current record.
       if (status === 'stale' && this.targets.resendInNewEpoch(context, request, slot, epoch))
         continue;
       if (disks !== null && this.retriesRejection(context, disks, request, slot, status)) continue;
-      // Each node counts once, although it may have been sent its copy again.
+      // Each node counts only once, even if the record was resent to it.
       if (!addAcknowledgement(request.core, slot, status === 'stored')) continue;
       if (status !== 'stored') {
         const isTaken = this.targets.replace(context, request, slot);
@@ -279,10 +300,10 @@ export class PutCoordinator {
   }
 
   /**
-   * Looks at a node's answer in a ring on several disks. A refusal by an owner on another disk counts as
-   * silence while the write needs that disk, because the host would not hear of a refusal that passes.
-   *
-   * @returns `true` if the owner will be sent its copy again
+   * Decides whether to retry a rejection in a cluster on several disks. While the write needs a
+   * second disk, a rejection from a replica node there is treated like a lost reply, because the
+   * host would not learn of a transient rejection.
+   * @returns `true` if the record will be resent to the node
    */
   private retriesRejection(
     context: Context,
@@ -301,7 +322,10 @@ export class PutCoordinator {
     return true;
   }
 
-  /** True if a write that has its quorum waits for a second disk. It asks a fallback there if it must. */
+  /**
+   * True if a write that has its quorum must still wait for a second disk. If necessary, this sends
+   * the record to a fallback node there.
+   */
   private awaitsSecondDisk(context: Context, request: CoordinatedPut): boolean {
     const { ring, peers } = this.shared;
     if (ring.disks === null) return false;
@@ -311,8 +335,8 @@ export class PutCoordinator {
   }
 
   /**
-   * Answers the client once the acknowledgements decide the write. Ends the write once all copies are
-   * safe, or no further answer is expected.
+   * Responds to the client once the acknowledgments decide the write. Ends the write once all
+   * replicas are safe or no reply is outstanding.
    */
   private advance(context: Context, request: CoordinatedPut): void {
     const { core } = request;
@@ -358,7 +382,7 @@ export class PutCoordinator {
     admission.onForeground(context.nowMs - request.startedMs, context.nowMs);
   }
 
-  /** Anti-entropy brings the copies that are not safe by now. */
+  /** Ends a write, and schedules a repair for any replica that is not safe yet. */
   private end(context: Context, request: CoordinatedPut): void {
     if (request.state === 'ended') return;
     request.state = 'ended';
@@ -366,9 +390,12 @@ export class PutCoordinator {
     if (!isEveryReplicaSafe(request.core)) this.targets.scheduleRepair(context, request);
   }
 
-  // ------------------------------------------------------------------------------------- refusals
+  // ---------------------------------------------------------------- starting or rejecting a write
 
-  /** The reason to refuse a write before anything is stored or sent; `null` if it can begin. */
+  /**
+   * Returns the reason to reject a write before anything is stored or sent, or `null` if it can
+   * start.
+   */
   private rejectionOf(
     context: Context,
     message: ClientPut,
@@ -439,9 +466,9 @@ export class PutCoordinator {
     };
   }
 
-  // ----------------------------------------------------------------------------------- silent nodes
+  // ------------------------------------------------------------------------ failures and timeouts
 
-  /** Writes that wait for a peer that is down go on without it. */
+  /** Lets the writes that wait for a stopped peer continue without it. */
   onPeerDown(context: Context, peer: ActorAddress): void {
     for (const request of [...this.answered.all(), ...this.unanswered.all()]) {
       if (request.state === 'ended') continue;
@@ -453,7 +480,10 @@ export class PutCoordinator {
     }
   }
 
-  /** Ends writes whose deadline has passed, and finds other ways for copies that are late. */
+  /**
+   * Times out the writes whose deadline has passed, and resends or hands off unacknowledged
+   * replicas.
+   */
   checkTimeouts(context: Context): void {
     for (const request of this.answered.all()) {
       if (request.state === 'ended') continue;
@@ -472,15 +502,15 @@ export class PutCoordinator {
         this.advance(context, request);
         continue;
       }
-      // The nodes of the second disk may be away by now.
+      // The nodes on the second disk may be confirmed down by now, which ends the wait for them.
       if (this.shared.ring.disks !== null) this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       this.handOffUnacknowledged(context, request);
-      // The copies of fallbacks may have been enough.
+      // The handoff step may have completed the write.
       if (request.state !== 'unanswered') continue;
       this.reportIfStalled(context, request);
       if (context.nowMs < request.resendMs) continue;
-      // A node that is slow, and not cut off, should not get ever more to do.
+      // Exponential backoff avoids piling more work on a node that is slow but still reachable.
       request.resendDelayMs *= 2;
       request.resendMs = context.nowMs + request.resendDelayMs;
       this.targets.resend(context, request);
@@ -489,8 +519,8 @@ export class PutCoordinator {
   }
 
   /**
-   * Sends copies that nobody has acknowledged for too long to fallbacks as well. If those are
-   * silent too, the next ones follow.
+   * Sends overdue replicas to fallback nodes as well. If those do not reply either, the next
+   * fallbacks are tried after a backoff.
    */
   private handOffUnacknowledged(context: Context, request: CoordinatedPut): void {
     if (request.isStrict) return;
@@ -508,8 +538,9 @@ export class PutCoordinator {
   }
 
   /**
-   * Gives a write to its client if too few nodes answer: another coordinator may reach them. The
-   * write keeps its dot, so it takes effect once, however many nodes bring it to the others.
+   * Returns a write to its client if too few nodes respond, because another coordinator may be able
+   * to reach them. The write keeps its dot, so it takes effect once no matter how many coordinators
+   * replicate it.
    */
   private reportIfStalled(context: Context, request: CoordinatedPut): void {
     const { client, clientRequestId: requestId, core, dot, after } = request;

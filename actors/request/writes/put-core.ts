@@ -1,12 +1,13 @@
 /**
- * A write as a value: the copies that it needs, the acknowledgements that came, whether they decide
- * it, and which owners' copies are safe (Dynamo §4.5, §4.6). No messages and no time, so that every
- * order of replies can be tested.
+ * The quorum state of a write as plain data: the acknowledgments that it needs and has, its
+ * outcome, and which replicas are safe (Dynamo §4.5, §4.6). There are no messages or clocks here,
+ * so tests can try every order of replies.
  *
  * Invariants:
- * 1. `stored` means that at least W distinct nodes, PW owners among them, said after their commit
- *    that they hold the write.
- * 2. An owner's copy is safe once the owner holds it, or a fallback that keeps it for this owner.
+ * 1. `stored` means that at least W distinct nodes, including PW replica nodes, have committed and
+ *    acknowledged the write.
+ * 2. A replica is safe once its replica node has the record, or a fallback node holds a hint for
+ *    that node.
  */
 import type { ClientPut, PutStatus } from '../../../lib/core/protocol/messages.ts';
 import {
@@ -19,11 +20,13 @@ import {
   type Tally,
 } from '../quorum.ts';
 
-/** The number of copies that a write waits for, and how many of them must be owners'. */
+/**
+ * The number of acknowledgments that a write waits for, and how many must come from replica nodes.
+ */
 export interface PutQuorum {
   readonly needed: number;
   readonly primariesNeeded: number;
-  /** These are enough if no further answer comes. */
+  /** The lower quorums that are sufficient if no further reply arrives. */
   readonly leastNeeded: number;
   readonly leastPrimaries: number;
 }
@@ -31,16 +34,19 @@ export interface PutQuorum {
 export interface PutCore {
   readonly quorum: PutQuorum;
   readonly tally: Tally;
-  /** For each fallback in the order of their slots: the slot of the owner that it stands in for. */
+  /** For each fallback node in slot order, the slot of the replica node that it replaces. */
   readonly ownerSlots: number[];
-  /** Bit i is set once the copy of owner i is safe. */
+  /**
+   * A bitmask in which bit i is set once replica node i, or a fallback for it, has stored the
+   * write.
+   */
   safeMask: number;
 }
 
 /**
- * While the ring changes a key has the owners of two rings, so more than N. If all but N - W of them
- * have the write, then W owners of each ring have it. This many are waited for. If some are silent,
- * W copies are enough unless the write is strict.
+ * Computes the quorums of a write. During a ring change, a key has the replica nodes of both rings,
+ * so there are more than N. The write waits for all but N - W of them, which guarantees W in each
+ * ring. If some are unresponsive, W acknowledgments are enough unless the write is strict.
  */
 export function putQuorum(
   asked: Pick<ClientPut, 'replicationFactor' | 'writeQuorum' | 'primaryQuorum' | 'isStrict'>,
@@ -63,7 +69,10 @@ export function createPutCore(ownerCount: number, quorum: PutQuorum): PutCore {
   return { quorum, tally, ownerSlots: [], safeMask: 0 };
 }
 
-/** Another fallback is asked to stand in for an owner. @returns the fallback's slot */
+/**
+ * Adds a fallback node that replaces the replica node in slot `owner`, marks it as contacted, and
+ * returns its slot.
+ */
 export function addFallbackSlot(core: PutCore, owner: number): number {
   const slot = addFallback(core.tally);
   core.ownerSlots.push(owner);
@@ -71,29 +80,32 @@ export function addFallbackSlot(core: PutCore, owner: number): number {
   return slot;
 }
 
-/** The owner whose copy the node of this slot was sent. */
+/** Returns the slot of the replica node on whose behalf the node in `slot` stores the write. */
 export function ownerOf({ tally, ownerSlots }: PutCore, slot: number): number {
   return slot < tally.primaryCount ? slot : ownerSlots[slot - tally.primaryCount]!;
 }
 
-/** A node's answer. @returns `false` if it had replied before */
+/**
+ * Counts a node's reply to the write.
+ * @returns `false` for a duplicate reply
+ */
 export function addAcknowledgement(core: PutCore, slot: number, isStored: boolean): boolean {
   if (!countReply(core.tally, slot, isStored)) return false;
   if (isStored) core.safeMask |= 1 << ownerOf(core, slot);
   return true;
 }
 
-/** The copy of an owner is where it belongs, or with a fallback that keeps it for the owner. */
+/** True if a replica node has stored the write, or a fallback node holds a hint for it. */
 export function isSafe(core: PutCore, owner: number): boolean {
   return (core.safeMask & (1 << owner)) !== 0;
 }
 
-/** The copies of all owners are safe. */
+/** True if every replica node, or a fallback node for it, has stored the write. */
 export function isEveryReplicaSafe({ tally, safeMask }: PutCore): boolean {
   return safeMask >>> 0 === 2 ** tally.primaryCount - 1;
 }
 
-/** True while a fallback that stands in for this owner has not answered. */
+/** True while a fallback node for this replica node has not replied. */
 export function hasFallbackInFlight({ tally, ownerSlots }: PutCore, owner: number): boolean {
   return ownerSlots.some(
     (other, index) =>
@@ -102,10 +114,10 @@ export function hasFallbackInFlight({ tally, ownerSlots }: PutCore, owner: numbe
 }
 
 /**
- * The outcome of the write, if no more nodes can be asked. `quorum-unmet` is indefinite: at least the
- * coordinator holds the write, and it spreads.
- *
- * @param hasUnresponsive A node has been silent for long, so the write ends as soon as it may.
+ * Returns the outcome of the write, assuming that no more nodes can be contacted. `quorum-unmet`
+ * leaves the write in doubt: at least the coordinator has stored it, and it will spread.
+ * @param hasUnresponsive True if a node is unresponsive, so the write settles for the lower
+ * quorums.
  */
 export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 'pending' {
   const outcome = quorumOutcome(core.tally);
@@ -117,7 +129,8 @@ export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 
 }
 
 /**
- * True if the write may end as `stored` once this many more copies, and owners' copies, are there.
+ * True if the write would meet its lower quorums with `more` further acknowledgments, of which
+ * `morePrimaries` come from replica nodes.
  */
 function hasEnough({ quorum, tally }: PutCore, more: number, morePrimaries: number): boolean {
   const { succeeded, primariesSucceeded } = tally;

@@ -1,6 +1,6 @@
 /**
- * Finds another way for the copies of a write that do not reach their owners: fallbacks keep them
- * (Dynamo §4.6), nodes are sent them again, or anti-entropy brings them later.
+ * Sloppy quorum and retries for writes that do not reach a replica node. The record is stored as a
+ * hint on a fallback node (Dynamo §4.6), resent, or left to anti-entropy.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
@@ -19,16 +19,22 @@ import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { hasFallbackInFlight, isSafe, ownerOf } from './put-core.ts';
 import { preferEmptyDisks } from './second-disk.ts';
 
-/** A record as it goes to other nodes. */
+/** A record to send to other nodes, with the GC epoch in which it was read. */
 interface SentRecord {
   readonly record: Uint8Array;
   readonly epoch: CollectionEpoch;
 }
 
-/** A node answers a message as a whole, so copies share one only if they are answered alike. */
+/**
+ * The batches of replicated writes. A node acknowledges a message as a whole, so only records with
+ * the same acknowledgment mode share one.
+ */
 export type ReplicaBatches = RequestBatches<RecordCopy, CoordinatedPut, CopyAnswer>;
 
-/** A node is sent a record again this often because a collection has begun since it was read. */
+/**
+ * The maximum number of times that a record is resent to one node because a GC round began after it
+ * was read.
+ */
 const RESEND_COUNT_MAX = 2;
 
 export class PutTargets {
@@ -40,19 +46,25 @@ export class PutTargets {
     this.batches = batches;
   }
 
-  /** Members that are gone for good leave fewer owners than copies until there is another ring. */
+  /**
+   * Sends the record to fallback nodes until the quorum is reachable. After members were removed,
+   * there can be fewer than W replica nodes until the ring changes.
+   */
   replaceRemovedMembers(context: Context, request: CoordinatedPut, sent: SentRecord): void {
     const { core, fallbacks } = request;
     while (core.tally.succeeded + core.tally.outstanding < core.quorum.leastNeeded) {
       const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks);
       if (node === null) return;
       context.probe.sometimes('coordinator: a fallback stands in for a removed member', true);
-      // A removed member has no slot, but a hint must name an owner. The first one is always there.
+      // A removed member has no slot, but a hint needs a target, so the first replica node is used.
       this.send(context, request, addFallbackFor(request, node, 0), sent);
     }
   }
 
-  /** The key's fallbacks. The ring may have changed since the write began: the present one counts. */
+  /**
+   * Returns the key's fallback nodes in the current ring, which may have changed since the write
+   * began.
+   */
   private fallbacksOf(request: CoordinatedPut): ActorAddress[] {
     const { ring, self } = this.shared;
     const { partition, replicationFactor, owners } = request;
@@ -63,10 +75,9 @@ export class PutTargets {
   }
 
   /**
-   * Sends the copy of an owner on another disk to a fallback that is not on this node's disk either, even
-   * if one on this disk has it.
-   *
-   * @returns `false` if there is no such owner or fallback
+   * Sends a hint for a replica node on another disk to a fallback node that is also on another
+   * disk, even if a fallback on this node's disk already has one.
+   * @returns `false` if there is no such replica node or fallback
    */
   handOffToOtherDisk(context: Context, request: CoordinatedPut, disks: RingDisks): boolean {
     const { self, peers, counters } = this.shared;
@@ -86,7 +97,7 @@ export class PutTargets {
     return true;
   }
 
-  /** Sends the record to the node of a slot. */
+  /** Sends the record to the node in a slot, as a hint if that node is a fallback. */
   private send(
     context: Context,
     request: CoordinatedPut,
@@ -100,10 +111,9 @@ export class PutTargets {
   }
 
   /**
-   * A replica refused the record, because a collection has begun since the record was read. The
-   * record that this node holds now was not collected, so it is sent instead.
-   *
-   * @returns `false` if that would not help
+   * Resends a write that a node rejected because a GC round began after the record was read. The
+   * current local record cannot have been collected, so it is sent instead.
+   * @returns `false` if resending would not help
    */
   resendInNewEpoch(
     context: Context,
@@ -125,7 +135,10 @@ export class PutTargets {
     return true;
   }
 
-  /** Sends the record again to nodes that have not replied: it or the reply may be lost. */
+  /**
+   * Resends the record to the nodes that have not replied, in case the record or the reply was
+   * lost.
+   */
   resend(context: Context, request: CoordinatedPut): void {
     const sent = this.currentRecord(context, request);
     if (sent === null) return;
@@ -137,8 +150,9 @@ export class PutTargets {
   }
 
   /**
-   * The record that this node holds now: the write, and what has come since. `null` if the node has
-   * lost the write. Its record may have been damaged and then written anew by others.
+   * Returns the current local record, which includes the write and any later ones. Returns `null`
+   * if the node has lost the write, for example because the record became corrupt and was
+   * overwritten.
    */
   currentRecord(context: Context, { partition, key, dot }: CoordinatedPut): SentRecord | null {
     const { replica } = this.shared;
@@ -153,8 +167,8 @@ export class PutTargets {
   }
 
   /**
-   * Gives the copy that a node did not take to the next fallback, unless another fallback has it or
-   * is asked.
+   * Hands off a replica that a node did not store to the next fallback node, unless another
+   * fallback already has it or was sent it.
    */
   replace(context: Context, request: CoordinatedPut, slot: number): boolean {
     const owner = ownerOf(request.core, slot);
@@ -162,10 +176,9 @@ export class PutTargets {
   }
 
   /**
-   * Sends an owner's copy to the next fallback, with a hint.
-   *
-   * @param known The record if it was read in this turn.
-   * @returns `false` if there is no fallback, or if the copy is safe
+   * Sends the record to the next fallback node, as a hint for the replica node in slot `owner`.
+   * @param known The record, if it was already read in this turn.
+   * @returns `false` if no fallback can be used or the replica is already safe
    */
   handOff(
     context: Context,
@@ -187,8 +200,8 @@ export class PutTargets {
   }
 
   /**
-   * Makes sure that owners get their copies at some time: by anti-entropy, or from a hint of this
-   * node if it is no owner.
+   * Ensures that all replica nodes eventually get the write: through anti-entropy, or through a
+   * local hint if this node is not a replica node.
    */
   scheduleRepair(context: Context, request: CoordinatedPut): void {
     const { self, metadata, replica } = this.shared;

@@ -1,11 +1,12 @@
 /**
- * The rule for rings on several disks: whatever its W, a write is acknowledged only when a node on
- * another disk than the coordinator's has synced it, as long as one can take it. A greater W would not
- * do: it would stop all writes while a disk is away.
+ * The second-disk rule for clusters on several disks: regardless of W, a write is acknowledged only
+ * after a node on a disk other than the coordinator's has fsynced it, as long as such a node is
+ * available. A higher W would not work, because it would block all writes while a disk is down.
  *
- * Invariant: a write ends on one disk only if the host can know that (`lib/core/runtime/disk-redundancy.ts`).
- * Each owner on another disk is then away, or has been full for as long. An owner that is merely silent
- * or overloaded is waited for.
+ * Invariant: a write ends up on only one disk only if the host can know that
+ * (`lib/core/runtime/disk-redundancy.ts`). Every replica node on another disk must then be
+ * confirmed down, or have been full for just as long. The write waits for a node that is merely
+ * unresponsive or overloaded.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
@@ -17,7 +18,10 @@ import { nodeAt } from '../request-services.ts';
 import type { CoordinatedPut } from './coordinated-put.ts';
 import { ownerOf } from './put-core.ts';
 
-/** How far a write is with its copy on another disk. `none`: no node there is asked that may still answer. */
+/**
+ * The state of a write's replica on a second disk. `none` means that no node on another disk has it
+ * or can still acknowledge it.
+ */
 type SecondDisk = 'stored' | 'awaited' | 'none';
 
 export function secondDiskOf(
@@ -27,7 +31,8 @@ export function secondDiskOf(
   request: CoordinatedPut,
 ): SecondDisk {
   const { states } = request.core.tally;
-  // Each disk must have the write by both rings. The ring seldom changes, so all owners are waited for.
+  // The write must reach each disk under both the old and the new ring. Ring changes are rare, so
+  // it simply waits for all replica nodes.
   if (request.view.planned !== null) {
     const isAwaited = (owner: ActorAddress, slot: number) =>
       states[slot] === ReplyState.inFlight && !peers.isConfirmedDown(owner, nowMs);
@@ -36,7 +41,8 @@ export function secondDiskOf(
   let found: SecondDisk = 'none';
   for (let slot = 0; slot < states.length; slot++) {
     const node = nodeAt(request, slot);
-    // A fallback gives its copy to the owner that it stands in for, which may be on this node's disk.
+    // A fallback node later hands its hint to the replica node that it replaces, which may be on
+    // this node's disk.
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';
@@ -46,7 +52,7 @@ export function secondDiskOf(
   return found;
 }
 
-/** The same fallbacks, those first whose disk has no copy of the write yet. */
+/** Reorders the fallback nodes so that those on disks without a replica of the write come first. */
 export function preferEmptyDisks(
   disks: RingDisks,
   request: CoordinatedPut,
@@ -59,11 +65,14 @@ export function preferEmptyDisks(
   return [...fallbacks.filter(isEmpty), ...fallbacks.filter((node) => !isEmpty(node))];
 }
 
-/** Remembers since when nodes refuse copies because their disk is full. */
+/** Tracks since when each node has been rejecting writes because its disk is full. */
 export class FullNodes {
   private readonly sinceMs = new Map<ActorAddress, number>();
 
-  /** Notes a node's answer. @returns `true` if it has been full for so long that the host knows */
+  /**
+   * Records a node's reply to a replicated write.
+   * @returns `true` if the node's disk has been full for long enough that the host knows
+   */
   onResponse(node: ActorAddress, status: CopyStatus, nowMs: number): boolean {
     if (status === 'stored' && this.sinceMs.size > 0) this.sinceMs.delete(node);
     if (status !== 'disk-full') return false;
